@@ -1,4 +1,8 @@
-"""Keys of the clients beside the workload, and the genesis that knows them."""
+"""Keys of the clients beside the workload, and the genesis that knows them.
+
+The *workload* is a simulation's regular stream of transactions; a `Usage` adds further clients. *Payers* make
+transfers, and *members* grant, revoke and use permissions. Their keys are consecutive sample keys.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -14,7 +18,7 @@ from raclette.sim.usage.plan import MEMBERS, PAYERS, Usage
 
 # A contract that creates an empty one: PUSH1 0, DUP1, DUP1, CREATE, STOP.
 FACTORY, _FACTORY_CODE = bytes(13) + b"factory", "0x60008080f000"
-# Members in genesis: 0 and 1 are administrators, 2 may deploy, 3 may only send, and the last one is unknown.
+# Members by number: 0 and 1 are administrators, 2 may deploy and send, 3 may only send, and 4 is not in genesis.
 ADMINISTRATORS = (0, 1)
 _DEPLOYERS, SENDERS = (2,), (2, 3)
 
@@ -26,7 +30,7 @@ def payer_key(number: int) -> AccountKey:
 
 
 def member_key(number: int) -> AccountKey:
-    """Return the key of a member. The election's roles follow the members."""
+    """Return the key of a member. Numbers from `MEMBERS` on give the election's organiser, trustee and voters."""
     return payer_key(PAYERS + number)
 
 
@@ -36,7 +40,10 @@ def organiser_key() -> AccountKey:
 
 
 def subject_text(member: int, names: str) -> str:
-    """Return how a change of these permissions names a member: by its address, or by an invented node id."""
+    """Return the hexadecimal name of a member in the lists of the permissions `names`.
+
+    That is its address, except for `connect`: this permission applies to nodes, so the member gets an invented node id.
+    """
     address = member_key(member).address
     return "0x" + (keccak256(address) if CONNECT in names else address).hex()
 
@@ -53,7 +60,9 @@ def with_usage(genesis: Genesis, usage: Usage, unfunded: Iterable[bytes]) -> Gen
         parameters.pop("deadlineBlocks", None)
     if usage.restricted:
         strangers = list(map(_text, unfunded))
+        # The shorthand "alloc" covers only funded accounts, so unfunded ones need explicit lists.
         parameters[PERMISSIONS] = _lists(usage.restricted, [*alloc, *strangers], usage.by_alloc and not strangers)
+        # Fund all members but the last. With ADMIN, `subject_text` gives the address.
         alloc |= {subject_text(member, ADMIN): {"balance": str(SAMPLE_BALANCE)} for member in range(MEMBERS - 1)}
     if DEPLOY in usage.restricted:
         alloc[_text(FACTORY)] = {"balance": "0", "code": _FACTORY_CODE}
@@ -61,6 +70,10 @@ def with_usage(genesis: Genesis, usage: Usage, unfunded: Iterable[bytes]) -> Gen
 
 
 def _lists(restricted: Iterable[str], others: list[str], by_alloc: bool) -> dict[str, Any]:
+    """Return the holders of each permission in genesis. The accounts `others` may send and deploy too.
+
+    With `by_alloc`, those two permissions go to all accounts that genesis funds.
+    """
     holders = {ADMIN: ADMINISTRATORS, SEND: SENDERS, DEPLOY: _DEPLOYERS, CONNECT: SENDERS}
     lists: dict[str, Any] = {}
     for name in (ADMIN, *restricted):

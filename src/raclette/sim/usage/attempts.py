@@ -1,4 +1,9 @@
-"""Transactions of the members whose permissions change: how they are drawn and signed."""
+"""Transactions of the members whose permissions change: how they are drawn and signed.
+
+*Members* are simulated accounts that test a chain's permissions. An `Attempt` is a transaction of one, which may be
+refused. A *change* is an attempt to grant or revoke permissions of its *subjects*: a line of text, sent to
+`PERMISSIONS_ADDRESS`. Other attempts use a permission, by sending or by deploying code.
+"""
 
 from collections.abc import Sequence
 
@@ -14,8 +19,9 @@ from raclette.sim.usage.accounts import ADMINISTRATORS, FACTORY, member_key, sub
 from raclette.sim.usage.plan import CONTRACT_KINDS, MEMBERS, Attempt
 
 _GAS = 100_000
+# Repeated by probability. The last two are invalid grants: one carries money, and one has an upper-case subject.
 _CHANGE_KINDS = ("grant",) * 4 + ("revoke",) * 6 + ("paid", "garbled")
-# No key has signed it, so the transaction is valid and delegates nothing.
+# An EIP-7702 authorization with an all-zero signature. Its transaction is valid, but delegates nothing.
 _AUTHORIZATION = SignedAuthorization(0, FACTORY, 0, 0, 0, 0)
 
 
@@ -26,12 +32,13 @@ def has_nonces(ledger: str) -> bool:
 
 def draw_attempts(random: Random, restricted: Sequence[str], at: int, node: int) -> list[Attempt]:
     """Draw a change and transactions of its subject that come at the same time, so often in one block."""
+    # The author is mostly an administrator.
     change = _draw_change(random, restricted, at, node, random.choice((*ADMINISTRATORS * 3, random.below(MEMBERS))))
     subject = random.choice(change.subjects)
     kinds = ("send", *(CONTRACT_KINDS if DEPLOY in restricted else ()))
     drawn = [change, Attempt(at, node, subject, random.choice(kinds))]
     if ADMIN in change.names or random.chance(1, 3):
-        drawn.append(_draw_change(random, restricted, at, node, subject))
+        drawn.append(_draw_change(random, restricted, at, node, subject))  # the subject tries a change of its own
     if random.chance(1, 3):
         random.shuffle(drawn)
     return drawn
@@ -50,12 +57,13 @@ def sign_attempt(attempt: Attempt, genesis: Genesis, nonce: int) -> bytes:
     key, kind, chain_id = member_key(attempt.member), attempt.action, genesis.chain_id
     is_change = kind not in ("send", *CONTRACT_KINDS)
     line = _line_of(attempt) if is_change else b""
-    if not has_nonces(genesis.ledger):
+    if not has_nonces(genesis.ledger):  # a ledger of signed data entries
         prefix = PERMISSIONS_ADDRESS if is_change else b"member"
         return sign_entry(key, chain_id=chain_id, data=prefix + nonce.to_bytes(SALT_BYTES) + line)
     has_money = traits_of(genesis.ledger).model == "accounts"
-    if not is_change and not has_money:
+    if not is_change and not has_money:  # a ledger of elections has no transfers, so vote in its sample poll
         return sign_action(key, chain_id=chain_id, nonce=nonce, action=Vote(b"sample-0", 0))
+    # `FACTORY` is a contract that creates another when it is called.
     receivers = {"send": key.address, "delegate": key.address, "create": None, "create-by-call": FACTORY}
     to, value = receivers.get(kind, PERMISSIONS_ADDRESS), int(kind == "paid" and has_money)
     if kind == "delegate":
@@ -66,6 +74,7 @@ def sign_attempt(attempt: Attempt, genesis: Genesis, nonce: int) -> bytes:
 
 
 def _line_of(attempt: Attempt) -> bytes:
+    """Return the text of a change, such as `grant send,deploy 0x12... 0x34...`."""
     subjects = [subject_text(member, attempt.names.split(",")[0]) for member in attempt.subjects]
     if attempt.action == "garbled":
         subjects[-1] = "0x" + subjects[-1][2:].upper()

@@ -1,4 +1,9 @@
-"""The clients of a `Usage`. They rely on an acknowledgement, so a node that breaks its promise stops the run."""
+"""The simulated clients of a `Usage`: payments, attempts to use or change permissions, and a secret election.
+
+A node that acknowledges a transaction *promises* to get it executed or to report its drop (REP-5 in
+spec/repetition.md). These clients do not resend a promised transaction. If the node loses it, `missing` keeps reporting
+it and the run fails.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable
@@ -23,33 +28,37 @@ from raclette.sim.usage.plan import DEADLINE_S, Attempt, Payment
 from raclette.sim.world import World
 
 RETRY_NS = SECOND
-# A note behind the effects of a submission, where a live node answers its client.
+# A note that is appended to a submission's effects. The host reaches it when a real node would answer its client.
 _ACKNOWLEDGED = "acknowledged"
 
 
 @dataclass
 class _Order:
-    """A transaction that is retried if it is `required`. `promiser` has acknowledged it, after `crashes` crashes."""
+    """A client's transaction and the state of its submission."""
 
     transaction: Transaction
-    node: int
-    required: bool
-    promiser: Host | None = None
-    crashes: int = 0
+    node: int  # where the search for the next node to try begins, modulo the number of nodes
+    required: bool  # it must be executed, and so is retried
+    promiser: Host | None = None  # the node that has acknowledged it
+    crashes: int = 0  # that node's number of crashes at the acknowledgement
 
 
 class UsageClients:
-    """Schedule of payments, attempts and the election's steps. `counts` has the answers that they got."""
+    """Schedule of payments, attempts and the election's steps. `counts` has the answers that they got.
+
+    `subject` gives access to the run under test: its config, its genesis, and the chain of each node (`view_of`).
+    """
 
     def __init__(self, world: World, subject: Subject, decode: Callable[[bytes], Transaction]) -> None:
         self._world, self._subject, self._decode = world, subject, decode
-        self._quiet = quiet_from(subject.config.faults)
-        self._orders: dict[bytes, _Order] = {}
+        self._quiet = quiet_from(subject.config.faults)  # when the last fault ends
+        self._orders: dict[bytes, _Order] = {}  # by encoded transaction
         self.counts: Counter[str] = Counter()
         usage = subject.config.usage
+        # The election's remaining steps, each a tuple of transactions.
         self._steps = list(script_of(usage.election, subject.genesis.chain_id).steps) if usage.election else []
         self._payers = {payer_key(payment.payer).address for payment in usage.payments}
-        self._step: tuple[bytes, ...] | None = None
+        self._step: tuple[bytes, ...] | None = None  # the step that was sent and is not final yet
         for payment in usage.payments:
             self._plan(payment.at, partial(self._pay, payment))
         for number, attempt in enumerate(usage.attempts):
@@ -60,7 +69,7 @@ class UsageClients:
 
     def _plan(self, at: int, action: Callable[[], None]) -> None:
         """Schedule an action; those of one time run in the order of these calls."""
-        self._world.plan(at, Kind.CLIENT, 0, 0, lambda _: action(), None)
+        self._world.plan(at, Kind.CLIENT, node=0, content=0, action=lambda _: action(), argument=None)
 
     def _pay(self, payment: Payment) -> None:
         key, chain_id, data = payer_key(payment.payer), self._subject.genesis.chain_id, bytes(payment.padding)
@@ -72,14 +81,14 @@ class UsageClients:
     def _next_step(self) -> None:
         self._step = self._steps.pop(0)
         for raw in self._step:
-            self._require(raw, len(self._steps))
+            self._require(raw, node=len(self._steps))  # varies the node from step to step
 
     def _require(self, raw: bytes, node: int) -> None:
         order = self._orders.setdefault(raw, _Order(self._decode(raw), node, required=True))
         self._insist(order)
 
     def _insist(self, order: _Order) -> None:
-        """Offer an order to the next honest node, unless it is promised or that node has used its nonce for good."""
+        """Offer an order to the next honest node unless it is promised. Repeat until a final block uses its nonce."""
         host = self._honest(order.node)
         if host is not None and not self._is_promised(order):
             order.node = host.index + 1
@@ -90,7 +99,10 @@ class UsageClients:
             self._plan(self._world.kernel.now + RETRY_NS, partial(self._insist, order))
 
     def _attempt(self, attempt: Attempt, number: int) -> None:
-        """Offer an attempt. A Byzantine node gets it with the nonce that an honest one expects."""
+        """Offer an attempt once. A Byzantine node gets it with the nonce that an honest one expects.
+
+        On a ledger without nonces, the attempt's serial `number` makes it unique.
+        """
         genesis, honest = self._subject.genesis, self._honest(attempt.node)
         if honest is None:
             return
@@ -102,11 +114,14 @@ class UsageClients:
         self._offer(order, honest if host.honest else host)
 
     def _honest(self, first: int) -> Host | None:
-        """Return the next honest node that runs. Only those of a core can keep a promise."""
+        """Return the first running honest node from the index `first` on, wrapping around.
+
+        If the run has a `core`, only those nodes qualify: the others may stay broken, and so cannot keep a promise.
+        """
         hosts, core = self._world.hosts, self._subject.config.core
         numbers = ((first + step) % len(hosts) for step in range(len(hosts)))
-        turns = (hosts[number] for number in numbers if not core or number in core)
-        return next((host for host in turns if host.honest and host.alive), None)
+        candidates = (hosts[number] for number in numbers if not core or number in core)
+        return next((host for host in candidates if host.honest and host.alive), None)
 
     def _offer(self, order: _Order, host: Host) -> None:
         transaction = order.transaction
@@ -123,10 +138,13 @@ class UsageClients:
         host.request(submit)
 
     def _is_promised(self, order: _Order) -> bool:
-        """Return whether a node still owes the order. A crash may swallow the note of a forbidden one's drop."""
+        """Return whether the node that has acknowledged the order is still responsible for it."""
         host = order.promiser
+        # Never acknowledged, or down for good.
         if host is None or (not host.alive and self._world.kernel.now > self._quiet):
             return False
+        # A promise survives a crash unless the node loses stored data (`forgetful`). An attempt's promise does not: the
+        # node may have dropped it as forbidden, and the crash may have swallowed the report of that.
         return host.crashes == order.crashes or (order.required and host.index not in self._subject.forgetful)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
@@ -145,14 +163,17 @@ class UsageClients:
             self.counts[f"dropped:{notice.detail['reason']}"] += 1
             for order in self._orders.values():
                 if order.promiser is host and order.transaction.hash.hex() == notice.detail["hash"]:
-                    # A payment stays valid until its nonce is used, so only its age releases the node (REP-5).
+                    # A payment stays valid until its nonce is used, so only a drop for its age ends the promise
+                    # (REP-5).
                     is_owed = order.transaction.sender in self._payers and notice.detail["reason"] != "too-old"
                     order.promiser = host if is_owed else None
 
     def _is_over(self, step: tuple[bytes, ...], final: Header) -> bool:
+        """Return whether the step's transactions are final. An empty step ends at the election's deadline."""
         return set(step) <= set(self._executed(final)) if step else final.timestamp >= EPOCH_S + DEADLINE_S
 
     def _executed(self, head: Header) -> Iterable[bytes]:
+        """Return these clients' transactions in the chain up to `head`."""
         branch = self._subject.archive.branch(head)
         return (raw for block in branch for raw in block.transactions if raw in self._orders)
 
@@ -169,6 +190,7 @@ class UsageClients:
         executed, nonces = set(self._executed(head)), self._nonces(head)
         for raw, order in self._orders.items():
             transaction, expected = order.transaction, nonces[order.transaction.sender]
+            # Only a sender's next nonce is due: a lower one went to a rival, and a higher one waits behind a gap.
             if raw in executed or transaction.nonce not in (None, expected):
                 continue
             name = f"transaction {transaction.hash.hex()[:12]} with nonce {transaction.nonce}"

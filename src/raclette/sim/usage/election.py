@@ -1,4 +1,9 @@
-"""A whole secret election with one trustee and two voters, as signed transactions. Making one takes about 50 ms."""
+"""A whole secret election with one trustee and two voters, as signed transactions. Making one takes about 50 ms.
+
+Simulated clients send them. The organiser announces the election and invites the voters. The *trustee* makes the
+election's key in a *ceremony*, voters cast encrypted ballots, and the trustee decrypts only their weighted sum.
+spec/belenios.md has the protocol and its rules SEC-n.
+"""
 
 from functools import cache
 from typing import NamedTuple
@@ -19,19 +24,20 @@ from raclette.sim.usage.plan import DEADLINE_S, MEMBERS, TIMED_ELECTION
 
 NAME = b"board"
 _QUESTION = ballots.Question("Chair?", ("Ann", "Bo"))
-_WEIGHTS = (1, 3)
+_WEIGHTS = (1, 3)  # of the two voters
 # Of each variant, the ballots in order as (voter, answer). A voter's last one counts.
 _BALLOTS = (((0, 0), (1, 1), (1, 0)), ((0, 1), (0, 0), (1, 1)), ((0, 0), (1, 1)))
-# Later than any run: the organiser closes the election.
+# A closing time (Unix seconds) after the end of any run, for the elections that the organiser closes.
 _CLOSES = 2_000_000_000
 _TRUSTEE_SECRET = "simulated trustee"
 
 
 class Script(NamedTuple):
-    """`steps` are sent in order, each after the one before is final. An empty one waits for the deadline.
+    """The transactions of an election, and its expected result.
 
-    `counts` is the result.
-    `uninvited` are actions outside their senders' roles, for which the election does not replace the permission `send`.
+    `steps` are sent in order, each after the one before is final. An empty step waits for the deadline. `counts` has
+    the weighted votes for each answer. `uninvited` are actions outside their senders' roles. A role lets an account act
+    without the permission `send`, but that exemption must not cover these.
     """
 
     steps: tuple[tuple[bytes, ...], ...]
@@ -51,38 +57,45 @@ def script_of(variant: int, chain_id: int) -> Script:
     trustees = (("Trustee", trustee.address),)
     is_timed = variant == TIMED_ELECTION
     closes = EPOCH_S + DEADLINE_S if is_timed else _CLOSES
+    # No description; all voters must vote for the election to be counted; one trustee suffices to decrypt.
     announce = actions.Announce(NAME, ballots.VERSION, "Board", "", (_QUESTION,), closes, len(voters), 1, trustees)
     invite = actions.Invite(NAME, tuple((key.address, weight) for key, weight in zip(voters, _WEIGHTS, strict=True)))
+    # The ceremony has the threshold 1 and one round, with one message of trustee number 1 ("" until it is sent).
     message = ceremony.make_message(ceremony.Ceremony(1, (("",),)), 1, _TRUSTEE_SECRET, entropy)
-    held = ceremony.Ceremony(1, ((message,),))
-    named = actions.encodable((chain_id, organiser.address, actions.encode_secret(announce)))
-    uuid = base58(keccak256(rlp.encode(named)))  # SEC-7
-    election = ballots.parameters_of(ballots.election_text("Board", "", ceremony.election_key(held), [_QUESTION], uuid))
+    completed = ceremony.Ceremony(1, ((message,),))
+    id_fields = actions.encodable((chain_id, organiser.address, actions.encode_secret(announce)))
+    uuid = base58(keccak256(rlp.encode(id_fields)))  # SEC-7
+    election = ballots.parameters_of(
+        ballots.election_text("Board", "", ceremony.election_key(completed), [_QUESTION], uuid)
+    )
 
     casts: list[bytes] = []
-    last: dict[int, tuple[int, actions.Cast]] = {}
+    last_ballots: dict[int, tuple[int, actions.Cast]] = {}  # by voter: (answer, action)
     for voter, answer in _BALLOTS[variant - 1]:
-        nonce = last[voter][1].nonce + 1 if voter in last else 0
+        nonce = last_ballots[voter][1].nonce + 1 if voter in last_ballots else 0
         secret = ballots.credential_secret(uuid, f"voter {voter}")
         ballot = ballots.make_ballot(election, secret, [[answer]], entropy)
+        # This signature ties the ballot to the account and nonce that cast it.
         binding = sign_message(binding_text(election, ballot, voters[voter].address, nonce), secret, entropy)
-        last[voter] = answer, actions.Cast(NAME, nonce, ballot, binding)
-        casts.append(sign(voters[voter], nonce, last[voter][1]))
+        last_ballots[voter] = answer, actions.Cast(NAME, nonce, ballot, binding)
+        casts.append(sign(voters[voter], nonce, last_ballots[voter][1]))
 
     counts, total = [0] * len(_QUESTION.answers), tally.empty_sum([_QUESTION])
-    for voter, (answer, cast) in last.items():
+    for voter, (answer, cast) in last_ballots.items():
         counts[answer] += _WEIGHTS[voter]
         total = tally.combine(total, tally.weighted(cast.ballot.ciphertexts, _WEIGHTS[voter]))
-    share = ceremony.decryption_key(held, 1, _TRUSTEE_SECRET)
-    decrypt = actions.Decrypt(NAME, 1, tally.decrypt(election, total, share, entropy))
-    publish, cast = actions.Publish(NAME, tuple(counts)), last[0][1]
+    share = ceremony.decryption_key(completed, 1, _TRUSTEE_SECRET)
+    decrypt = actions.Decrypt(NAME, trustee=1, decryption=tally.decrypt(election, total, share, entropy))
+    publish, cast = actions.Publish(NAME, tuple(counts)), last_ballots[0][1]
     steps = (
         (sign(organiser, 0, announce), sign(organiser, 1, invite)),
+        # The ceremony's attempt 1, trustee 1 and round 1.
         (sign(trustee, 0, actions.Contribute(NAME, 1, 1, 1, message, trustee.address)),),
         tuple(casts),
         () if is_timed else (sign(organiser, 2, actions.Close(NAME)),),
         (sign(trustee, 1, decrypt),),
         (sign(trustee, 2, publish),),
     )
+    # The trustee votes, the trustee closes, and a voter publishes. 9 is a nonce that the steps do not use.
     uninvited = (sign(trustee, cast.nonce, cast), sign(trustee, 9, actions.Close(NAME)), sign(voters[0], 9, publish))
     return Script(steps, tuple(counts), uninvited)

@@ -1,4 +1,8 @@
-"""Description of what clients do beside the workload, as a part of `SimConfig`."""
+"""Description of what clients do beside the workload, as a part of `SimConfig`.
+
+The *workload* is a simulation's regular stream of transactions. These further clients test mempools, permissions and
+secret elections; `clients.py` runs them.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -8,14 +12,15 @@ from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 
-# Accounts that make payments, and those whose permissions change. The workload uses neither.
+# The numbers of *payers*, which make payments, and of *members*, whose permissions change. The workload uses neither.
 PAYERS, MEMBERS = 3, 5
-# The last two are changes that no chain accepts: one with money, one in upper case.
+# Actions of an `Attempt`: a plain transaction; three ways to deploy code (directly, through a contract, by EIP-7702);
+# two changes of permissions; and two invalid grants, one that carries money and one with an upper-case subject.
 KINDS = ("send", "create", "create-by-call", "delegate", "grant", "revoke", "paid", "garbled")
 CONTRACT_KINDS = KINDS[1:4]
-# Different secret elections; each is computed once in a process.
+# The number of prepared secret elections that their organiser closes.
 ELECTION_VARIANTS = 2
-# One more, which no organiser closes. Its ballots must be final before its deadline, in seconds of the run.
+# The number of one more variant, which closes at a deadline, and that deadline in seconds from the start of the run.
 TIMED_ELECTION, DEADLINE_S = 3, 10
 
 
@@ -23,7 +28,7 @@ TIMED_ELECTION, DEADLINE_S = 3, 10
 class Payment:
     """A transfer with `padding` bytes of data, first offered to `node` at `at` ns.
 
-    Its client retries until a node acknowledges it. Of those with one nonce, one must be executed.
+    Its client retries until a node acknowledges it. Of a payer's payments with the same nonce, one must be executed.
     """
 
     at: int
@@ -36,9 +41,10 @@ class Payment:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """A member's transaction, whose `action` is one of `KINDS`, offered once, with the node's next nonce plus `ahead`.
+    """A member's transaction that the chain may refuse. It is offered once, to `node` at `at` ns.
 
-    A change concerns the permissions `names`, such as "send,deploy", of the members `subjects`.
+    `action` is one of `KINDS`. The nonce is the member's next one at that node, plus `ahead`. A grant or revocation
+    concerns the permissions `names`, such as "send,deploy", of the members `subjects`.
     """
 
     at: int
@@ -62,14 +68,14 @@ class Usage:
     payments: tuple[Payment, ...] = ()
     gas_limit: int = 0
     restricted: tuple[str, ...] = ()
-    by_alloc: bool = False
+    by_alloc: bool = False  # "alloc" permits all accounts that genesis funds
     attempts: tuple[Attempt, ...] = ()
     election: int = 0
     deadline_blocks: bool = True
 
     @property
     def end(self) -> int:
-        """The virtual time of the last first submission."""
+        """The virtual time by which every payment and attempt has been submitted once."""
         times = [payment.at for payment in self.payments] + [attempt.at for attempt in self.attempts]
         return max(times, default=0)
 
@@ -82,12 +88,12 @@ class Usage:
             raise ConfigError(f"usage.election: the ledger {ledger} has no elections")
         if not 0 <= self.election <= TIMED_ELECTION:
             raise ConfigError(f"usage.election: {self.election}; accepted are 0 to {TIMED_ELECTION}")
-        for place, attempt in enumerate(self.attempts):
+        for index, attempt in enumerate(self.attempts):
             if attempt.action not in KINDS:
-                raise ConfigError(f"usage.attempts.{place}.action: {attempt.action!r}; accepted are {', '.join(KINDS)}")
+                raise ConfigError(f"usage.attempts.{index}.action: {attempt.action!r}; accepted are {', '.join(KINDS)}")
 
     def simpler(self) -> Iterator["Usage"]:
-        """Yield copies with less in them. Payments lose the highest nonces, so that no gap remains."""
+        """Yield smaller copies, to shrink a failing run. Payments lose the highest nonces, so that no gap remains."""
         if self.election:
             yield replace(self, election=0)
         if self.restricted:
@@ -96,10 +102,11 @@ class Usage:
             yield replace(self, gas_limit=0)
         if self.payments:
             yield replace(self, payments=())
+        # `last` is (payer, its highest nonce): the dict keeps the last of each payer's sorted pairs.
         for last in sorted(dict(sorted((one.payer, one.nonce) for one in self.payments)).items()):
             yield replace(self, payments=tuple(one for one in self.payments if (one.payer, one.nonce) != last))
-        for place in range(len(self.attempts)):
-            yield replace(self, attempts=self.attempts[:place] + self.attempts[place + 1 :])
+        for index in range(len(self.attempts)):
+            yield replace(self, attempts=self.attempts[:index] + self.attempts[index + 1 :])
 
     def describe(self) -> list[str]:
         """Return lines for a transcript."""
@@ -111,8 +118,8 @@ class Usage:
         if self.restricted:
             lines.append(f"genesis restricts {', '.join(self.restricted)}")
         for one in self.attempts:
-            what = " ".join(filter(None, (one.action, one.names, *map(str, one.subjects))))
-            lines.append(f"{one.at / SECOND:>9.3f} s  member {one.member} at n{one.node:02d}: {what}")
+            action = " ".join(filter(None, (one.action, one.names, *map(str, one.subjects))))
+            lines.append(f"{one.at / SECOND:>9.3f} s  member {one.member} at n{one.node:02d}: {action}")
         return lines
 
 
