@@ -1,6 +1,6 @@
 """Malicious clients that run beside the workload, with accounts of their own.
 
-A *attack* is a short sequence of submissions to a few nodes: a double spend, a transaction for another chain, a replay,
+An *attack* is a short series of submissions to a few nodes: a double spend, a transaction for another chain, a replay,
 a tampered transaction. Each ledger defines its attacks in `lab.adversary`. The run does not wait for them to execute,
 though valid ones may. Submissions are decoded like any client's. `lawful` marks those that were signed for this chain;
 no other may appear in a block.

@@ -15,16 +15,16 @@ STEP_NS = 2 * SECOND
 
 
 class Attempt(NamedTuple):
-    """`raw` is handed to a node `after` ns from the start of its attack; `place` counts nodes from a drawn one."""
+    """One submission of the encoded transaction `raw` to a node."""
 
-    after: int
-    place: int
+    after: int  # ns from the start of the attack
+    place: int  # the receiving node, as an offset from a node that is drawn for the attack
     raw: bytes
-    lawful: bool = True
+    lawful: bool = True  # it is validly signed for this chain; otherwise no block may contain it
 
 
 class AttackAccounts:
-    """The two accounts of one attack."""
+    """The two accounts of attack number `index`. The attacks use the sample accounts from number `first` on."""
 
     def __init__(self, index: int, first: int, chain_id: int) -> None:
         self.key: AccountKey = sample_key(first + ACCOUNTS_PER_ATTACK * index)
@@ -36,5 +36,5 @@ ClientAttack: TypeAlias = Callable[[AttackAccounts, Random], Sequence[Attempt]]
 
 
 def accounts_of(mischief: int) -> int:
-    """Return the number of accounts that `mischief` attacks need."""
+    """Return the number of accounts that a run needs; `mischief` is its number of attacks."""
     return ACCOUNTS_PER_ATTACK * mischief

@@ -1,4 +1,8 @@
-"""Scheduling of malicious clients' attacks, and the genesis parameters that they need."""
+"""Scheduling of malicious clients' attacks, and the genesis parameters that they need.
+
+An *attack*, such as a double spend, is a function that returns timed submissions (*attempts*) to the nodes of a
+simulated network (`World`). A transaction is *lawful* if it is validly signed for this chain.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -13,7 +17,8 @@ from raclette.sim.bad_clients.attack import AttackAccounts, ClientAttack
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
-# Poisson arrivals draw from stream 9 too, so attacks use another one beside them. Other runs keep their attacks.
+# Numbers of the seed's random sequences. A workload with Poisson arrivals also draws from stream 9, so the attacks then
+# use stream 14 to be independent of it. Changing either number changes the runs of recorded seeds.
 _STREAM, _STREAM_BESIDE_POISSON = 9, 14
 
 
@@ -24,7 +29,7 @@ def attacks_of(ledger: str) -> tuple[ClientAttack, ...]:
 
 
 def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` with the additions that the ledger's attacks need."""
+    """Return the ledger's genesis parameters with what its attacks need; a plain copy if it has no `prepare` hook."""
     return getattr(lab_of(ledger, "adversary"), "prepare", dict)(parameters)
 
 
@@ -53,28 +58,30 @@ class BadClients:
         self.submitted: list[Transaction] = []
         # Virtual time of the last attempt; 0 for none.
         self.end = 0
-        # Attempts by what became of them: "submitted", "refused" (no transaction of this chain).
+        # Attempts by result: "submitted" to a node, or "refused" because they do not decode for this chain.
         self.told: dict[str, int] = {"submitted": 0, "refused": 0}
         random = Random(world.seed, _STREAM_BESIDE_POISSON if poisson else _STREAM)
         attacks = attacks_of(genesis.ledger)
         for index in range(count if attacks else 0):
             attack = random.choice(attacks)
             begin = start + random.below(max(MILLISECOND, lasting))
-            node = random.below(len(world.hosts))
+            base_node = random.below(len(world.hosts))
             for number, attempt in enumerate(attack(AttackAccounts(index, first, genesis.chain_id), random)):
                 if attempt.lawful:
                     self._lawful.add(attempt.raw)
                 self.end = max(self.end, begin + attempt.after)
-                place = (node + attempt.place) % len(world.hosts)
-                content = index << 8 | number
-                world.plan(begin + attempt.after, Kind.CLIENT, place, content, self._submit, (place, attempt.raw))
+                receiver = (base_node + attempt.place) % len(world.hosts)
+                event_id = index << 8 | number  # represents the event in the run's digest
+                world.plan(
+                    begin + attempt.after, Kind.CLIENT, receiver, event_id, self._submit, (receiver, attempt.raw)
+                )
 
     def lawful(self, raw: bytes) -> bool:
         """Return whether an attack signed this transaction for this chain."""
         return raw in self._lawful
 
-    def _submit(self, told: tuple[int, bytes]) -> None:
-        node, raw = told
+    def _submit(self, submission: tuple[int, bytes]) -> None:
+        node, raw = submission
         try:
             transaction = self._decode(raw)
         except Refused as refusal:
