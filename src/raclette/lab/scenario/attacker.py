@@ -1,4 +1,8 @@
-"""The `[attacker]` section of instant fidelity. The strategies are in `sim.attacks.strategies`."""
+"""The `[attacker]` table of a scenario file: a mining pool and its strategy, from `sim.attacks.strategies`.
+
+The table applies at *instant fidelity*, where the pool races against honest miners without a simulated network. Shares
+are stored in parts per million (ppm).
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, ClassVar, Literal, Self
@@ -12,9 +16,9 @@ from raclette.sim.attacks import Honest, PrivateChain, SavedPolicy, Selfish, Str
 from raclette.sim.attacks.instant import OVERTIME_MAX
 from raclette.sim.liars import LiarSpec
 
-# Blocks of one run: whole engines find about ten thousand a second, so this is a minute or two.
+# Maximum number of blocks in a run. About ten thousand are simulated a second, so this takes a minute or two.
 BLOCKS_MAX = 1_000_000
-# More confirmations take days, and a pool that far behind never catches up.
+# Maximum for confirmations and deficits, in blocks. More would take days, and a pool that far behind never catches up.
 DEPTH_MAX = 1_000
 
 
@@ -26,12 +30,12 @@ def _read_gamma(value: Any) -> int:
     return _share_up_to(value, MILLION, 'a share from 0 to 1, as 0.5 or "50%"')
 
 
-def _share_up_to(value: Any, most: int, accepted: str) -> int:
+def _share_up_to(value: Any, max_ppm: int, accepted: str) -> int:
     try:
         share = parse_share(value)
     except ValueError:
         share = -1
-    if not 0 <= share <= most:
+    if not 0 <= share <= max_ppm:
         raise ValueError(f"{quoted(value)}; accepted is {accepted}")
     return share
 
@@ -41,12 +45,14 @@ Power = Annotated[int, BeforeValidator(_read_power), PlainSerializer(show_share)
 Gamma = Annotated[int, BeforeValidator(_read_gamma), PlainSerializer(show_share)]
 """Parts per million of the honest hash power."""
 
+# Keys that every strategy accepts.
 _COMMON = frozenset({"share", "gamma", "blocks"})
 
 
 class Attacker(Section):
     """Instant fidelity: the attacking pool and its strategy."""
 
+    # `Section` rejects any key that `belong` does not list for the chosen strategy.
     choice: ClassVar[str] = "strategy"
     belong: ClassVar[Mapping[str, frozenset[str]]] = {
         "honest": _COMMON,
@@ -93,6 +99,7 @@ class Attacker(Section):
     @model_validator(mode="after")
     def _has_policy(self) -> Self:
         if self.strategy == "policy" and not self.policy:
+            # `wrong(key, message)` builds a validation error that points to that key.
             raise wrong("policy", "is missing; accepted is a file from `raclette lab attack --save FILE`")
         return self
 
@@ -104,12 +111,12 @@ class Attacker(Section):
     def powers(self) -> tuple[int, int, int]:
         """Hash power of the pool, the honest miners that hear it first, and the rest, in parts of 10**12."""
         honest = MILLION - self.share
-        first = honest * self.gamma
-        return self.share * MILLION, first, honest * MILLION - first
+        hears_pool_first = honest * self.gamma
+        return self.share * MILLION, hears_pool_first, honest * MILLION - hears_pool_first
 
     @property
     def lie(self) -> LiarSpec:
-        """The strategy and its own parameters, as reports name them."""
+        """The strategy and its own parameters as a `LiarSpec`, the form in which reports name Byzantine behaviour."""
         own = sorted(self.belong[self.strategy] - _COMMON - {"policy"})
         name = "honest pool" if self.strategy == "honest" else self.strategy
         return LiarSpec.of(name, **{key: int(getattr(self, key)) for key in own})

@@ -1,4 +1,8 @@
-"""The `[workload]` tables of the `evm` ledger: genesis contracts and calls."""
+"""The contracts and calls in a scenario's `[workload]`, for the Ethereum ledger `evm`.
+
+`Contract` and `Call` are the TOML tables, which `make_plan` encodes for the simulator. *Sample accounts* are the
+numbered, funded accounts of a simulation. `path` is always the scenario key to name in an error.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -42,6 +46,7 @@ class Contract(Section):
     `vault = "Vault"` is short for one without arguments. The tokens `RAC` and `FON` and `Exchange` always exist.
     """
 
+    # The key that is set if the file has a string in place of this table.
     choice: ClassVar[str] = "code"
     code: str = Field(
         description=f"A bundled contract ({', '.join(f'`{name}`' for name in NAMES)}), or a file that "
@@ -80,9 +85,13 @@ class Plan:
 def make_plan(
     contracts: Mapping[str, Contract], calls: Sequence[Call], count: int | None, accounts: int, folder: Path
 ) -> Plan:
-    """Plan `count` calls, or each call once if it is None. Raises ScenarioError."""
+    """Plan `count` calls, or each call once if it is None. Raises ScenarioError.
+
+    `accounts` is the number of sample accounts, and `folder` the base of relative file names.
+    """
     if not contracts and not calls:
         return Plan((), ())
+    # Start with the tokens and the exchange that always exist.
     known: dict[str, tuple[bytes, Interface]] = {
         name: (address, contract_called(kind).interface) for name, (address, kind) in CONTRACTS.items()
     }
@@ -90,15 +99,21 @@ def make_plan(
     for name, contract in contracts.items():
         path = f"workload.contracts.{name}"
         compiled = _compiled(contract.code, folder, path)
-        creations.append(_created(compiled, contract.arguments, known, f"{path}.arguments"))
+        creations.append(_creation_data(compiled, contract.arguments, known, f"{path}.arguments"))
+        # A genesis contract's address follows from its index, so later constructors can refer to it.
         known[name] = planned_calls.built_address(len(creations) - 1), compiled.interface
     try:
-        planned_calls.built(creations)
+        planned_calls.built(creations)  # runs the constructors, only to see whether one fails
     except ConfigError as error:
         raise ScenarioError("workload.contracts", str(error)) from None
-    asked = [_asked(call, known, accounts, f"workload.calls[{place}]") for place, call in enumerate(calls)]
+    calls_by_sender = [
+        _encode_call(call, known, accounts, f"workload.calls[{index}]") for index, call in enumerate(calls)
+    ]
+    # Cycle through the calls. Each entry is (round, index of the call); in each round a call uses its next sender.
     turns = [divmod(turn, len(calls)) for turn in range(len(calls) if count is None else count)] if calls else []
-    return Plan(tuple(creations), tuple(asked[place][turn % len(asked[place])] for turn, place in turns))
+    return Plan(
+        tuple(creations), tuple(calls_by_sender[index][turn % len(calls_by_sender[index])] for turn, index in turns)
+    )
 
 
 def _compiled(code: str, folder: Path, path: str) -> Compiled:
@@ -108,24 +123,24 @@ def _compiled(code: str, folder: Path, path: str) -> Compiled:
         raise ScenarioError(path, str(error)) from None
 
 
-def _created(compiled: Compiled, arguments: Sequence[Any], known: Known, path: str) -> bytes:
-    kinds = [part.type for part in compiled.interface.constructor.inputs]
-    values = _values(kinds, arguments, known, path)
+def _creation_data(compiled: Compiled, arguments: Sequence[Any], known: Known, path: str) -> bytes:
+    abi_types = [part.type for part in compiled.interface.constructor.inputs]
+    values = _values(abi_types, arguments, known, path)
     try:
         return compiled.interface.creation(compiled.code, *values)
     except Misuse as error:
         raise ScenarioError(path, str(error)) from None
 
 
-def _asked(call: Call, known: Known, accounts: int, path: str) -> list[planned_calls.Call]:
+def _encode_call(call: Call, known: Known, accounts: int, path: str) -> list[planned_calls.Call]:
     """Encode the call once for each of its accounts."""
     if call.contract not in known:
-        said = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, known)}"
-        raise ScenarioError(f"{path}.contract", said)
+        message = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, known)}"
+        raise ScenarioError(f"{path}.contract", message)
     address, interface = known[call.contract]
-    for place, account in enumerate(call.accounts):
+    for index, account in enumerate(call.accounts):
         if not 0 <= account < accounts:
-            raise ScenarioError(f"{path}.accounts[{place}]", f"{account}; accepted are 0 to {accounts - 1}")
+            raise ScenarioError(f"{path}.accounts[{index}]", f"{account}; accepted are 0 to {accounts - 1}")
     try:
         function = interface.function(call.function)
     except Misuse as error:
@@ -136,40 +151,42 @@ def _asked(call: Call, known: Known, accounts: int, path: str) -> list[planned_c
     except Misuse as error:
         raise ScenarioError(f"{path}.arguments", str(error)) from None
     if (gas := enough_gas(data)) > planned_calls.GAS_PER_CALL:
-        said = f"{len(data):,} bytes of data cost {gas:,} gas, and a call has {planned_calls.GAS_PER_CALL:,}"
-        raise ScenarioError(f"{path}.arguments", f"{said}; shorten them, or spread them over several calls")
+        message = f"{len(data):,} bytes of data cost {gas:,} gas, and a call has {planned_calls.GAS_PER_CALL:,}"
+        raise ScenarioError(f"{path}.arguments", f"{message}; shorten them, or spread them over several calls")
     name = f"{call.contract}.{function.name}"
     return [planned_calls.Call(account, address, data, call.value, call.outcome, name) for account in call.accounts]
 
 
-def _values(kinds: Sequence[str], given: Sequence[Any], known: Known, path: str) -> list[Any]:
+def _values(abi_types: Sequence[str], arguments: Sequence[Any], known: Known, path: str) -> list[Any]:
     """Convert arguments to their ABI types; keep surplus ones, which the encoder rejects."""
-    pairs = enumerate(zip(kinds, given, strict=False))
-    read = [_value(kind, value, known, f"{path}[{place}]") for place, (kind, value) in pairs]
-    return [*read, *given[len(read) :]]
+    pairs = enumerate(zip(abi_types, arguments, strict=False))
+    converted = [_value(kind, value, known, f"{path}[{index}]") for index, (kind, value) in pairs]
+    return [*converted, *arguments[len(converted) :]]
 
 
-def _value(kind: str, given: Any, known: Known, path: str) -> Any:
-    if kind.endswith("]") and isinstance(given, tuple):
-        inner = kind[: kind.rindex("[")]
-        return [_value(inner, item, known, f"{path}[{place}]") for place, item in enumerate(given)]
-    if not isinstance(given, str) or kind == "string":
-        return given
+def _value(abi_type: str, argument: Any, known: Known, path: str) -> Any:
+    """Convert text to the address, bytes or integer that the ABI type needs, also within arrays."""
+    if abi_type.endswith("]") and isinstance(argument, tuple):
+        item_type = abi_type[: abi_type.rindex("[")]
+        return [_value(item_type, item, known, f"{path}[{index}]") for index, item in enumerate(argument)]
+    if not isinstance(argument, str) or abi_type == "string":
+        return argument
     try:
-        if kind == "address":
-            return _address(given, known)
-        if kind.startswith("bytes"):
-            return parse_hex(given)
-        number = parse_number(given)
-        return number if isinstance(number, int) else parse_amount(given, unit="wei")
+        if abi_type == "address":
+            return _address(argument, known)
+        if abi_type.startswith("bytes"):
+            return parse_hex(argument)
+        number = parse_number(argument)
+        return number if isinstance(number, int) else parse_amount(argument, unit="wei")
     except (ConfigError, DecodeError, ValueError) as error:
         raise ScenarioError(path, str(error)) from None
 
 
-def _address(given: str, known: Known) -> bytes:
-    if given in known:
-        return known[given][0]
-    number = given.removeprefix(sample_name(0)[:-1])
-    if number != given and number.isdecimal() and int(number) < SAMPLE_ACCOUNTS:
+def _address(text: str, known: Known) -> bytes:
+    """Resolve a contract's name, a sample account such as "sample-3", or a literal address."""
+    if text in known:
+        return known[text][0]
+    number = text.removeprefix(sample_name(0)[:-1])
+    if number != text and number.isdecimal() and int(number) < SAMPLE_ACCOUNTS:
         return sample_key(int(number)).address
-    return parse_address(given)
+    return parse_address(text)

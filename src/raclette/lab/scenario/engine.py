@@ -1,7 +1,11 @@
-"""Scenarios at engine fidelity: up to thousands of consensus engines without clients or ledgers.
+"""Scenarios at engine fidelity (*light* runs): up to thousands of consensus engines without clients or ledgers.
 
-Proof of work runs on `sim.relay`, voting protocols on `sim.engines`. Report and record have the usual form, but no
-transaction latencies, and votes are not attributed to nodes (`RunRecord.by_node`).
+An *engine* is a protocol's state machine without the node around it. A protocol that `seals` its blocks by proof of
+work runs on the block relay of `sim.relay`; voting protocols run on `sim.engines`. A `Resolved` is a scenario with the
+random choices of one seed made, such as its faults and its *liars* (Byzantine nodes).
+
+A run returns a *report* of totals and violations, and a *record* with the timeline of its blocks. Both have the same
+form as for whole nodes, but lack transaction latencies. Times are virtual nanoseconds.
 """
 
 from collections.abc import Mapping, Sequence
@@ -36,7 +40,7 @@ from raclette.sim.topology import Graph
 
 # Defaults: Bitcoin's block interval and Bitcoin Cash's difficulty half-life.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
-# The difficulty rule of whole nodes, and the parameters with which a file asks for it.
+# The difficulty rule of new chains (`fresh` has their defaults). A scenario selects it by setting one of these keys.
 ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life_s", "minimum_difficulty"}
 # Parameters of proof of work that mean something without transactions, money and finality.
 PARAMETERS = (*RACE_PARAMETERS, "time_refresh_ms")
@@ -61,19 +65,21 @@ def check_light(resolved: Resolved) -> None:
             raise ScenarioError(key, 'does not apply at engine fidelity; accepted with it is fidelity = "full"')
     _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if seals else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
-        said = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
-        raise ScenarioError("stop.warm_up", said)
+        message = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
+        raise ScenarioError("stop.warm_up", message)
     _check_keys(scenario.workload, "workload", ("block_bytes",) if seals else ("count", "rate"))
-    for place, name in enumerate(scenario.checkers):
+    for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
-                f"checkers[{place}]", f"{name!r} does not apply at engine fidelity; {accepted_are(name, CHECKERS)}"
+                f"checkers[{index}]", f"{name!r} does not apply at engine fidelity; {accepted_are(name, CHECKERS)}"
             )
     if seals:
         _check_miners(resolved)
     elif "idle_interval_ms" in scenario.protocol.parameters:
-        said = 'does not apply at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
-        raise ScenarioError("protocol.idle_interval_ms", said)
+        message = (
+            'does not apply at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
+        )
+        raise ScenarioError("protocol.idle_interval_ms", message)
     if seals and scenario.observers:
         raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; accepted is 0")
     if not seals and scenario.nodes > VOTERS_MAX:
@@ -83,11 +89,13 @@ def check_light(resolved: Resolved) -> None:
 
 
 def _check_miners(resolved: Resolved) -> None:
+    """Raise ScenarioError for a proof-of-work protocol or parameter that the block relay does not support."""
     protocol = resolved.scenario.protocol
+    # `MINED` is "nakamoto". A mining rule is a variant of it, with another fork choice or other rewards, for example.
     if protocol.name != MINED and not has_mining_rule(protocol.name):
         *others, last = (name for name in PROTOCOLS if name == MINED or not find_protocol(name).seals)
-        said = f"{protocol.name!r}; engine fidelity supports {', '.join(others)} and {last}"
-        raise ScenarioError("protocol.name", said)
+        message = f"{protocol.name!r}; engine fidelity supports {', '.join(others)} and {last}"
+        raise ScenarioError("protocol.name", message)
     for key in protocol.parameters:
         if key in Parameters.model_fields and key not in PARAMETERS:
             raise ScenarioError(
@@ -98,9 +106,10 @@ def _check_miners(resolved: Resolved) -> None:
 
 
 def default_rule(parameters: Mapping[str, Any]) -> str:
-    """Return the difficulty rule of a file that names none.
+    """Return the difficulty rule of a scenario that names none: "fixed", unless it sets an adaptive rule's parameter.
 
-    An adaptive rule needs many half-lives to settle, and until then the stale rate depends on the length of the run.
+    An adaptive rule is not the default because it needs many half-lives to settle, and until then the stale rate
+    depends on the length of the run.
     """
     return ADAPTIVE_RULE if _ADAPTIVE_KEYS & parameters.keys() else "fixed"
 
@@ -148,11 +157,13 @@ def _new_record(config: SimConfig, power: Sequence[int], *, by_node: bool) -> Ru
 
 
 def _violation(checker: str, time: int, detail: str) -> dict[str, Any]:
+    """Return a violation in the report's form. Node -1 means that it concerns no particular node."""
     return {"checker": checker, "time_ms": time // MILLISECOND, "node": -1, "detail": detail}
 
 
-def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], **fields: Any) -> SimReport:
-    wanted = [violation for violation in found if not config.checkers or violation["checker"] in config.checkers]
+def _report(config: SimConfig, record: RunRecord, violations: list[dict[str, Any]], **fields: Any) -> SimReport:
+    """Build the report, with the violations of the selected checkers. `fields` are further fields of `SimReport`."""
+    selected = [violation for violation in violations if not config.checkers or violation["checker"] in config.checkers]
     events = fields.pop("events")
     return SimReport(
         protocol=config.protocol,
@@ -161,9 +172,9 @@ def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], *
         seed=config.seed,
         network=str(config.network),
         fidelity="engine",
-        agreed=not wanted,
-        violations=wanted,
-        sometimes={},
+        agreed=not selected,
+        violations=selected,
+        sometimes={},  # results of checkers that require an event to occur at least once; none run here
         state_root="",
         transactions=0,
         submitted=0,
@@ -186,15 +197,16 @@ def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     model = make_model(config.network, config.nodes, config.seed)
     block_bytes = scenario.workload.block_bytes
     network = scenario.network
-    # These two settings together select SimBlock's model, with its uplinks and its retries.
-    is_earlier = network.ports == "sender" and network.relay == "announced"
-    changes = _impairments(resolved, graph)
-    changes |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_earlier}
+    # These two settings together select the model of the simulator SimBlock. There a node sends a block only when its
+    # previous one has arrived (`stop_and_wait`), and requests a block again while it is under way (`eager_retry`).
+    is_simblock = network.ports == "sender" and network.relay == "announced"
+    options = _impairments(resolved, graph)
+    options |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_simblock}
     if isinstance(model, Regions) and not model.table.fixed:
-        return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_earlier, **changes)
+        return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_simblock, **options)
     if isinstance(model, Lan) and not model.jitter:
         transmit = block_bytes * 8 * SECOND // model.bits_per_s if model.bits_per_s else 0
-        return uniform(graph, model.latency, config.seed, transmit=transmit, **changes)
+        return uniform(graph, model.latency, config.seed, transmit=transmit, **options)
     raise ScenarioError(
         "network",
         "engine fidelity relays blocks over latencies without jitter (lan, constant) or drawn by the Pareto "
@@ -205,34 +217,35 @@ def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
 def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
     """Translate the faults into options of the relay network."""
     cuts: list[Cut] = []
-    changes: dict[str, Any] = {}
+    options: dict[str, Any] = {}
     for plan in resolved.faults:
         fault, end = plan.fault, plan.at + plan.lasting
         if isinstance(fault, CutLink | Partition) and not getattr(fault, "one_way", False):
             pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b)]
             cuts += [Cut(a, b, plan.at, end) for a, b in pairs if a < b and b in graph[a]]
-        elif isinstance(fault, Impair) and not (fault.at or fault.involved or fault.reorder_ppm) and not changes:
-            changes = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
+        elif isinstance(fault, Impair) and not (fault.at or fault.involved or fault.reorder_ppm) and not options:
+            # Only one impairment is supported: from time 0, on all links (no nodes named), and without reordering.
+            options = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
         else:
             raise ScenarioError(
                 plan.path,
                 f"engine fidelity cannot do this {plan.kind}; accepted are partition (both ways), cut-link, and one "
                 'impair of every link from at = "0s" on that loses or duplicates',
             )
-    return {"cuts": tuple(cuts), **changes}
+    return {"cuts": tuple(cuts), **options}
 
 
 def _hash_rates(resolved: Resolved) -> list[Rate]:
     """Return each node's hashes per second; together they find one block of the initial difficulty per interval."""
-    given = resolved.scenario.protocol.parameters
-    interval = int(given.get("block_interval_s", INTERVAL_S))
+    parameters = resolved.scenario.protocol.parameters
+    interval_s = int(parameters.get("block_interval_s", INTERVAL_S))
     blocks = resolved.scenario.stop.blocks or BLOCKS_DEFAULT
-    if blocks > (most := blocks_max(interval)):
+    if blocks > (limit := blocks_max(interval_s)):
         raise ScenarioError(
             "stop.blocks",
-            f"{blocks:,}; accepted at engine fidelity are at most {most:,} with a block every {interval:,} s",
+            f"{blocks:,}; accepted at engine fidelity are at most {limit:,} with a block every {interval_s:,} s",
         )
-    rates = split_power(int(given.get("initial_difficulty", POWER_TOTAL * interval)), interval, resolved.power)
+    rates = split_power(int(parameters.get("initial_difficulty", POWER_TOTAL * interval_s)), interval_s, resolved.power)
     if not min(rates):
         raise ScenarioError("hash-power", "a node has none; accepted at engine fidelity is some for every node")
     return rates
@@ -242,14 +255,14 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     parameters = {"difficulty_rule": default_rule(config.parameters), **config.parameters}
     if "block_interval_s" not in parameters:
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
-    parameters.pop("initial_difficulty", None)  # see `_hash_rates`
+    parameters.pop("initial_difficulty", None)  # `_hash_rates` expresses it through the miners' rates
     rates = _hash_rates(resolved)
     wiring = _wiring(resolved, config)
     kernel = resolved.scenario.kernel
     relay = make_miners(
         wiring,
         rates,
-        int(parameters["block_interval_s"]) * 1_000,
+        int(parameters["block_interval_s"]) * 1_000,  # ms
         kernel=kernel,
         parameters=parameters,
         protocol=config.protocol,
@@ -257,7 +270,7 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     blocks = config.blocks or BLOCKS_DEFAULT
     relay.run(blocks)
     record = _relay_record(relay, config, resolved)
-    head = relay.common_head()
+    head = relay.common_head()  # the head that most nodes have
     report = _report(
         config,
         record,
@@ -274,6 +287,10 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
 
 
 def _relay_record(relay: Relayed, config: SimConfig, resolved: Resolved) -> RunRecord:
+    """Build the record of a finished run. `relay.register` has all mined blocks, and `relay.wires` is the network.
+
+    A block's *slot* is its index in the register, and also in the record. Slot 0 is genesis.
+    """
     record = _new_record(config, resolved.power, by_node=True)
     record.end = max(relay.now, relay.wires.now)
     slots = relay.register.slots
@@ -308,24 +325,25 @@ def _is_by_work(config: SimConfig) -> bool:
     rule = find_protocol(config.protocol).mining_rule(config.parameters)
     if rule is None:
         return bool(config.parameters.get("fork_choice", "heaviest") == "heaviest")
+    # The base class `Rule` compares by work, so a rule does too unless it overrides one of these methods.
     return type(rule).compare is Rule.compare and type(rule).weight is Rule.weight
 
 
 def _relay_violations(relay: Relayed, blocks: int, is_by_work: bool, end: int) -> list[dict[str, Any]]:
     """Check that all blocks were mined and delivered, and that every node follows a heaviest branch."""
-    found = []
-    made = len(relay.sealed_at) - 1
-    if made < blocks:
-        found.append(_violation(_LIVENESS, end, f"{made} of {blocks} blocks were mined"))
-    lacking = relay.wires.incomplete
-    if lacking:
-        found.append(_violation(_LIVENESS, end, f"{lacking} blocks did not reach all nodes"))
+    violations = []
+    mined = len(relay.sealed_at) - 1  # without genesis
+    if mined < blocks:
+        violations.append(_violation(_LIVENESS, end, f"{mined} of {blocks} blocks were mined"))
+    undelivered = relay.wires.incomplete
+    if undelivered:
+        violations.append(_violation(_LIVENESS, end, f"{undelivered} blocks did not reach all nodes"))
     weights = _weights(relay)
-    heads = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
-    behind = len(heads) - heads.count(max(heads))
-    if behind and is_by_work and not lacking:
-        found.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
-    return found
+    head_weights = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
+    behind = len(head_weights) - head_weights.count(max(head_weights))
+    if behind and is_by_work and not undelivered:
+        violations.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
+    return violations
 
 
 def _weights(relay: Relayed) -> list[int]:
@@ -340,6 +358,7 @@ def _weights(relay: Relayed) -> list[int]:
 
 
 def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
+    """Set up voting engines. The workload arrives in `blocks` batches of `items` transactions, `pace` ns apart."""
     load = resolved.scenario.workload
     blocks = config.blocks or BLOCKS_DEFAULT
     items = max(1, load.count // blocks)
@@ -353,10 +372,10 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             degree=config.degree if config.topology == "regular" else 0,
             blocks=blocks,
             items=items,
-            block_items=0,
+            block_items=0,  # the default block size: one batch
             pace=time_for(items, load),
             seed=config.seed,
-            policy="quorum",
+            policy="quorum",  # votes are delivered together once their count reaches a threshold
             kernel=resolved.scenario.kernel,
             faults=config.faults,
             deadline=config.limit,
@@ -366,33 +385,33 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             wrap=None,
         )
     except ConfigError as error:
-        path, _, said = str(error).partition(": ")
-        raise ScenarioError(path, said) from None
+        path, _, message = str(error).partition(": ")
+        raise ScenarioError(path, message) from None
 
 
 def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
     run = _make_voters(resolved, config)
-    found = run.run()
-    record = _votes_record(found, config, resolved.votes.amounts)
-    violations = _vote_violations(run, found)
-    last = found.decisions[-1] if found.decisions else None
+    result = run.run()
+    record = _votes_record(result, config, resolved.votes.amounts)
+    violations = _vote_violations(run, result)
+    last = result.decisions[-1] if result.decisions else None
     report = _report(
         config,
         record,
         violations,
         height=last.number if last else 0,
         head="0x" + last.hash.hex() if last else "",
-        digest=found.digest,
-        events=found.messages,
-        messages=found.sent,
-        bytes=found.bytes,
-        lost=found.lost,
-        misbehaved=found.accusations,
+        digest=result.digest,
+        events=result.messages,
+        messages=result.sent,
+        bytes=result.bytes,
+        lost=result.lost,
+        misbehaved=result.accusations,
     )
     return report, record
 
 
-def _vote_violations(run: EnginesRun, found: EnginesReport) -> list[dict[str, Any]]:
+def _vote_violations(run: EnginesRun, result: EnginesReport) -> list[dict[str, Any]]:
     """Check that final blocks do not conflict and that all transactions are decided."""
     violations = []
     final: dict[int, bytes] = {}
@@ -401,32 +420,37 @@ def _vote_violations(run: EnginesRun, found: EnginesReport) -> list[dict[str, An
             header = node.chain.canonical(number)
             if header is not None and final.setdefault(number, header.hash) != header.hash:
                 violations.append(
-                    _violation(_AGREEMENT, found.virtual_ns, f"height {number} has two conflicting final blocks")
+                    _violation(_AGREEMENT, result.virtual_ns, f"height {number} has two conflicting final blocks")
                 )
                 break
-    if not found.complete:
-        violations.append(_violation(_LIVENESS, found.virtual_ns, "some nodes have not decided all transactions"))
+    if not result.complete:
+        violations.append(_violation(_LIVENESS, result.virtual_ns, "some nodes have not decided all transactions"))
     return violations
 
 
-def _votes_record(found: EnginesReport, config: SimConfig, power: Sequence[int]) -> RunRecord:
-    """Build the record. Times are sorted, so their positions do not identify nodes."""
+def _votes_record(result: EnginesReport, config: SimConfig, power: Sequence[int]) -> RunRecord:
+    """Build the record from the decided blocks.
+
+    `decision.settled` has the sorted times at which nodes finalised a block, but not which node did so when. The record
+    therefore uses a time's rank in place of a node number (`by_node=False`).
+    """
     record = _new_record(config, power, by_node=False)
-    record.end = found.virtual_ns
+    record.end = result.virtual_ns
+    # Genesis. The columns are hash, parent index, height, miner, time, bytes, transactions, work, canonical, final.
     record.blocks.append(BlockRecord("0x" + bytes(32).hex(), UNKNOWN, 0, UNKNOWN, 0, 0, 0, 1, True, True))
     record.reached.append([0] * config.nodes)
-    for place, decision in enumerate(found.decisions, 1):
-        name = "0x" + decision.hash.hex()
-        size = decision.items
+    for index, decision in enumerate(result.decisions, 1):
+        block_hash = "0x" + decision.hash.hex()
+        transactions = decision.items
         record.blocks.append(
-            BlockRecord(name, place - 1, decision.number, UNKNOWN, decision.made, 0, size, 1, True, True)
+            BlockRecord(block_hash, index - 1, decision.number, UNKNOWN, decision.made, 0, transactions, 1, True, True)
         )
         missing = config.nodes - len(decision.settled)
         record.reached.append([*decision.settled, *[NEVER] * missing])
-        record.heads += [HeadChange(time, rank, place, 0) for rank, time in enumerate(decision.settled)]
-        record.finals += [Finality(time, rank, place) for rank, time in enumerate(decision.settled)]
+        record.heads += [HeadChange(time, rank, index, removed=0) for rank, time in enumerate(decision.settled)]
+        record.finals += [Finality(time, rank, index) for rank, time in enumerate(decision.settled)]
     # Every running node has settled on each decision, so the last ranks are those of crashed nodes.
-    record.down = list(range(min((len(each.settled) for each in found.decisions), default=config.nodes), config.nodes))
+    record.down = list(range(min((len(each.settled) for each in result.decisions), default=config.nodes), config.nodes))
     record.heads.sort()
     record.finals.sort()
     return record

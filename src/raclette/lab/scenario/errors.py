@@ -1,7 +1,8 @@
-"""Collection of all errors of a scenario in one pass.
+"""Collection of all errors of a scenario file, so that the user sees them at once.
 
-Each invalid value is removed and the rest is validated again. This stops at a key that others depend on, so that `nodes
-= 0` causes no errors about missing nodes.
+Validation stops early, so each invalid value is removed and the rest is validated again. This ends at a key that others
+depend on, so that `nodes = 0` causes no errors about missing nodes. A `ScenarioError` has the key's `path`, such as
+"faults[2].node", the message in `said`, and further errors in `more`.
 """
 
 import re
@@ -17,54 +18,63 @@ from raclette.primitives.error_collector import TOLD_MAX
 
 # Keys on which the validity of others depends.
 _ROOTS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.name|ledger|variables|liars)\b")
-_PLACE = re.compile(r"(\w+)\[(\d+)\]")
+# The start of a path into a top-level list, such as "faults[2]". The groups are the list's name and the index.
+_LIST_ENTRY = re.compile(r"(\w+)\[(\d+)\]")
 
 
 def all_mistakes(raw: Mapping[str, Any], read: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
-    """Return the errors that `read` raises, in order."""
+    """Return the errors that the validator `read` raises for the parsed TOML `raw`. Stop at `TOLD_MAX` errors."""
     rest: dict[str, Any] = dict(raw)
-    with suppress(ScenarioError):  # so that removing a value does not make its variable unused
+    # Substitute the "$name" variables first. Otherwise removing a value could cause an error about an unused variable.
+    with suppress(ScenarioError):
         rest = fill_in(raw) | {"variables": {}}
     rest = deepcopy(rest)
-    places: dict[str, list[int]] = {key: list(range(len(v))) for key, v in rest.items() if isinstance(v, list)}
-    found: dict[str, ScenarioError] = {}
-    while len(found) < TOLD_MAX:
+    # For each top-level list, the index that each remaining entry has in the file.
+    file_indices: dict[str, list[int]] = {key: list(range(len(v))) for key, v in rest.items() if isinstance(v, list)}
+    errors: dict[str, ScenarioError] = {}
+    while len(errors) < TOLD_MAX:
         try:
             read(rest)
         except ScenarioError as error:
-            here = [error, *error.more]
+            raised = [error, *error.more]
         else:
             break
-        fresh = {told.path: told for each in here if (told := _as_written(each, places)).path not in found}
-        follow = [path for path in fresh if any(known.startswith((f"{path}[", f"{path}.")) for known in found)]
-        found |= {path: told for path, told in fresh.items() if path not in follow}  # skip errors caused by a removal
-        taken = [_take_out(rest, each.path, places) for each in sorted(here, key=_from_behind, reverse=True)]
-        if not fresh or not all(taken) or any(_ROOTS.match(path) for path in fresh):
+        new = {
+            located.path: located for each in raised if (located := _as_written(each, file_indices)).path not in errors
+        }
+        # An error about a table or list from which an invalid value was removed counts as caused by that removal.
+        follow_ups = [path for path in new if any(known.startswith((f"{path}[", f"{path}.")) for known in errors)]
+        errors |= {path: located for path, located in new.items() if path not in follow_ups}
+        removed = [_take_out(rest, each.path, file_indices) for each in sorted(raised, key=_list_index, reverse=True)]
+        if not new or not all(removed) or any(_ROOTS.match(path) for path in new):
             break
-    return list(found.values())
+    return list(errors.values())
 
 
-def _from_behind(error: ScenarioError) -> int:
+def _list_index(error: ScenarioError) -> int:
     """Return the error's list index; removing from the end keeps the other indices valid."""
-    match = _PLACE.match(error.path)
+    match = _LIST_ENTRY.match(error.path)
     return int(match[2]) if match else 0
 
 
-def _as_written(error: ScenarioError, places: Mapping[str, list[int]]) -> ScenarioError:
+def _as_written(error: ScenarioError, file_indices: Mapping[str, list[int]]) -> ScenarioError:
     """Return the error with the list index that it has in the file."""
-    match = _PLACE.match(error.path)
-    if match is None or match[1] not in places or int(match[2]) >= len(places[match[1]]):
+    match = _LIST_ENTRY.match(error.path)
+    if match is None or match[1] not in file_indices or int(match[2]) >= len(file_indices[match[1]]):
         return ScenarioError(error.path, error.said)
-    return ScenarioError(f"{match[1]}[{places[match[1]][int(match[2])]}]{error.path[match.end() :]}", error.said)
+    return ScenarioError(f"{match[1]}[{file_indices[match[1]][int(match[2])]}]{error.path[match.end() :]}", error.said)
 
 
-def _take_out(raw: dict[str, Any], path: str, places: dict[str, list[int]]) -> bool:
-    """Remove the value at `path`, or the table that depends on it. Return whether it existed."""
-    match = _PLACE.match(path)
-    if match and match[1] in places:
-        place = int(match[2])
-        if place < len(raw[match[1]]):  # not yet taken out for another mistake
-            del raw[match[1]][place], places[match[1]][place]
+def _take_out(raw: dict[str, Any], path: str, file_indices: dict[str, list[int]]) -> bool:
+    """Remove the value at `path`, and return whether it existed.
+
+    An entry of a top-level list is removed as a whole. So is a table, if the key is missing or selects its variant.
+    """
+    match = _LIST_ENTRY.match(path)
+    if match and match[1] in file_indices:
+        index = int(match[2])
+        if index < len(raw[match[1]]):  # not yet taken out for another mistake
+            del raw[match[1]][index], file_indices[match[1]][index]
         return True
     name, _, rest = path.partition(".")
     table = raw.get(name)
@@ -75,7 +85,7 @@ def _take_out(raw: dict[str, Any], path: str, places: dict[str, list[int]]) -> b
 
 
 def _choice(name: str) -> str:
-    """Return the table's selecting key."""
+    """Return the key that selects the variant of the top-level table `name`, such as "model" for "network"; or ""."""
     for key, field in Scenario.model_fields.items():
         kind = field.annotation
         if (field.alias or key) == name and isinstance(kind, type) and issubclass(kind, Section):

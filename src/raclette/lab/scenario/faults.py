@@ -1,7 +1,10 @@
 """Parser of a scenario's `[[faults]]`, derived from the dataclasses of `sim.faults`.
 
-Each class is a kind, and its fields are the keys. `lasting` is written `for`. Shares (`_ppm`) and durations (`_ns`) are
-written without the suffix; `node`, `a` and `b` are node numbers. Simulator and testbed use the same plans.
+Each dataclass is a *kind* of fault, and its fields are the TOML keys. The field `lasting` is written `for`. Shares
+(`_ppm`) and durations (`_ns`) are written without the suffix; `node`, `a` and `b` are node numbers. The resulting
+`FaultPlan`s serve both the simulator and the *testbed*, which runs a scenario on real processes.
+
+Each parser takes the TOML `value`, the key's `path` for errors, and the number of `nodes` in the scenario.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -21,16 +24,20 @@ from raclette.sim.faults import FAULTS, Fault
 
 # Fields of integers that count nanoseconds though their names do not say so.
 _TIMES = frozenset({"extra", "fsync", "skew"})
-# Those that may be negative.
+# Fields that may be negative.
 _SIGNED = frozenset({"skew", "drift_ppm"})
 _NODES = frozenset({"node", "a", "b"})
+# Fields of every kind, which `FaultSection` has parsed already.
 _COMMON = frozenset({"at", "lasting"})
 REST = "rest"
 
 
 @dataclass(frozen=True)
 class FaultField:
-    """A key of a kind of fault. `name` is the class' field; `read(value, path, nodes)` raises ScenarioError."""
+    """A TOML `key` of a kind of fault, and the `name` of its field in the dataclass.
+
+    `accepted` describes the valid values for errors. `read(value, path, nodes)` parses one, or raises ScenarioError.
+    """
 
     key: str
     name: str
@@ -42,7 +49,7 @@ class FaultField:
 
 @dataclass(frozen=True)
 class FaultKind:
-    """A kind of fault. `on_processes` is None where it depends on the keys."""
+    """A kind of fault. `on_processes` says whether the testbed can inject it; None if that depends on its values."""
 
     name: str
     summary: str
@@ -52,7 +59,7 @@ class FaultKind:
 
     @property
     def unfolds(self) -> bool:
-        """Whether it affects one node, so that `nodes` expands to several faults."""
+        """Whether a fault of this kind affects a single node, so that the key `nodes` expands to one for each."""
         return "node" in self.keys
 
     @property
@@ -87,52 +94,53 @@ class FaultPlan:
 @lru_cache(maxsize=1)
 def fault_kinds() -> Mapping[str, FaultKind]:
     """Return all kinds by name, in the simulator's order."""
-    found = {}
+    kinds = {}
     for name, cls in FAULTS.items():
+        # The class's docstring becomes the help text, reworded to use the TOML keys.
         summary = " ".join((cls.__doc__ or "").split()).replace("`lasting`", "`for`").replace("` ns", "`")
         keys = _keys(cls)
         for key, field in keys.items():
             summary = summary.replace(f"`{field.name}`", f"`{key}`")
         possible = vars(cls).get("on_processes")
-        found[name] = FaultKind(name, summary, cls, keys, possible if isinstance(possible, bool) else None)
-    return MappingProxyType(found)
+        kinds[name] = FaultKind(name, summary, cls, keys, possible if isinstance(possible, bool) else None)
+    return MappingProxyType(kinds)
 
 
 def _keys(cls: Any) -> dict[str, FaultField]:
     hints = get_type_hints(cls)
-    found = {}
+    keys = {}
     for each in fields(cls):
         if each.name in _COMMON:
             continue
         accepted, read = _reader(each.name, hints[each.name])
         required = each.default is MISSING and each.default_factory is MISSING
         key = each.name.removesuffix("_ppm").removesuffix("_ns")
-        found[key] = FaultField(key, each.name, required, each.default, accepted, read)
-    return found
+        keys[key] = FaultField(key, each.name, required, each.default, accepted, read)
+    return keys
 
 
 def _reader(name: str, hint: Any) -> tuple[str, Callable[[Any, str, int], Any]]:
     """Return a description of the accepted values, and their parser."""
     if name in _NODES:
         return "a node number", _read_node
-    if name == "times":
+    if name == "times":  # a slowdown factor
         return f"an integer from 1 to {SLOWNESS_MAX:,}", _read_times
     if name == "groups":
         return 'groups of nodes: lists of numbers, how many, shares, or "rest"', _read_groups
     if get_origin(hint) is tuple:
         return "a list of node numbers", lambda value, path, nodes: _read_numbers(value, path, nodes)
     if get_origin(hint) is Literal:
-        return " or ".join(f'"{item}"' for item in get_args(hint)), _among(get_args(hint))
+        return " or ".join(f'"{item}"' for item in get_args(hint)), _choice_reader(get_args(hint))
     signed = name in _SIGNED
     if name.endswith("_ppm"):
-        return SHARE_ACCEPTED, _by(lambda value: parse_share(value, negative=signed))
+        return SHARE_ACCEPTED, _reader_from(lambda value: parse_share(value, negative=signed))
     if name in _TIMES or name.endswith("_ns"):
-        return DURATION_ACCEPTED, _by(lambda value: parse_duration(value, negative=signed))
+        return DURATION_ACCEPTED, _reader_from(lambda value: parse_duration(value, negative=signed))
     names = {int: "an integer", bool: "true or false", str: "text"}
-    return names.get(hint, "a value"), _typed(hint, names.get(hint, "a value"))
+    return names.get(hint, "a value"), _type_reader(hint, names.get(hint, "a value"))
 
 
-def _by(parse: Callable[[Any], Any]) -> Callable[[Any, str, int], Any]:
+def _reader_from(parse: Callable[[Any], Any]) -> Callable[[Any, str, int], Any]:
     def read(value: Any, path: str, nodes: int) -> Any:
         try:
             return parse(value)
@@ -142,7 +150,7 @@ def _by(parse: Callable[[Any], Any]) -> Callable[[Any, str, int], Any]:
     return read
 
 
-def _among(choices: Sequence[Any]) -> Callable[[Any, str, int], Any]:
+def _choice_reader(choices: Sequence[Any]) -> Callable[[Any, str, int], Any]:
     def read(value: Any, path: str, nodes: int) -> Any:
         if value not in choices:
             raise ScenarioError(path, f"{quoted(value)}; accepted are {', '.join(map(str, choices))}")
@@ -151,7 +159,7 @@ def _among(choices: Sequence[Any]) -> Callable[[Any, str, int], Any]:
     return read
 
 
-def _typed(hint: Any, name: str) -> Callable[[Any, str, int], Any]:
+def _type_reader(hint: Any, name: str) -> Callable[[Any, str, int], Any]:
     def read(value: Any, path: str, nodes: int) -> Any:
         if type(value) is not hint:
             raise ScenarioError(path, f"{quoted(value)}; accepted is {name}")
@@ -175,7 +183,7 @@ def _read_times(value: Any, path: str, nodes: int) -> int:
 def _read_numbers(value: Any, path: str, nodes: int) -> tuple[int, ...]:
     if not isinstance(value, list) or not value:
         raise ScenarioError(path, f"{quoted(value)}; accepted is a list of node numbers, 0 to {nodes - 1}")
-    return tuple(_read_node(node, f"{path}[{place}]", nodes) for place, node in enumerate(value))
+    return tuple(_read_node(node, f"{path}[{index}]", nodes) for index, node in enumerate(value))
 
 
 def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ...]:
@@ -191,12 +199,12 @@ def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ..
     if len(set(taken)) != len(taken):
         raise ScenarioError(path, "one node is in two groups")
     free = [node for node in range(nodes) if node not in set(taken)]
-    found: list[tuple[int, ...]] = []
-    for place, group in enumerate(value):
-        size = _group_size(group, f"{path}[{place}]", nodes, len(free))
-        found.append(named[place] or tuple(free[:size]))
+    groups: list[tuple[int, ...]] = []
+    for index, group in enumerate(value):
+        size = _group_size(group, f"{path}[{index}]", nodes, len(free))
+        groups.append(named[index] or tuple(free[:size]))
         free = free[size:]
-    return tuple(found)
+    return tuple(groups)
 
 
 def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
@@ -208,7 +216,7 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
     elif isinstance(group, int) and not isinstance(group, bool):
         size = group
     else:
-        share: int = _by(parse_share)(group, path, nodes)
+        share: int = _reader_from(parse_share)(group, path, nodes)
         size = share * nodes // MILLION
     if not 1 <= size <= free:
         raise ScenarioError(path, f"{group!r} is {size} nodes; accepted are 1 to {free}, those that are left")
@@ -218,19 +226,24 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
 def plan_faults(
     faults: Sequence[FaultSection], nodes: int, weights: Sequence[int], groups: Mapping[str, Sequence[int]], seed: int
 ) -> list[FaultPlan]:
-    """Return all faults in order, with `nodes` and `repeat` expanded. Raises ScenarioError."""
+    """Return all faults in order, with `nodes` and `repeat` expanded. Raises ScenarioError.
+
+    `weights` is each node's voting power, to which a selection such as "30%" refers. `groups` are the scenario's named
+    lists of nodes.
+    """
     plans: list[FaultPlan] = []
-    for place, fault in enumerate(faults):
-        path = f"faults[{place}]"
+    for index, fault in enumerate(faults):
+        path = f"faults[{index}]"
         kind = fault_kinds().get(fault.kind)
         if kind is None:
             raise ScenarioError(f"{path}.kind", f"{fault.kind!r} is unknown; {accepted_are(fault.kind, fault_kinds())}")
         values = _read_details(kind, fault, path, nodes)
-        for turn in range(fault.repeat):
-            at = fault.at + turn * fault.every
+        for repetition in range(fault.repeat):
+            at = fault.at + repetition * fault.every
             chosen: tuple[int, ...] = ()
             if fault.nodes is not None:
-                random = Random(seed, STREAM_FAULTS << 32 | place << 16 | turn)
+                # Each repetition of each entry has its own random stream, so that the draws do not affect each other.
+                random = Random(seed, STREAM_FAULTS << 32 | index << 16 | repetition)
                 chosen = choose(
                     fault.nodes,
                     eligible=range(nodes),
@@ -241,20 +254,21 @@ def plan_faults(
                 )
             if fault.nodes is not None and kind.unfolds:
                 for step, node in enumerate(chosen):
-                    own = {**values, "node": node}
-                    plans.append(FaultPlan(fault.kind, at + step * fault.stagger, fault.lasting, own, path))
+                    arguments = {**values, "node": node}
+                    plans.append(FaultPlan(fault.kind, at + step * fault.stagger, fault.lasting, arguments, path))
             elif chosen or fault.nodes is None:  # a share may select no node
-                own = {**values, "nodes": chosen} if chosen else values
-                plans.append(FaultPlan(fault.kind, at, fault.lasting, own, path))
+                arguments = {**values, "nodes": chosen} if chosen else values
+                plans.append(FaultPlan(fault.kind, at, fault.lasting, arguments, path))
     return plans
 
 
 def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -> dict[str, Any]:
-    several = fault.nodes is not None
-    if several and not kind.takes_nodes:
+    """Parse the keys that are specific to the kind (`fault.details`), and return their values by field name."""
+    has_nodes = fault.nodes is not None
+    if has_nodes and not kind.takes_nodes:
         accepted = ", ".join(kind.keys) or "no other key"
         raise ScenarioError(f"{path}.nodes", f"does not apply to {kind.name!r}; accepted with it: {accepted}")
-    if fault.stagger and not (several and kind.unfolds):
+    if fault.stagger and not (has_nodes and kind.unfolds):
         raise ScenarioError(f"{path}.stagger", "does not apply without several nodes, one fault each")
     values = {}
     for key, value in fault.details.items():
@@ -262,12 +276,12 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
             own = [*kind.keys, *(["nodes"] if kind.unfolds else [])]
             accepted = accepted_are(key, ["at", "for", *own, "repeat", "every"])
             raise ScenarioError(f"{path}.{key}", f"unknown for {kind.name!r}; {accepted}")
-        if key == "node" and several:
+        if key == "node" and has_nodes:
             raise ScenarioError(f"{path}.node", "stands beside nodes; accepted is one of the two")
         values[kind.keys[key].name] = kind.keys[key].read(value, f"{path}.{key}", nodes)
-    for key, known in kind.keys.items():
-        if known.required and known.name not in values and not (key == "node" and several):
-            raise ScenarioError(f"{path}.{key}", f"is missing; accepted is {known.accepted}")
+    for key, field in kind.keys.items():
+        if field.required and field.name not in values and not (key == "node" and has_nodes):
+            raise ScenarioError(f"{path}.{key}", f"is missing; accepted is {field.accepted}")
     if not fault.lasting and kind.must_end:
         raise ScenarioError(f"{path}.for", f"is missing; accepted is {DURATION_ACCEPTED}")
     return values

@@ -1,4 +1,8 @@
-"""Notes on settings that had no effect on a run, or not the one that their names suggest."""
+"""Notes on settings that had no effect on a run, or not the one that their names suggest.
+
+The notes are sentences for the reports of scenarios and sweeps. A *row* has the report and metrics of one run by name.
+*Liars* are Byzantine nodes.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -9,7 +13,8 @@ from raclette.lab.scenario.summary import Row
 from raclette.protocols import declaration_of
 from raclette.sim.bad_clients.run_schedule import attacks_of
 
-# Throughput includes the wait for the last transaction, which lowers it by a sixth under a load of so many latencies.
+# Minimum duration of the load, in median latencies. Throughput is measured until the last transaction is executed,
+# about one latency after the load ends, so at this duration it comes out a sixth too low.
 LOAD_LATENCIES_MIN = 5
 
 
@@ -19,38 +24,44 @@ def seed_notes(scenario: Scenario, rows: Sequence[Row]) -> list[str]:
 
 
 def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> list[str]:
-    """Return the notes on a sweep over `keys`. They include what a single run names in its summary."""
+    """Return the notes on a sweep over `keys`, including the warnings that a single run has in its summary instead."""
     from raclette.lab.sweep.results import results_of
 
     return gather([(row, _of_swept_run(scenario, results_of(row))) for scenario, row in runs], keys)
 
 
 def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) -> list[str]:
-    """Return each of the runs' notes once. One that only some have names the first of them, by `keys` and seed."""
+    """Merge the notes of (row, notes) pairs, so that each appears once.
+
+    A note that applies to only some runs also gives their number, and the `keys` and seed of the first.
+    """
     rows_by_note: dict[str, list[Row]] = {}
     for row, notes in runs:
         for note in dict.fromkeys(notes):
             rows_by_note.setdefault(note, []).append(row)
-    found = []
+    merged = []
     for note, rows in rows_by_note.items():
         first = ", ".join(f"{key}={rows[0][key]}" for key in (*keys, "seed"))
         extent = f" This concerns {len(rows):,} of {len(runs):,} runs, first {first}."
-        found.append(note + extent if len(rows) < len(runs) else note)
-    return found
+        merged.append(note + extent if len(rows) < len(runs) else note)
+    return merged
 
 
 def _of_swept_run(scenario: Scenario, row: Row) -> Iterator[str]:
     if row.get("beyond"):
         yield f"The liars exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
+    # Repeat the run's choice of liars and faults, to report any share such as "10%" that selected no node.
     yield from say_empty_shares(resolve_finished(scenario, [row["seed"]]))
     yield from _of_run(scenario, row)
 
 
 def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:
+    # `mischief` counts attacks by malicious clients. A custom ledger's code may no longer be importable by now.
     if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."
     notes = declaration_of(scenario.protocol.name).parameter_notes
     yield from (note for name, note in notes.items() if name in scenario.protocol.parameters)
+    # Only protocols whose miners elect committees have this column.
     if row.get("elections") == 0:
         yield (
             "No committee was elected, so protocol.committee_size did not size any; only the validators of genesis "

@@ -1,8 +1,12 @@
 """Scenarios at instant fidelity: mining attacks without a network, as papers model them.
 
-Three engines represent the pool, the honest miners that hear it first (gamma) and the rest; see `sim.attacks.instant`.
-There is no latency, gossip or transaction, so only the attack causes stale blocks. The report's `attack` has the value
-of a closed form in `published`, if there is one.
+Such a run is a *race* of three groups of miners (`sim.attacks.instant`): the attacking pool, the fraction *gamma* of
+the honest miners that hears the pool first in a tie, and the rest. There is no latency, gossip or transaction, so only
+the attack causes stale blocks. The protocol is `nakamoto` or a *mining rule*: a variant of its fork choice, rewards or
+difficulty. The attacker's share and gamma are in parts per million.
+
+This module validates such a scenario, runs it, and checks the result. The report's `attack` also has the value that a
+paper's formula predicts (`published`), if there is one.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -40,9 +44,9 @@ from raclette.sim.revenue import DIGITS
 from raclette.sim.simulate import SimReport
 
 PROTOCOL = "nakamoto"
-# Keys of a file that mean something here.
+# The top-level scenario keys that apply at instant fidelity, besides "attacker".
 ACCEPTED = ("title", "about", "fidelity", "seeds", "checkers", "metrics", "beyond", "expect", "variables", "protocol")
-# Expected attacker blocks from which a run must have a stale block.
+# If the attacker is expected to find at least this many blocks, a run without a stale block fails `_attacked`.
 AT_STAKE_MIN = 50
 # Parameters of the protocol that mean something without transactions, money and latency.
 PARAMETERS = (
@@ -57,7 +61,7 @@ PARAMETERS = (
     "future_limit_s",
 )
 
-# Those of them that only some rules of difficulty look at.
+# The parameters that only some difficulty rules read, each with those rules.
 _OF_RULES = {
     "minimum_difficulty": ("asert", "rising", "ema", "rising-ema"),
     "half_life_s": ("asert", "rising", "ema", "rising-ema"),
@@ -98,25 +102,25 @@ def check_instant(scenario: Scenario) -> None:
     accepted = [*(key for key in protocol.parameters.names() if key not in Parameters.model_fields), *PARAMETERS]
     for key in scenario.protocol.parameters:
         if key not in accepted:
-            said = "does not apply at instant fidelity" if key in Parameters.model_fields else "unknown key"
-            raise ScenarioError(f"protocol.{key}", f"{said}; accepted are name, {', '.join(accepted)}")
+            message = "does not apply at instant fidelity" if key in Parameters.model_fields else "unknown key"
+            raise ScenarioError(f"protocol.{key}", f"{message}; accepted are name, {', '.join(accepted)}")
     try:
         parse_parameters(protocol.parameters, scenario.protocol.parameters)
-        _world(scenario, scenario.seeds[0])
-    except RuleError:
+        _world(scenario, scenario.seeds[0])  # built only for the errors that this may raise
+    except RuleError:  # a fault in the mining rule's code, not in a key of the scenario
         raise
     except ConfigError as error:
-        path, _, said = str(error).removeprefix("config.").partition(": ")
-        raise ScenarioError(path, said) from None
+        path, _, message = str(error).removeprefix("config.").partition(": ")
+        raise ScenarioError(path, message) from None
     check_rule(scenario.protocol.parameters, "fixed")
-    for place, name in enumerate(scenario.checkers):
+    for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
-                f"checkers[{place}]", f"{name!r} does not apply at instant fidelity; {accepted_are(name, CHECKERS)}"
+                f"checkers[{index}]", f"{name!r} does not apply at instant fidelity; {accepted_are(name, CHECKERS)}"
             )
         if name == DOUBLE_SPEND and scenario.attacker.strategy != "private-chain":
             raise ScenarioError(
-                f"checkers[{place}]",
+                f"checkers[{index}]",
                 f'{name!r} needs payments; accepted with it is attacker.strategy = "private-chain"',
             )
 
@@ -135,21 +139,22 @@ def _world(scenario: Scenario, seed: int, watcher: RaceRecorder | None = None) -
 
 
 def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
-    """Run the scenario at instant fidelity. Raises ConfigError."""
+    """Run the race; return its report and the record of its block tree. Raises ConfigError."""
     scenario, seed = resolved.scenario, resolved.seed
     attacker = scenario.attacker
     recorder = RaceRecorder(seed, attacker.powers, scenario.protocol.name)
     world = _world(scenario, seed, recorder)
     world.run(attacker.blocks)
-    world.finish_attempt()
-    record = recorder.finish(world, world.now - EPOCH)
+    world.finish_attempt()  # plays a double spend that is under way to its end
+    record = recorder.finish(world, world.now - EPOCH)  # the world's clock starts at `EPOCH`
+    # The attacker is recorded as a Byzantine node (a "liar"), with its strategy as the "lie".
     record.liars = {str(ATTACKER): str(attacker.lie)}
     race = Race(attacker, world, record, bool(resolved.beyond))
-    wanted = scenario.checkers or DEFAULT_CHECKERS
-    judged = {name: CHECKERS[name](race) for name in wanted}
-    found = [
+    checker_names = scenario.checkers or DEFAULT_CHECKERS
+    findings = {name: CHECKERS[name](race) for name in checker_names}
+    violations = [
         {"checker": name, "time_ms": record.end // MILLISECOND, "node": -1, "detail": detail}
-        for name, detail in judged.items()
+        for name, detail in findings.items()
         if detail
     ]
     report = SimReport(
@@ -159,16 +164,17 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
         seed=seed,
         network="none",
         fidelity="instant",
-        agreed=not found,
+        agreed=not violations,
         height=race.height,
         head="0x" + world.head.hash.hex(),
         state_root="",
         digest=recorder.digest,
-        violations=found,
-        sometimes={ATTACKED: not judged[ATTACKED]} if ATTACKED in judged else {},
+        violations=violations,
+        # `sometimes` has the checkers that require an event to occur, and whether it did.
+        sometimes={ATTACKED: not findings[ATTACKED]} if ATTACKED in findings else {},
         transactions=0,
         submitted=0,
-        events=world.ledger.blocks,
+        events=world.ledger.blocks,  # this ledger only tracks who mined each block
         virtual_ms=record.end // MILLISECOND,
         events_per_virtual_s=world.ledger.blocks * SECOND // max(1, record.end),
         p50_ms=None,
@@ -193,7 +199,7 @@ class Race:
     attacker: Attacker
     world: InstantWorld
     record: RunRecord
-    beyond: bool
+    beyond: bool  # whether the attacker has more hash power than the protocol tolerates
 
     @property
     def height(self) -> int:
@@ -219,9 +225,9 @@ class Race:
         """Return the report's `attack`: that of `sim.revenue`, plus `gamma` and `published`."""
         blocks = self.record.blocks
         honest = [node for node in range(self.record.nodes) if node != ATTACKER]
-        mine = self._group([ATTACKER], self.revenue)
+        attacker_results = self._group([ATTACKER], self.revenue)
         if self.spends is not None:
-            mine |= self.spends.counts()
+            attacker_results |= self.spends.counts()
         depths = sorted(self.world.reorganisations.items())
         return {
             "height": self.height,
@@ -230,12 +236,13 @@ class Race:
             "gamma": self.attacker.gamma / MILLION,
             "groups": {
                 "honest": self._group(honest, self._revenue_of(range(1, len(GROUPS)))),
-                "attacker": {"lie": str(self.attacker.lie)} | mine,
+                "attacker": {"lie": str(self.attacker.lie)} | attacker_results,
             },
             "published": published(self.attacker) if self.world.mining_rule is None else {},
         }
 
     def _group(self, nodes: list[int], revenue: Fraction) -> dict[str, Any]:
+        """Return the hash share and revenue of these nodes, and their blocks: mined, on the main chain, and stale."""
         power = self.record.power
         theirs = [block for block in self.record.blocks if block.miner in nodes]
         main = sum(1 for block in theirs if block.canonical)
@@ -270,34 +277,43 @@ Judge: TypeAlias = Callable[[Race], str]
 
 
 def _common_prefix(race: Race) -> str:
-    """Check like `CommonPrefix` of `protocols.nakamoto.lab.backbone`."""
-    share = -(-race.attacker.share * 1_000 // MILLION)
-    most = max(PREFIX_MIN, safe_depth(share)) if share <= SHARE_MAX else PREFIX_BEYOND if race.beyond else None
+    """Check that no reorganisation is deeper than the attacker's hash power explains.
+
+    The limit is the depth that such an attacker overtakes once in 10**9 attempts (`safe_depth`). Above `SHARE_MAX`
+    there is no practical one: a fixed limit applies if the protocol's tolerance is exceeded, and otherwise none.
+    `CommonPrefix` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
+    """
+    share = -(-race.attacker.share * 1_000 // MILLION)  # per mille, rounded up
+    limit = max(PREFIX_MIN, safe_depth(share)) if share <= SHARE_MAX else PREFIX_BEYOND if race.beyond else None
     depth = max(race.world.reorganisations, default=0)
-    if most is None or depth <= most:
+    if limit is None or depth <= limit:
         return ""
-    return f"reorganisation of {depth} blocks exceeds the limit of {most}"
+    return f"reorganisation of {depth} blocks exceeds the limit of {limit}"
 
 
 def _chain_quality(race: Race) -> str:
-    """Check like `ChainQuality` of `protocols.nakamoto.lab.backbone`."""
-    others, honest = race.attacker.share, MILLION - race.attacker.share
+    """Check that a minority attacker has no more of the last `STRETCH` blocks than its hash power explains.
+
+    `ChainQuality` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
+    """
+    attacker_share, honest_share = race.attacker.share, MILLION - race.attacker.share
     lowest = race.height - STRETCH
-    if others >= honest or race.height < STRETCH_MIN:
+    if attacker_share >= honest_share or race.height < STRETCH_MIN:
         return ""
-    last = [block for block in race.record.blocks[1:] if block.height > lowest and block.height <= race.height]
-    theirs = sum(1 for block in last if block.canonical and block.miner == ATTACKER)
-    found = sum(1 for block in last if block.miner != ATTACKER)
-    most = most_of_attackers(found, others, honest)
-    if theirs <= most:
+    recent = [block for block in race.record.blocks[1:] if block.height > lowest and block.height <= race.height]
+    theirs = sum(1 for block in recent if block.canonical and block.miner == ATTACKER)
+    mined = sum(1 for block in recent if block.miner != ATTACKER)
+    limit = most_of_attackers(mined, attacker_share, honest_share)
+    if theirs <= limit:
         return ""
     stretch = min(STRETCH, race.height)
-    return f"the attacker has {theirs} of the last {stretch} blocks, at most {most} while the honest found {found}"
+    return f"the attacker has {theirs} of the last {stretch} blocks, at most {limit} while the honest found {mined}"
 
 
 def _fair_share(race: Race) -> str:
     """Check that the attacker's rewards exceed its share by at most `DEVIATIONS` binomial standard deviations."""
     share, height = race.attacker.share, race.height
+    # Both sides of the comparison are in millionths of a block.
     deviation = isqrt(height * share * (MILLION - share))
     if height * (race.revenue * MILLION - share) <= DEVIATIONS * deviation:
         return ""
@@ -334,5 +350,5 @@ CHECKERS: Mapping[str, Judge] = {
     FAIR_SHARE: _fair_share,
     DOUBLE_SPEND: _double_spend,
 }
-# The others ask whether the attack paid, which no protocol promises against.
+# `FAIR_SHARE` and `DOUBLE_SPEND` run only on request: they fail if the attack paid off, which no protocol rules out.
 DEFAULT_CHECKERS = ("common-prefix", "chain-quality", ATTACKED)

@@ -1,4 +1,8 @@
-"""Reading of `network.latencies` from a table of one-way latencies between regions."""
+"""Reading of a scenario's `network.latencies` from a file, such as CSV, of one-way latencies between regions.
+
+`primitives.tables` splits the text into a `Table`. The result is a `Reading`: the parsed `items`, and a `summary` in
+lines that tell the user what was read. `raw` is the scenario's parsed TOML, before validation.
+"""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -13,9 +17,10 @@ from raclette.primitives.text import TextError
 from raclette.store.paths import parse_path
 from raclette.store.table_files import read_table
 
-# From a region, to a region, nanoseconds.
+# (source region, target region, latency in ns)
 Latency = tuple[str, str, int]
 
+# Accepted headings of the source and target columns.
 _FROM, _TO = ("from", "source", "src"), ("to", "target", "destination", "dst")
 _UNITS = ("ns", "us", "ms", "s")
 _KEY = "network.latencies"
@@ -30,59 +35,64 @@ def with_latencies(raw: Mapping[str, Any], folder: Path) -> tuple[Mapping[str, A
     if not isinstance(network, Mapping) or not isinstance(network.get("latencies"), str):
         return raw, []
     try:
-        found = read_table(folder / parse_path(network["latencies"], folder), latencies_in)
+        reading = read_table(folder / parse_path(network["latencies"], folder), latencies_in)
     except OSError as error:
-        said = f"{quoted(network['latencies'])}: {error.strerror}; accepted is a matrix, or the name of a table"
-        raise ScenarioError(_KEY, said) from None
+        message = f"{quoted(network['latencies'])}: {error.strerror}; accepted is a matrix, or the name of a table"
+        raise ScenarioError(_KEY, message) from None
     except ConfigError as error:
         raise ScenarioError(_KEY, str(error)) from None
-    times = {(a, b): time for a, b, time in found.items}
-    listed = list(dict.fromkeys(a for a, _ in times))
-    regions = network.get("regions", listed)
+    times = {(a, b): time for a, b, time in reading.items}
+    file_regions = list(dict.fromkeys(a for a, _ in times))
+    regions = network.get("regions", file_regions)
     if not isinstance(regions, (list, tuple)) or not all(isinstance(region, str) for region in regions):
         raise ScenarioError("network.regions", f"{quoted(regions)}; accepted is a list of names")
-    if unknown := [region for region in regions if region not in listed]:
-        said = f"{network['latencies']} has no region {quoted(unknown[0])}; it has {listing(listed)}"
-        raise ScenarioError(_KEY, said)
-    unused = [region for region in listed if region not in regions]
+    if unknown := [region for region in regions if region not in file_regions]:
+        message = f"{network['latencies']} has no region {quoted(unknown[0])}; it has {listing(file_regions)}"
+        raise ScenarioError(_KEY, message)
+    unused = [region for region in file_regions if region not in regions]
     matrix = [[f"{times[a, b]}ns" for b in regions] for a in regions]
-    summary = found.summary + [f"  not in network.regions, and not used: {listing(unused)}"] * bool(unused)
+    summary = reading.summary + [f"  not in network.regions, and not used: {listing(unused)}"] * bool(unused)
     return {**raw, "network": {**network, "regions": regions, "latencies": matrix}}, summary
 
 
 def latencies_in(text: str) -> Reading[Latency]:
     """Parse one-way latencies: a row for each ordered pair of regions, or a matrix. Raises TextError."""
-    table = parse_table(text, _names_pairs, _is_time)
-    entries = _from_pairs(table) if _names_pairs(table.names) else _from_matrix(table)
-    found = collect(
+    table = parse_table(text, is_header=_has_pair_columns, is_item=_is_time)
+    entries = _from_pairs(table) if _has_pair_columns(table.names) else _from_matrix(table)
+    # `collect` takes (line, key, item), and rejects a pair of regions that has two different latencies. The other
+    # arguments are for its messages and summary.
+    reading = collect(
         "latency value",
         ((line, latency[:2], latency) for line, latency in entries),
         table.remarks,
         lambda latency: f"{latency[0]} to {latency[1]} {show_duration(latency[2])}",
     )
-    pairs = {latency[:2] for latency in found.items}
-    regions = dict.fromkeys(region for latency in found.items for region in latency[:2])
+    pairs = {latency[:2] for latency in reading.items}
+    regions = dict.fromkeys(region for latency in reading.items for region in latency[:2])
     if missing := next(((a, b) for a in regions for b in regions if (a, b) not in pairs), None):
-        said = f"has no latency from {quoted(missing[0])} to {quoted(missing[1])}"
-        raise TextError(f"{said}; accepted is one for each direction, and one within each region")
-    return found
+        message = f"has no latency from {quoted(missing[0])} to {quoted(missing[1])}"
+        raise TextError(f"{message}; accepted is one for each direction, and one within each region")
+    return reading
 
 
-def _names_pairs(names: list[str]) -> bool:
+def _has_pair_columns(names: list[str]) -> bool:
     return any(name in _FROM for name in names) and any(name in _TO for name in names)
 
 
 def _is_time(cell: str) -> bool:
+    """Return whether the cell looks like a duration. The stripped letters are those of ns, us, ms, s and min."""
     return cell.rstrip("numis ").replace(".", "").replace(",", "").isdecimal()
 
 
 def _from_pairs(table: Table) -> Iterator[tuple[int, Latency]]:
+    """Yield (line number, latency) from a table with one row for each ordered pair of regions."""
     source, target = table.column(_FROM), table.column(_TO)
     column, unit = table.column_with_unit(("latency", "delay"), _UNITS)
     if source is None or target is None or column is None:
         raise table.error("no column of one-way latencies; accepted is the header from,to,latency (ms)")
     for row in table.rows:
         with at_line(row.line):
+            # `number` returns the cell's text, with the heading's unit appended if the cell has none.
             time = parse_duration(table.number(row, column, unit))
         yield row.line, (table.cell(row, source), table.cell(row, target), time)
 

@@ -10,7 +10,7 @@ from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import parse_toml
 
 _SUFFIX = ".toml"
-# Miner groups, which the list shows as the nodes of instant fidelity.
+# Number of nodes to list for a scenario at instant fidelity: the attacking pool and two groups of honest miners.
 GROUPS = 3
 
 
@@ -21,8 +21,8 @@ class Entry(NamedTuple):
     title: str
     protocol: str
     nodes: int
-    fidelity: str
-    expect: str
+    fidelity: str  # what is simulated: "full" nodes, only each consensus "engine", or an "instant" mining race
+    expect: str  # the expected result: "holds", or "violates: <checker>"
 
 
 @lru_cache(maxsize=1)
@@ -43,11 +43,12 @@ def library_text(name: str) -> str:
 
 def library() -> list[Entry]:
     """Return all entries, sorted by name."""
-    found = []
+    entries = []
     for name in scenario_names():
         raw = parse_toml(library_text(name))
         protocol = raw.get("protocol", DEFAULT_PROTOCOL)
-        found.append(
+        # The files are not validated here, so the defaults of `Scenario` are repeated.
+        entries.append(
             Entry(
                 name,
                 raw.get("title", ""),
@@ -57,4 +58,4 @@ def library() -> list[Entry]:
                 raw.get("expect", "holds"),
             )
         )
-    return found
+    return entries

@@ -2,6 +2,11 @@
 
 file = open_scenario("flaky-network")
 scenario = read_scenario(file, {"stop.seconds": 30})
+
+A scenario's *fidelity* selects what is simulated, and so which checks apply: whole nodes ("full"), only consensus
+engines ("engine", `check_light`), or a mining race ("instant"). *Liars* are Byzantine nodes, and `beyond` allows more
+of them than the protocol tolerates. A `ScenarioError` has the key's `path` (empty for the whole file), the message in
+`said`, and further errors in `more`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,7 +40,7 @@ from raclette.store.files import visible
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
-# Files suggested if the argument is a folder.
+# Maximum number of files to suggest if the user names a folder.
 SHOWN_MAX = 3
 
 
@@ -60,7 +65,10 @@ class ScenarioFile:
         return " ".join(line.strip("# ") for line in lines).replace("`", "")
 
     def heading(self, title: str, values: Mapping[str, Any]) -> str:
-        """Return the title, or else the name, with the `values` that were set, since it describes only the file."""
+        """Return a report's heading: `title`, or the scenario's name if that is empty.
+
+        A title describes the unchanged file, so the overrides in `values` are appended to it.
+        """
         changed = [
             f"{key}={value}" if isinstance(value, str | int | float) else key
             for key, value in values.items()
@@ -88,13 +96,13 @@ def open_scenario(source: str | Path) -> ScenarioFile:
     if path.is_dir():
         inside = ", ".join(f'"{each}"' for each in visible(path, "*.toml")[:SHOWN_MAX])
         raise ScenarioError("", f"is a folder; {f'did you mean {inside}?' if inside else 'accepted is a file'}", name)
-    beside = [str(each) for each in visible(path.parent, "*.toml")]
+    siblings = [str(each) for each in visible(path.parent, "*.toml")]
     suffixed = f"{path}.toml"
-    question = (
-        f'did you mean "{suffixed}"? ' if suffixed in beside else did_you_mean(name, [*scenario_names(), *beside])
+    suggestion = (
+        f'did you mean "{suffixed}"? ' if suffixed in siblings else did_you_mean(name, [*scenario_names(), *siblings])
     )
     raise ScenarioError(
-        "", f"no such file, and no scenario of the library; {question}all of them: raclette scenarios", name
+        "", f"no such file, and no scenario of the library; {suggestion}all of them: raclette scenarios", name
     )
 
 
@@ -104,29 +112,32 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
     lines = find_lines(file.text)
 
     def placed(error: ScenarioError) -> ScenarioError:
+        """Add file and line to the error. An overridden value is not in the file, and gets line 0 (unknown)."""
         changed = any(error.path == path or error.path.startswith((f"{path}.", f"{path}[")) for path in changes)
         return error.within(file.file, 0 if changed else line_of(lines, error.path))
 
-    found: list[ScenarioError] = []
+    errors: list[ScenarioError] = []
     try:
-        given = with_values(raw, changes)
+        overridden = with_values(raw, changes)
     except ScenarioError as error:
-        found = [error, *error.more]
-        lost = {each.path for each in found}
-        given = with_values(raw, {path: value for path, value in changes.items() if path not in lost})
+        errors = [error, *error.more]
+        # Go on with the valid overrides, so that the file's own errors are reported too.
+        invalid_paths = {each.path for each in errors}
+        overridden = with_values(raw, {path: value for path, value in changes.items() if path not in invalid_paths})
     try:
-        scenario = scenario_from(given, file.folder, beyond=beyond)
+        scenario = scenario_from(overridden, file.folder, beyond=beyond)
     except ScenarioError:
-        found += all_mistakes(given, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
-    if not found:
+        errors += all_mistakes(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
+    if not errors:
         return scenario
-    first, *others = sorted(map(placed, found), key=lambda error: error.line)
+    first, *others = sorted(map(placed, errors), key=lambda error: error.line)
     raise ScenarioError(first.path, first.said, file.file, first.line, others)
 
 
 def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool = False) -> Scenario:
     """Validate a scenario given as a mapping. Raises ScenarioError without file and line."""
     try:
+        # First substitute the "$name" variables, then read the files of latencies and mining policies.
         scenario = Scenario.model_validate(with_policies(with_latencies(fill_in(raw), folder)[0], folder))
     except ValidationError as error:
         raise explain(Scenario, error) from None
@@ -137,16 +148,19 @@ def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool
 
 
 def table_summaries(raw: Mapping[str, Any], folder: Path) -> list[str]:
-    """Return what is read from the files of latencies and links that a valid scenario names."""
-    filled, found = with_latencies(fill_in(raw), folder)
+    """Return lines that tell the user what was read from a valid scenario's files of latencies and links."""
+    filled, summaries = with_latencies(fill_in(raw), folder)
     topology = filled.get("topology")
     if isinstance(topology, Mapping) and topology.get("file"):
-        found += read_edges(folder / parse_path(topology["file"], folder)).summary
-    return found
+        summaries += read_edges(folder / parse_path(topology["file"], folder)).summary
+    return summaries
 
 
 def check(scenario: Scenario, folder: Path = Path()) -> None:
-    """Check names, references between tables and the simulator's limits. Raises ScenarioError."""
+    """Check names, references between tables and the simulator's limits. Raises ScenarioError.
+
+    `resolve` draws the liars and faults of a seed, and `refuse_beyond` rejects liars that exceed the protocol's bound.
+    """
     if scenario.fidelity == "instant":
         check_instant(scenario)
         refuse_beyond(resolve(scenario, scenario.seeds[0]))
@@ -163,16 +177,17 @@ def check(scenario: Scenario, folder: Path = Path()) -> None:
     except ScenarioError:
         raise
     except ConfigError as error:
-        path, _, said = str(error).partition(": ")
-        raise ScenarioError(path if said else "", said or path) from None
+        # The simulator's errors have the form "key: message", or are a bare message.
+        path, _, message = str(error).partition(": ")
+        raise ScenarioError(path if message else "", message or path) from None
 
 
 def _check_metrics(scenario: Scenario) -> None:
     try:
         check_metrics(scenario.metrics, race=scenario.fidelity == "instant")
     except ConfigError as error:
-        path, _, said = str(error).partition(": ")
-        raise ScenarioError(path, said) from None
+        path, _, message = str(error).partition(": ")
+        raise ScenarioError(path, message) from None
 
 
 def explain(model: type[BaseModel], error: ValidationError) -> ScenarioError:
@@ -182,10 +197,11 @@ def explain(model: type[BaseModel], error: ValidationError) -> ScenarioError:
 
 
 def _explain(model: type[BaseModel], detail: ErrorDetails) -> tuple[str, str]:
+    """Return the key path and the message for one of pydantic's errors."""
     location = detail["loc"]
     path = join("", location)
     context = detail.get("ctx", {})
-    if detail["type"] == KEYED:
+    if detail["type"] == KEYED:  # raised by a table's own validator through `section.wrong`
         return join(path, [context["key"]]), context["said"]
     if detail["type"] == "extra_forbidden":
         return path, f"unknown key; {accepted_are(str(location[-1]), _keys(model, location[:-1]))}"

@@ -1,4 +1,10 @@
-"""The metrics of a run: name, unit and definition of each. `simulation-metrics.md` is generated from this table."""
+"""The metrics of a run: name, unit and definition of each. `simulation-metrics.md` is generated from this table.
+
+Metrics are computed from a run's *report* (its totals, as JSON) and its *record* (the timeline of blocks and
+transactions, in ns). The *fidelity* says what ran: whole nodes, only consensus engines, or, if "instant", a mining
+*race* between an attacker and honest miners. A wait is *censored* if the run ended before it did. *Liars* are Byzantine
+nodes. A *term* is the period of one validator set, and its last block is the *border*.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -18,11 +24,11 @@ Measure: TypeAlias = Callable[[Report, RunRecord], float | None]
 
 @dataclass(frozen=True)
 class Metric:
-    """One number of a run.
+    """The definition of one number that is measured in a run.
 
-    `name` is for programs and files, `called` for people. `meaning` says what it counts, `excludes` what it does not.
-    `of` returns None where the run has no measurement. `runs` says which runs can have one: those of nodes, races at
-    instant fidelity, or both.
+    `name` is its identifier, and `called` its label for people. `meaning` says what it counts, `excludes` what it does
+    not. `of(report, record)` computes it, or returns None if the run has no measurement. `runs` says which runs can
+    have it: those with a network of nodes, races, or both.
     """
 
     name: str
@@ -48,7 +54,7 @@ def _of_whole_nodes(of: Measure) -> Measure:
 
 
 def _of_all_blocks(of: Measure) -> Measure:
-    """Restrict a measure to records that have all blocks."""
+    """Restrict a measure to records that also have the proposed blocks that did not reach the chain."""
     return lambda report, record: of(report, record) if record.has_all_blocks else None
 
 
@@ -67,10 +73,11 @@ def _stale(report: Report, record: RunRecord) -> int:
 
 
 def _made(report: Report, record: RunRecord) -> int:
+    """Count the blocks whose fate is known: those on the chain, and the stale ones."""
     return len(measures.decided_blocks(record))
 
 
-def _deepest(report: Report, record: RunRecord) -> float | None:
+def _deepest_reorg(report: Report, record: RunRecord) -> float | None:
     return max((change.removed for change in record.heads if record.honest[change.node]), default=None)
 
 
@@ -82,20 +89,22 @@ def _liars_blocks(report: Report, record: RunRecord) -> float | None:
 def _per_block(key: Literal["messages", "bytes"]) -> Measure:
     def of(report: Report, record: RunRecord) -> float | None:
         if record.traffic:
-            found = measures.traffic_per_block(record)
-            return None if found is None else found[("messages", "bytes").index(key)]
-        # Only totals are known, and the block relay has none.
+            per_block = measures.traffic_per_block(record)
+            return None if per_block is None else per_block[("messages", "bytes").index(key)]
+        # Only the whole run's totals are known, so a warm-up cannot be left out. Proof of work at engine fidelity does
+        # not count traffic at all.
         return _ratio(sum(report[key].values()), report["height"]) if report[key] and not record.warm_up else None
 
     return of
 
 
 def _group(report: Report, name: str = "attacker") -> Mapping[str, Any]:
+    """Return a race's results for the "attacker" or the "honest" miners. "found" counts all blocks that they mined."""
     group: Mapping[str, Any] = report["attack"]["groups"][name]
     return group
 
 
-def _lost(name: str) -> Measure:
+def _stale_percent(name: str) -> Measure:
     return lambda report, _: _ratio(_group(report, name)["stale"], _group(report, name)["found"], 100)
 
 
@@ -125,7 +134,9 @@ def _propagation(percent: int) -> Measure:
     return lambda _, record: _ms(measures.propagation(record, percent))
 
 
+# The `excludes` of a metric that covers the whole run.
 _WHOLE_RUN = "nothing"
+# The lines of an entry: name, label and unit; what it counts; what it excludes; its function and, optionally, `runs`.
 _ALL = (
     Metric(
         "height", "blocks on the shortest chain", "blocks",
@@ -206,7 +217,7 @@ _ALL = (
         "deepest-reorg", "deepest reorganisation", "blocks",
         "most blocks that an honest node reverted at once",
         _WHOLE_RUN,
-        _deepest, "both",
+        _deepest_reorg, "both",
     ),
     Metric(
         "propagation-p50", "time until half of the nodes have a block", "ms",
@@ -298,13 +309,13 @@ _ALL = (
         "attacker-stale", "attacker's stale rate", "%",
         "the attacker's blocks that are not on the chain",
         _WHOLE_RUN,
-        _lost("attacker"), "races",
+        _stale_percent("attacker"), "races",
     ),
     Metric(
         "honest-stale", "honest miners' stale rate", "%",
         "honest blocks that are not on the chain",
         _WHOLE_RUN,
-        _lost("honest"), "races",
+        _stale_percent("honest"), "races",
     ),
     Metric(
         "success-rate", "success rate of double spends", "0 to 1",
@@ -332,6 +343,7 @@ _ALL = (
     ),
 )  # fmt: skip
 METRICS: Mapping[str, Metric] = {metric.name: metric for metric in _ALL}
+# For each rate, the counts of trials and hits from which its confidence interval over several seeds is computed.
 _COUNTS = {"stale-rate": ("blocks-made", "stale-blocks"), "success-rate": ("attempts", "successes")}
 
 
@@ -343,13 +355,13 @@ def metrics_of(*, race: bool) -> list[str]:
 def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
     """Raise ConfigError for a metric that is unknown or does not apply."""
     known = metrics_of(race=race)
-    for place, name in enumerate(names):
+    for index, name in enumerate(names):
         if name not in METRICS:
             hint = did_you_mean(name, known)
-            raise ConfigError(f"metrics[{place}]: {name!r} is unknown; {hint}accepted are {', '.join(known)}")
+            raise ConfigError(f"metrics[{index}]: {name!r} is unknown; {hint}accepted are {', '.join(known)}")
         if name not in known:
             where = "at instant fidelity" if race else 'without fidelity = "instant"'
-            raise ConfigError(f"metrics[{place}]: {name!r} does not apply {where}; accepted are {', '.join(known)}")
+            raise ConfigError(f"metrics[{index}]: {name!r} does not apply {where}; accepted are {', '.join(known)}")
 
 
 def measure(

@@ -1,4 +1,7 @@
-"""The files that a scenario names: latencies, links, mining policies and contracts."""
+"""The files that a scenario names: latencies, links, mining policies and contracts.
+
+Callers hash these files, to detect an edit between the runs of one measurement.
+"""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -11,15 +14,20 @@ from raclette.store.paths import parse_path
 
 
 def named_files(raw: Mapping[str, Any], scenario: Scenario, folder: Path) -> set[Path]:
-    """Return the absolute paths of the regular files that `scenario`, which was read from `raw`, depends on."""
-    filled, folder = fill_in(raw), folder.resolve()
-    places = [
+    """Return the absolute paths of the regular files that `scenario`, which was read from `raw`, depends on.
+
+    `raw` is the parsed TOML. It is needed because validation replaces the name of a latency file with its contents.
+    Relative names start at `folder`.
+    """
+    filled, folder = fill_in(raw), folder.resolve()  # `fill_in` substitutes the "$name" variables
+    # (table, key in it that may name a file). A "liars" table describes Byzantine nodes, and may name a mining policy.
+    file_keys = [
         (filled.get("network"), "latencies"),
         (filled.get("topology"), "file"),
         (filled.get("attacker"), "policy"),
         *((liar, "file") for liar in filled.get("liars", ())),
     ]
-    names = [table.get(key) for table, key in places if isinstance(table, Mapping)]
+    names = [table.get(key) for table, key in file_keys if isinstance(table, Mapping)]
     paths = [folder / parse_path(name, folder) for name in names if name and isinstance(name, str)]
     paths += [file_of(contract.code, folder) for contract in scenario.workload.contracts.values()]
     return {path for path in paths if path.is_file()}

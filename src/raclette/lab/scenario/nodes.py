@@ -1,6 +1,8 @@
-"""Seeded selection of nodes, and distribution of hash power and stake.
+"""Seeded selection of a scenario's nodes, and distribution of hash power and stake among *owners* (nodes or accounts).
 
-Each draw has its own random stream, so that adding a fault does not change the liars.
+Each draw has its own random stream, so that adding a fault does not change the liars (Byzantine nodes). Amounts are
+relative integers, computed in fixed point so that all machines agree. `groups` are the scenario's named lists of nodes,
+and `path` is the scenario key to name in an error.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,12 +15,13 @@ from raclette.lab.scenario.values import MILLION
 from raclette.primitives.randomness import Random
 from raclette.sim import fixed_point
 
-# Streams of draws. Power shares its stream with the benchmark's, so that both give a node the same part.
+# Ids of the random streams. The benchmark draws hash power from the same stream, so that a node gets the same share.
 STREAM_POWER, STREAM_STAKE, STREAM_LIARS, STREAM_FAULTS = 6, 11, 12, 13
 # Exponents and shapes are rounded to thousandths.
 _MILLI = 1_000
+# The integer that stands for an amount of 1 in Pareto and normal distributions.
 _UNIT = 1_000_000
-# A sum of so many uniform numbers has the variance of one such number's range squared (Irwin and Hall).
+# A sum of 12 uniform draws from a range is nearly normal, with the range's width as standard deviation (Irwin-Hall).
 _IRWIN_HALL = 12
 
 
@@ -31,7 +34,11 @@ def choose(
     random: Random,
     path: str,
 ) -> tuple[int, ...]:
-    """Return the selected nodes among `eligible`, ascending; a share counts `weights`. Raises ScenarioError."""
+    """Return the selected nodes among `eligible`, ascending. Raises ScenarioError.
+
+    `choice` is a tuple of nodes, a group's name, a number of nodes to draw, or a `Portion`. A portion takes nodes in
+    random order, skipping each that would bring their `weights` above that share (ppm) of the eligible total.
+    """
     if isinstance(choice, tuple):
         return _named(choice, eligible, path)
     if isinstance(choice, str):
@@ -39,26 +46,26 @@ def choose(
             known = ", ".join(groups) or "none is defined in [groups]"
             raise ScenarioError(path, f"there is no group {choice!r}; accepted are {known}")
         return _named(groups[choice], eligible, path)
-    order = random.sample(eligible, len(eligible))
+    shuffled = random.sample(eligible, len(eligible))
     if isinstance(choice, Portion):
-        total, held, found = sum(weights[node] for node in eligible), 0, []
-        for node in order:
-            if not weights[node] and choice < MILLION:  # it would fit into every share
+        total, held, selected = sum(weights[node] for node in eligible), 0, []
+        for node in shuffled:
+            if not weights[node] and choice < MILLION:  # a weightless node would fit any share; only 100 % takes it
                 continue
             if (held + weights[node]) * MILLION <= choice * total:
                 held += weights[node]
-                found.append(node)
-        return tuple(sorted(found))
+                selected.append(node)
+        return tuple(sorted(selected))
     if choice > len(eligible):
         raise ScenarioError(path, f"{choice} nodes; accepted are at most {len(eligible)}")
-    return tuple(sorted(order[:choice]))
+    return tuple(sorted(shuffled[:choice]))
 
 
 def _named(nodes: Sequence[int], eligible: Sequence[int], path: str) -> tuple[int, ...]:
-    for place, node in enumerate(nodes):
+    for index, node in enumerate(nodes):
         if node not in eligible:
             accepted = f"{eligible[0]} to {eligible[-1]}" if eligible else "none"
-            raise ScenarioError(f"{path}[{place}]", f"there is no such node {node}; accepted are {accepted}")
+            raise ScenarioError(f"{path}[{index}]", f"there is no such node {node}; accepted are {accepted}")
     return tuple(sorted(nodes))
 
 
@@ -74,9 +81,10 @@ def divide(
         return _by_shares(how.shares, count, groups, path)
     if how.kind == "zipf":
         exponent = round(how.exponent * _MILLI)
-        largest = fixed_point.log2(count)
+        log_count = fixed_point.log2(count)
+        # 1000 * (count / rank) ** how.exponent. The second argument of `exp2` scales its result.
         amounts = [
-            fixed_point.exp2((largest - fixed_point.log2(rank)) * exponent // _MILLI, _MILLI)
+            fixed_point.exp2((log_count - fixed_point.log2(rank)) * exponent // _MILLI, _MILLI)
             for rank in range(1, count + 1)
         ]
         random.shuffle(amounts)
@@ -87,6 +95,7 @@ def divide(
         return tuple(amounts)
     if how.kind == "pareto":
         shape = round(how.shape * _MILLI)
+        # The arguments are the minimum, the shape as numerator and denominator, and a uniform draw.
         return tuple(fixed_point.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
     if how.kind == "normal":
         span = max(1, how.deviation)
@@ -108,6 +117,7 @@ def power_notes(scenario: Scenario) -> list[str]:
 
 
 def _by_quantiles(how: Distribution) -> bool:
+    """Return whether amounts follow Pareto quantiles instead of draws. That needs a finite mean: a shape above 1."""
     return how.kind == "pareto" and how.sampling == "quantiles" and round(how.shape * _MILLI) > _MILLI
 
 
@@ -117,8 +127,10 @@ def _pareto_masses(shape: int, count: int) -> list[int]:
     The largest k owners together have (k / count) ** (1 - 1 / shape) of the whole: the law's Lorenz curve.
     """
     scale = _UNIT * count * shape // (shape - _MILLI)  # the smallest mass is at least about `_UNIT`
-    held = [fixed_point.exp2(fixed_point.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)]
-    return [more - less for less, more in pairwise([0, *held])]
+    cumulative = [
+        fixed_point.exp2(fixed_point.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)
+    ]
+    return [more - less for less, more in pairwise([0, *cumulative])]
 
 
 def _by_shares(
@@ -136,7 +148,10 @@ def _by_shares(
 
 
 def set_shares(amounts: Sequence[int], wanted: Sequence[tuple[Sequence[int], int]], path: str) -> tuple[int, ...]:
-    """Rescale exactly, so that each group has its share (ppm), split equally, and other owners keep their ratios."""
+    """Rescale `amounts` exactly, so that each (owners, share in ppm) of `wanted` holds that share of the total.
+
+    A group splits its share equally, and all other owners keep their ratios. Raises ScenarioError.
+    """
     taken = [owner for owners, _ in wanted for owner in owners]
     if len(set(taken)) != len(taken):
         raise ScenarioError(path, "one node is in two groups")
@@ -144,10 +159,11 @@ def set_shares(amounts: Sequence[int], wanted: Sequence[tuple[Sequence[int], int
     rest = sum(amount for owner, amount in enumerate(amounts) if owner not in set(taken))
     if together > MILLION or (together < MILLION and not rest):
         raise ScenarioError(path, f"the shares make {together / 10_000:g}%; accepted is what leaves 100% in all")
+    # The new total is MILLION * base * scale. Every group's size divides `scale`, so nothing is rounded.
     scale = lcm(*(len(owners) for owners, _ in wanted if owners), 1)
     base = rest or 1
-    found = [amount * (MILLION - together) * scale for amount in amounts]
+    rescaled = [amount * (MILLION - together) * scale for amount in amounts]
     for owners, share in wanted:
         for owner in owners:
-            found[owner] = share * base * scale // len(owners)
-    return tuple(found)
+            rescaled[owner] = share * base * scale // len(owners)
+    return tuple(rescaled)

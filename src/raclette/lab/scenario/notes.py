@@ -1,4 +1,9 @@
-"""One-line notes for reports: defaults that change a result, and measurements that do not support one."""
+"""One-line notes for a scenario's report: defaults that affect the results, and warnings about weak measurements.
+
+Which notes apply depends on the *fidelity*: "full" simulates whole nodes, "engine" only their consensus state machines,
+and "instant" a mining race without a network. A protocol that `seals` uses proof of work. The *warm-up* is the
+beginning of a run, which metrics leave out.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -26,7 +31,7 @@ def network_notes(scenario: Scenario) -> list[str]:
         return []
     relays_blocks = scenario.fidelity == "engine" and declaration_of(scenario.protocol.name).seals
     matters = {
-        "ports": network.model != "constant" or network.bandwidth > 0,
+        "ports": network.model != "constant" or network.bandwidth > 0,  # 0 is unlimited
         "delays": _has_random_delays(network) and not relays_blocks,
         "relay": relays_blocks,
     }
@@ -43,18 +48,19 @@ def _has_random_delays(network: Network) -> bool:
 
 def default_notes(scenario: Scenario) -> list[str]:
     """Return a line for each default that can change this scenario's results, with the setting that undoes it."""
-    found = [*network_notes(scenario), *power_notes(scenario), *stake_notes(scenario)]
+    lines = [*network_notes(scenario), *power_notes(scenario), *stake_notes(scenario)]
+    # `stop.warm_up` is what the file sets, and `scenario.warm_up` the value in effect.
     if scenario.stop.warm_up is None and scenario.warm_up.time:
-        found.append(
+        lines.append(
             f"Metrics leave out a warm-up of {show_duration(scenario.warm_up.time)}; stop.warm_up = 0 includes it."
         )
     if (
         scenario.fidelity == "engine"
         and "difficulty_rule" not in scenario.protocol.parameters
-        and _rule(scenario) == "fixed"
+        and _difficulty_rule(scenario) == "fixed"
     ):
-        found.append('The difficulty is fixed; protocol.difficulty_rule = "ema" (or "asert") adapts it.')
-    return found
+        lines.append('The difficulty is fixed; protocol.difficulty_rule = "ema" (or "asert") adapts it.')
+    return lines
 
 
 def process_notes(scenario: Scenario) -> list[str]:
@@ -64,39 +70,45 @@ def process_notes(scenario: Scenario) -> list[str]:
 
 
 def mining_notes(scenario: Scenario) -> list[str]:
-    """Return how real miners differ from simulated ones, which have the hash power that the difficulty presumes."""
+    """Return a warning for real miners: unlike simulated ones, their hash power need not match the difficulty."""
     pace = "Processes mine at their machine's speed, so their blocks may come at another pace than simulated ones."
     return [pace] if declaration_of(scenario.protocol.name).seals else []
 
 
 def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:
-    """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs."""
-    found = default_notes(scenario)
-    is_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
+    """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs.
+
+    Each entry of `metrics` has the "mean", and the number of "runs" that measured the metric.
+    """
+    lines = default_notes(scenario)
+    has_many_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
     if (
-        is_stale
+        has_many_stale
         and scenario.fidelity != "instant"
         and scenario.stop.warm_up is None
-        and _rule(scenario) not in ("", "fixed")
+        and _difficulty_rule(scenario) not in ("", "fixed")
     ):
-        found.append(
+        lines.append(
             "The difficulty adapts to the stale blocks for several half-lives, and the stale rate with it; set "
             'stop.warm_up, or protocol.difficulty_rule = "fixed".'
         )
     if partial := [f"{name} ({entry['runs']})" for name, entry in metrics.items() if entry["runs"] < runs]:
-        found.append(f"Measured in only some of {runs} runs, so possibly too favourable: {', '.join(partial)}.")
+        lines.append(f"Measured in only some of {runs} runs, so possibly too favourable: {', '.join(partial)}.")
     if missing := [name for name in scenario.metrics if name not in metrics]:
-        found.append(f"Censored or not measured in every run: {', '.join(missing)}.")
+        lines.append(f"Censored or not measured in every run: {', '.join(missing)}.")
+    # An empty `scenario.metrics` asks for all metrics. A warm-up is a tuple of time and blocks, so `any` means not 0.
     has_no_interval = "block-interval" in missing if scenario.metrics else "block-interval" not in metrics
     if has_no_interval and scenario.stop.warm_up is not None and any(scenario.stop.warm_up):
-        found.append("Fewer than two blocks follow the warm-up; shorten stop.warm_up or lengthen the run.")
-    return found
+        lines.append("Fewer than two blocks follow the warm-up; shorten stop.warm_up or lengthen the run.")
+    return lines
 
 
-def _rule(scenario: Scenario) -> str:
+def _difficulty_rule(scenario: Scenario) -> str:
     """Return the difficulty rule in effect; empty if the protocol has none."""
-    given, model = scenario.protocol.parameters, find_protocol(scenario.protocol.name).parameters
+    parameters, model = scenario.protocol.parameters, find_protocol(scenario.protocol.name).parameters
     if "difficulty_rule" not in model.model_fields:
         return ""
-    usual = default_rule(given) if scenario.fidelity == "engine" else model.model_fields["difficulty_rule"].default
-    return str(given.get("difficulty_rule", usual))
+    default = (
+        default_rule(parameters) if scenario.fidelity == "engine" else model.model_fields["difficulty_rule"].default
+    )
+    return str(parameters.get("difficulty_rule", default))

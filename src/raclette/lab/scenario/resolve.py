@@ -1,4 +1,10 @@
-"""Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike."""
+"""Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike.
+
+*Liars* are Byzantine nodes, and a *lie* is their behaviour. They are *beyond* if they exceed what the protocol
+tolerates. *Voters* are the nodes that vote or mine; the observers come after them. Voting power is hash power if the
+protocol `seals` (uses proof of work), and otherwise stake or *seats*, the integer weights of validators. Each of
+`scenario.changes` starts a *term* with a new validator set. The *testbed* runs a scenario on real processes.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -20,7 +26,7 @@ from raclette.sim.config import SimConfig, Workload, planned_terms
 from raclette.sim.liars import LiarSpec, find_liar
 from raclette.sim.voting_power import VotingPower, voting_power
 
-# A liar's parameter may be written without the unit in its name, and then with a unit of its own.
+# Nanoseconds for each suffix of a liar's parameter. A file may write `delay = "300ms"` in place of `delay_ms = 300`.
 _UNITS: Mapping[str, int] = {"_ms": MILLISECOND, "_s": SECOND, "_ns": 1}
 
 
@@ -46,16 +52,17 @@ class Resolved:
 
 def resolve(scenario: Scenario, seed: int) -> Resolved:
     """Make all random choices. Raises ScenarioError, but not for `beyond`: see `refuse_beyond`."""
-    if wrong := unknown_protocol(scenario.protocol.name):
-        raise ScenarioError("protocol.name", wrong)
+    if problem := unknown_protocol(scenario.protocol.name):
+        raise ScenarioError("protocol.name", problem)
     if scenario.fidelity == "instant":
         return _resolve_race(scenario, seed)
     power, stake = _divide_hash_power(scenario, seed), divide_stake(scenario, seed)
     votes = _votes(scenario, seed, power, stake)
     members = _choose_liars(scenario, seed, votes.amounts)
-    wanted = [(members[i], group.power) for i, group in enumerate(scenario.liars) if group.power is not None]
-    if wanted:
-        power = set_shares(power, wanted, "liars")
+    # A group of liars may set its own share of the hash power, which changes everyone's voting power.
+    power_shares = [(members[i], group.power) for i, group in enumerate(scenario.liars) if group.power is not None]
+    if power_shares:
+        power = set_shares(power, power_shares, "liars")
         votes = _votes(scenario, seed, power, stake)
     liars = {
         node: _spec(group, scenario.protocol.name, f"liars[{i}]")
@@ -77,7 +84,10 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
 
 
 def is_code_found(scenario: Scenario) -> bool:
-    """Return whether protocol and ledger are found. A notebook may show a result after it has left their folder."""
+    """Return whether protocol and ledger can be loaded.
+
+    Custom ones may be gone when a notebook displays an earlier result after changing its working directory.
+    """
     return not (unknown_protocol(scenario.protocol.name) or unknown_ledger(scenario.ledger))
 
 
@@ -104,7 +114,8 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
         nodes=scenario.nodes,
         observers=scenario.observers,
         parameters=scenario.protocol.parameters,
-        # Voters beyond `workload.accounts` get the malicious clients' accounts; further ones do not matter.
+        # Node i votes with account i. Malicious clients (`mischief`) add accounts after the workload's, which may thus
+        # belong to voters. More of them than there are nodes cannot affect the voting power.
         workload=Workload(mischief=min(scenario.workload.mischief, scenario.nodes)),
         real_keys=scenario.machine.real_keys,
         changes=tuple(entry.change for entry in scenario.changes),
@@ -113,7 +124,8 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
 
 def _votes(scenario: Scenario, seed: int, power: tuple[int, ...], stake: tuple[int, ...]) -> VotingPower:
     """Return the voting power under this hash power and stake."""
-    # Rounding to wei can push an exact tenth above "10%". Only voters with accounts outside `stake` need that unit.
+    # Prefer the exact relative amounts, since rounding to wei can push an exact tenth above "10%". Wei are needed only
+    # if some voters' accounts are outside `stake`, so that all balances have the same unit.
     balances = stake if len(stake) >= scenario.nodes - scenario.observers else in_wei(stake)
     config = replace(_consensus_config(scenario), seed=seed, hash_shares=power, accounts=len(stake), balances=balances)
     try:
@@ -128,9 +140,9 @@ def _beyond(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> s
     if scenario.changes:
         return too_many_in_terms(protocol.name, liars, _seats_by_term(scenario))
     if votes.unit == "seats":
-        if max(votes.amounts) > 1:
+        if max(votes.amounts) > 1:  # weighted validators: count seats, as for a single term
             return too_many_in_terms(protocol.name, liars, [dict(enumerate(votes.amounts))])
-        voters = sum(votes.amounts)
+        voters = sum(votes.amounts)  # only nodes with a seat vote
     return too_many(protocol.name, liars, voters, votes.amounts, protocol.parameters)
 
 
@@ -138,8 +150,8 @@ def _empty_shares(scenario: Scenario, members: list[tuple[int, ...]], faults: tu
     """Return the shares of liars and faults that select no node, by their keys."""
     planned = {plan.path for plan in faults}
     empty = {f"liars[{i}]": group.nodes for i, group in enumerate(scenario.liars) if not members[i]}
-    for place, fault in enumerate(scenario.faults):
-        if (path := f"faults[{place}]") not in planned:
+    for index, fault in enumerate(scenario.faults):
+        if (path := f"faults[{index}]") not in planned:
             empty[path] = fault.nodes
     return {f"{path}.nodes": int(choice) for path, choice in empty.items() if isinstance(choice, Portion)}
 
@@ -149,25 +161,27 @@ def _seats_by_term(scenario: Scenario) -> list[Mapping[int, int]]:
     try:
         return [term.seats for term in planned_terms(_consensus_config(scenario))]
     except ConfigError as error:
-        path, _, said = str(error).partition(": ")
+        path, _, message = str(error).partition(": ")
         raise (
-            ScenarioError(path, said) if path.startswith("changes") else ScenarioError("protocol", str(error))
+            ScenarioError(path, message) if path.startswith("changes") else ScenarioError("protocol", str(error))
         ) from None
 
 
 def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
-    """Resolve instant fidelity, which has one liar and no random choices."""
+    """Resolve instant fidelity: a mining race without random choices, whose only liar is the attacking pool, node 0."""
     attacker = scenario.attacker
     pool, *groups = attacker.powers
     power = (pool, *(each for each in groups if each))
     beyond = too_many(scenario.protocol.name, (0,), len(power), power)
+    # The empty tuples are the stake and the faults.
     return Resolved(scenario, seed, power, (), {0: attacker.lie}, (), beyond, VotingPower("hash power", power))
 
 
 def refuse_beyond(resolved: Resolved) -> None:
-    """Raise ScenarioError if the liars exceed the protocol's bound and `beyond` is not set.
+    """Raise ScenarioError if the liars exceed the protocol's bound and the scenario does not allow that by `beyond`.
 
-    Liars that exceed it only through unequal stakes or seats run, and are reported: releases up to 0.21 accept them.
+    If they exceed it only because stakes or seats are unequal, the run goes ahead and its report says so. This keeps
+    scenarios valid that releases up to 0.21 accept.
     """
     if resolved.beyond and not resolved.scenario.beyond and not _is_tolerated_with_equal_votes(resolved):
         seed = f" under seed {resolved.seed}" if len(resolved.scenario.seeds) > 1 else ""
@@ -180,6 +194,7 @@ def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:
     scenario, seed = resolved.scenario, resolved.seed
     if resolved.votes.unit == "hash power":
         return False
+    # Choose the liars again with equal weights, which is what `_divide_hash_power` returns without mining.
     groups = _choose_liars(scenario, seed, _divide_hash_power(scenario, seed))
     equal = (1,) * (scenario.nodes - scenario.observers) + (0,) * scenario.observers
     return not _beyond(scenario, [node for group in groups for node in group], VotingPower(amounts=equal))
@@ -190,14 +205,14 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
     voters = scenario.nodes - scenario.observers
     seals = find_protocol(scenario.protocol.name).seals
     taken: set[int] = set()
-    found = []
-    for place, group in enumerate(scenario.liars):
-        path = f"liars[{place}]"
+    members = []
+    for index, group in enumerate(scenario.liars):
+        path = f"liars[{index}]"
         if group.power is not None and not seals:
             raise ScenarioError(f"{path}.power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
         named = isinstance(group.nodes, (tuple, str))
         eligible = range(scenario.nodes) if named else [node for node in range(voters) if node not in taken]
-        random = Random(seed, STREAM_LIARS << 32 | place)
+        random = Random(seed, STREAM_LIARS << 32 | index)  # a separate stream for each group
         nodes = choose(
             group.nodes, eligible=eligible, weights=power, groups=scenario.groups, random=random, path=f"{path}.nodes"
         )
@@ -205,16 +220,16 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
             both = min(taken.intersection(nodes))
             raise ScenarioError(f"{path}.nodes", f"node {both} lies already; accepted is one lie for each node")
         taken.update(nodes)
-        found.append(nodes)
+        members.append(nodes)
     if len(taken) >= scenario.nodes:
         raise ScenarioError("liars", "every node lies; accepted is at least one honest node")
-    return found
+    return members
 
 
 def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
     """Return the lie with its parameters as integers in the units of their names."""
     try:
-        kind = find_liar(group.kind, protocol, "")
+        kind = find_liar(group.kind, protocol, path="")
     except ConfigError as error:
         raise ScenarioError(f"{path}.kind", str(error).removeprefix(": ")) from None
     values: dict[str, Any] = {}
@@ -225,10 +240,10 @@ def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
             raise ScenarioError(f"{path}.{key}", str(error)) from None
         values[name] = number
     try:
-        kind.read(values, "")
+        kind.read(values, path="")  # only validates; an error reads ".key: message"
     except ConfigError as error:
-        key, _, said = str(error).removeprefix(".").partition(": ")
-        raise ScenarioError(f"{path}.{key}", said) from None
+        key, _, message = str(error).removeprefix(".").partition(": ")
+        raise ScenarioError(f"{path}.{key}", message) from None
     return LiarSpec.of(group.kind, **values)
 
 

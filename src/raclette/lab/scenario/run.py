@@ -1,4 +1,9 @@
-"""Execution of a scenario's seeds, and their combined verdict. An exception is a violation and is not retried."""
+"""Execution of a scenario's seeds, and their combined verdict. An exception is a violation and is not retried.
+
+The *fidelity* selects the simulator: whole nodes ("full"), only consensus engines ("engine", also called *light*), or a
+mining *race* without a network ("instant"). *Checkers* watch a run and report violations; a violation's node or time is
+-1 if it has none. A run is *beyond* if its Byzantine nodes exceed what the protocol tolerates.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -27,20 +32,20 @@ from raclette.sim.measured_code import measured_code
 from raclette.sim.record import RunRecord
 from raclette.sim.simulate import Simulation
 
-# Checkers' names for runs that did not end: what was raised, or that their process died.
+# Stand-ins for a checker's name in the violation of a run that raised an exception, or whose process died.
 EXCEPTION, WORKER_DIED = "exception", "worker-died"
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """Result of one seed: `SimReport.to_json()`, metrics by name, the record if requested, and its summary."""
+    """The result of running a scenario under one seed."""
 
     seed: int
-    report: dict[str, Any]
+    report: dict[str, Any]  # totals and violations, from `SimReport.to_json()`
     metrics: dict[str, float]
-    record: RunRecord | None = None
-    course: RunAnalysis = field(default_factory=RunAnalysis)
-    # The result of `committees_of`.
+    record: RunRecord | None = None  # the timeline of blocks and transactions, if requested
+    course: RunAnalysis = field(default_factory=RunAnalysis)  # a summary of the record, kept even without it
+    # For JSON: "holders" where stake draws committees, "committees" where mining elects them; otherwise empty.
     committees: dict[str, Any] = field(default_factory=dict)
 
     @property
@@ -51,12 +56,13 @@ class Outcome:
     @property
     def violations(self) -> list[dict[str, Any]]:
         """What the checkers found."""
-        found: list[dict[str, Any]] = self.report["violations"]
-        return found
+        violations: list[dict[str, Any]] = self.report["violations"]
+        return violations
 
     @property
     def numbers(self) -> dict[str, float]:
         """The metrics, and the number of `elections` where mining elects committees."""
+        # A "day" is one committee's period of office. That of day 1 comes from genesis, and is not elected.
         days = [day["day"] for day in self.committees.get("committees", ())]
         return self.metrics | ({"elections": max(days) - 1} if days else {})
 
@@ -75,46 +81,50 @@ def run_seed(
 
     With whole nodes, `log` receives every entry, `before` the new simulation and `after` the finished one.
     """
+    # Called only for its check that any loaded custom code still matches its files.
     measured_code([scenario.protocol.name], [scenario.ledger])
-    resolved = resolve(scenario, seed)
+    resolved = resolve(scenario, seed)  # draws hash power, stake, Byzantine nodes and faults
     refuse_beyond(resolved)
-    kept: RunRecord | None
+    run_record: RunRecord | None
     try:
         if scenario.fidelity == "engine":
-            found, kept = run_light(resolved)
+            result, run_record = run_light(resolved)
         elif scenario.fidelity == "instant":
-            found, kept = run_instant(resolved)
+            result, run_record = run_instant(resolved)
         else:
             simulation = Simulation(to_config(resolved, folder), log, record=True, warm_up=scenario.warm_up)
             if before is not None:
                 before(simulation)
-            found, kept = simulation.run(), simulation.record
+            result, run_record = simulation.run(), simulation.record
             if after is not None:
                 after(simulation)
     except ConfigError:
         raise
     except Exception as error:
         return _broken(scenario, seed, EXCEPTION, f"{type(error).__name__}: {error}")
-    if found.agreed and not found.height:
-        nothing = {
+    if result.agreed and not result.height:
+        no_progress = {
             "checker": Progress.name,
-            "time_ms": found.virtual_ms,
+            "time_ms": result.virtual_ms,
             "node": -1,
             "detail": "no block was ever made",
         }
-        found = replace(found, agreed=False, violations=[nothing])
-    report = found.to_json()
-    if kept is not None and resolved.beyond:
-        kept.conditions.caveats.append(resolved.beyond)
+        result = replace(result, agreed=False, violations=[no_progress])
+    report = result.to_json()
+    if run_record is not None and resolved.beyond:
+        run_record.conditions.caveats.append(resolved.beyond)
     race = scenario.fidelity == "instant"
-    metrics = measure(scenario.metrics, report, kept, race=race) if kept is not None else {}
-    course = follow(kept) if kept is not None and not race else RunAnalysis()
-    committees = committees_of(kept) if kept is not None else {}
-    return Outcome(seed, report, metrics, kept if record else None, course, committees)
+    metrics = measure(scenario.metrics, report, run_record, race=race) if run_record is not None else {}
+    course = follow(run_record) if run_record is not None and not race else RunAnalysis()
+    committees = committees_of(run_record) if run_record is not None else {}
+    return Outcome(seed, report, metrics, run_record if record else None, course, committees)
 
 
 def check_start(resolved: Resolved, folder: Path = Path()) -> None:
-    """Build a run without starting it, which is too costly for every reading of a file. Raises ConfigError."""
+    """Build a run without starting it, to find errors of its setup. Raises ConfigError.
+
+    This is separate from validation because it is too costly to do whenever a file is read.
+    """
     if resolved.scenario.fidelity == "engine":
         prepare_light(resolved)
     elif resolved.scenario.fidelity == "full":
@@ -166,43 +176,45 @@ def run_scenario(
 ) -> list[Outcome]:
     """Run all seeds in `jobs` processes, calling `progress` after each; return them in order. Raises ConfigError."""
     outcomes: dict[int, Outcome] = {}
+    # `each_run` checks this fingerprint around every run, so that all seeds use the same code.
     code = measured_code([scenario.protocol.name], [scenario.ledger])
     for job, result in each_run(code, run_job, [Job(scenario, seed, folder, record) for seed in scenario.seeds], jobs):
-        found = outcomes[job.seed] = outcome_of(job, result)
+        outcome = outcomes[job.seed] = outcome_of(job, result)
         if progress is not None:
-            progress(found)
+            progress(outcome)
     return [outcomes[seed] for seed in scenario.seeds]
 
 
 def as_expected(scenario: Scenario, outcomes: Sequence[Outcome]) -> bool:
     """Return whether exactly the checkers in `Scenario.expect` failed."""
-    found = {violation["checker"] for outcome in outcomes for violation in outcome.violations}
-    return found == set(scenario.expected_violations)
+    failed = {violation["checker"] for outcome in outcomes for violation in outcome.violations}
+    return failed == set(scenario.expected_violations)
 
 
 def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[str, Any]:
     """Return the results for JSON. `runs` has all reports; a single run's keys are also at the top level."""
     single = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
     first, race = outcomes[0].report, scenario.fidelity == "instant"
-    why = next((found for o in outcomes if (found := resolve(scenario, o.seed).beyond)), "")
+    beyond_reason = next((reason for o in outcomes if (reason := resolve(scenario, o.seed).beyond)), "")
     metrics = summarise([outcome.metrics for outcome in outcomes])
+    # For some mining attacks a paper's formula predicts a metric. Show that value beside the measured one.
     for metric, value in first.get("attack", {}).get("published", {}).items():
         if metric in metrics:
             metrics[metric]["published"] = value
     digests = "".join(outcome.report["digest"] for outcome in outcomes)
-    idle = seed_notes(scenario, [outcome.numbers | outcome.report for outcome in outcomes])
+    setting_notes = seed_notes(scenario, [outcome.numbers | outcome.report for outcome in outcomes])
     return single | {
         "scenario": name,
         "title": scenario.title,
-        "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),
-        "notes": [*idle, *notes(scenario, metrics, len(outcomes))],
+        "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),  # summary sentences
+        "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],
         "protocol": scenario.protocol.name,
         "ledger": first["ledger"] if race else scenario.ledger,
         "nodes": first["nodes"] if race else scenario.nodes,
         "network": first["network"],
         "fidelity": scenario.fidelity,
-        "beyond": bool(why),
-        "beyond_why": why,
+        "beyond": bool(beyond_reason),
+        "beyond_why": beyond_reason,
         "seeds": [outcome.seed for outcome in outcomes],
         "agreed": all(outcome.agreed for outcome in outcomes),
         "expect": scenario.expect,

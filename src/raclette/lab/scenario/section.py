@@ -1,4 +1,4 @@
-"""Base class of a scenario's tables, and errors that carry a key path."""
+"""Base class of the TOML tables of a scenario file, and errors that carry the path of the invalid key."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Self
@@ -8,7 +8,7 @@ from pydantic_core import PydanticCustomError
 
 from raclette.primitives.errors import ConfigError
 
-# Type of the errors made by `wrong`; their context carries the path below the table.
+# Pydantic's error type for the errors of `wrong`. Their context has the key's path, relative to its table.
 KEYED = "keyed"
 
 
@@ -21,8 +21,8 @@ class ScenarioError(ConfigError):
     def __init__(
         self, path: str, said: str, file: str = "", line: int = 0, more: "Sequence[ScenarioError]" = ()
     ) -> None:
-        place = f"{file}:{line}: " if file and line else f"{file}: " if file else ""
-        super().__init__("\n".join([f"{place}{path}: {said}" if path else f"{place}{said}", *map(str, more)]))
+        location = f"{file}:{line}: " if file and line else f"{file}: " if file else ""
+        super().__init__("\n".join([f"{location}{path}: {said}" if path else f"{location}{said}", *map(str, more)]))
         self.path, self.line = path, line
         self.said = said
         self.more = tuple(more)
@@ -33,7 +33,7 @@ class ScenarioError(ConfigError):
 
 
 def wrong(key: str, said: str) -> PydanticCustomError:
-    """Create an error about `key` of the table that is being validated."""
+    """Create the error that a validator raises about `key` of its table, with the message `said`."""
     return PydanticCustomError(KEYED, "{said}", {"key": key, "said": said})
 
 
@@ -49,14 +49,16 @@ def as_tuple(value: Any) -> Any:
     return tuple(as_tuple(item) for item in value) if isinstance(value, list) else value
 
 
+# Annotation for tuple fields: TOML gives lists, which strict validation would reject.
 Tuple = BeforeValidator(as_tuple)
 
 
 class Section(BaseModel):
-    """A table of the file. Immutable, nothing unknown, no silent conversion ("5" is not 5).
+    """A table of the file. It is immutable, rejects unknown keys, and converts no types ("5" is not 5).
 
-    `choice` names the key that decides which others mean something, `belong` says which; text in the table's place is
-    short for that key alone (`network = "wan"`).
+    A table with variants sets `choice` to the key that selects the variant, such as "model" in `[network]`. `belong`
+    maps each variant to the other keys that it accepts. A string in place of the table sets only the selecting key:
+    `network = "wan"` means `network = { model = "wan" }`.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True, populate_by_name=True)

@@ -1,4 +1,9 @@
-"""Estimates of metrics over the seeds of a scenario, each by the estimator that fits its kind."""
+"""Estimates of metrics over the seeds of a scenario, each by the estimator that fits its kind.
+
+An `Estimate` is a value with its 95 % confidence interval. A *share* is a proportion of hits among trials, such as
+stale blocks among all blocks. `metrics.py` defines the metrics. In a mining attack, "share" is the attacker's fraction
+of the hash power, "revenue" its fraction of the rewards, and "success-rate" that of its double spends that succeed.
+"""
 
 from collections.abc import Mapping, Sequence
 from math import inf
@@ -8,7 +13,7 @@ from raclette.lab.report.statistics import Estimate, mean, mean_count, mean_shar
 
 Row: TypeAlias = Mapping[str, Any]
 
-# Metrics that are shares of counted trials, with the value that stands for all trials.
+# Metrics that are shares, each with its scale: 100 for a percentage, 1 for a fraction.
 _SHARES = {
     "stale-rate": 100,
     "liars-blocks": 100,
@@ -17,7 +22,7 @@ _SHARES = {
     "success-rate": 1,
     "revenue": 1,
 }
-# Counts that are 0 in most runs if their event is rare.
+# Counts of events that may be rare. `mean_count` gives them an interval even if every run counted 0.
 _COUNTS = frozenset(
     {
         "stale-blocks",
@@ -30,13 +35,15 @@ _COUNTS = frozenset(
         "double-spends-both-stayed",
     }
 )
-# Ranges of other metrics; those not listed are never negative, unless a run shows it.
+# Possible (minimum, maximum) of other metrics, to which intervals are clipped. An unlisted metric is clipped at 0,
+# unless a run measured a negative value.
 _RANGES = {
     "share": (0.0, 1.0),
     "gain": (-100.0, inf),
     "slippage": (-inf, 100.0),
     "trades.slippage_percent": (-inf, 100.0),
 }
+# Prefix of a flattened report's columns about the "attacker" and the "honest" miners.
 _GROUPS = "attack.groups."
 
 
@@ -58,10 +65,11 @@ def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
         return _share(metric, rows).scaled(_SHARES[metric])
     if metric in _COUNTS:
         return mean_count(values)
-    found = mean(values)
+    estimate = mean(values)
     if metric == "gain" and (of_revenue := _gain(rows)) is not None:
-        found = found._replace(low=of_revenue.low, high=of_revenue.high) if found.has_interval else found
-    return found.within(*_RANGES.get(metric, (0.0 if min(values) >= 0 else -inf, inf)))
+        # The gain is a linear function of the revenue, so it takes its interval from that share's.
+        estimate = estimate._replace(low=of_revenue.low, high=of_revenue.high) if estimate.has_interval else estimate
+    return estimate.within(*_RANGES.get(metric, (0.0 if min(values) >= 0 else -inf, inf)))
 
 
 def _with_success_rate(row: Row) -> Row:
@@ -96,19 +104,20 @@ def _counts(metric: str, row: Row) -> tuple[float, float] | None:
 def _trials(metric: str, row: Row) -> float | None:
     """Return about how many trials a run's share rests on, or None if the row does not tell."""
     made, stale = row.get("blocks-made"), row.get("stale-blocks")
-    chain = row.get("height") if made is None or stale is None else made - stale
-    found: float | None
+    chain_length = row.get("height") if made is None or stale is None else made - stale
+    trials: float | None
     if metric == "success-rate":
-        found = row.get("attempts")
+        trials = row.get("attempts")
     elif metric == "stale-rate":
-        found = made or chain
+        trials = made or chain_length
     elif metric in ("attacker-stale", "honest-stale"):
-        found = row.get(f"{_GROUPS}{metric.removesuffix('-stale')}.found")
-        if found is None and (made or chain) and (power := row.get("share")) is not None:
-            found = (made or chain) * (power if metric == "attacker-stale" else 1 - power)
+        # The trials are the blocks that the group mined ("found"). Without that count, estimate them by hash power.
+        trials = row.get(f"{_GROUPS}{metric.removesuffix('-stale')}.found")
+        if trials is None and (made or chain_length) and (power := row.get("share")) is not None:
+            trials = (made or chain_length) * (power if metric == "attacker-stale" else 1 - power)
     else:
-        found = chain
-    return found
+        trials = chain_length
+    return trials
 
 
 def _gain(rows: Sequence[Row]) -> Estimate | None:
@@ -116,7 +125,7 @@ def _gain(rows: Sequence[Row]) -> Estimate | None:
     power = rows[0].get("share")
     if not power or any(row.get("share") != power or row.get("revenue") is None for row in rows):
         return None
-    return _share("revenue", rows).scaled(100 / power, -100)
+    return _share("revenue", rows).scaled(100 / power, offset=-100)  # 100 * (revenue / power - 1)
 
 
 def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
@@ -127,11 +136,11 @@ def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
     """
     from raclette.lab.scenario.metrics import METRICS  # that module re-exports this function
 
-    found = {}
+    summaries = {}
     for name, metric in METRICS.items():
         if (estimate := over_seeds(name, runs)) is not None:
             values = [run[name] for run in runs if run.get(name) is not None]
-            found[name] = {
+            summaries[name] = {
                 "unit": metric.unit,
                 "mean": round(estimate.value, 6),
                 "ci95": round(max(estimate.high - estimate.value, estimate.value - estimate.low), 6),
@@ -141,4 +150,4 @@ def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
                 "max": max(values),
                 "runs": len(values),
             }
-    return found
+    return summaries

@@ -1,4 +1,8 @@
-"""Line numbers of a scenario's keys, and substitution of variables and `--set` values before validation."""
+"""Line numbers of a scenario's keys, and substitution of variables and `--set` values before validation.
+
+`raw` is the parsed TOML of a scenario file, and a *path* names a key in it, such as "faults[2].node". A file may define
+values in `[variables]`, and refer to them as "$name".
+"""
 
 import re
 from collections.abc import Container, Mapping
@@ -14,12 +18,14 @@ from raclette.protocols import known_protocol
 
 # Longest file read: the library's largest is about 3 KB.
 FILE_BYTES_MAX = 1_048_576
+# One part of a path: a key (group 1), or an index in brackets (group 2).
 _PART = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
+# A line "[table]" or "[[table]]". Group 1 is the second opening bracket, if any, and group 2 the name.
 _HEADER = re.compile(r"\s*\[(\[?)([^\[\]]+)\]\]?\s*(?:#.*)?")
 _KEY = re.compile(r"\s*([A-Za-z0-9_.-]+|\"[^\"]*\")\s*=")
-# The keys of a file, as written.
+# The top-level keys, as a file spells them.
 KEYS = tuple(field.alias or name for name, field in Scenario.model_fields.items())
-# Keys of instant fidelity alone: elsewhere a variable may be called so.
+# Keys that exist only with fidelity = "instant" (mining races). Other scenarios may use these names for variables.
 _INSTANT_KEYS = frozenset({"attacker"})
 
 
@@ -34,7 +40,7 @@ def parse(text: str, file: str) -> dict[str, Any]:
 def find_lines(text: str) -> dict[str, int]:
     """Map the path of each table and key to its line, from 1. Keys inside values are not found."""
     lines: dict[str, int] = {}
-    counts: dict[str, int] = {}
+    last_indices: dict[str, int] = {}
     table = ""
     for number, line in enumerate(text.splitlines(), 1):
         header = _HEADER.fullmatch(line)
@@ -43,8 +49,8 @@ def find_lines(text: str) -> dict[str, int]:
             name = ".".join(part.strip().strip('"') for part in header[2].split("."))
             table = name
             if header[1]:
-                counts[name] = counts.get(name, -1) + 1
-                table = f"{name}[{counts[name]}]"
+                last_indices[name] = last_indices.get(name, -1) + 1
+                table = f"{name}[{last_indices[name]}]"
             lines.setdefault(table, number)
         elif key:
             lines.setdefault(join(table, [key[1].strip('"')]), number)
@@ -66,6 +72,7 @@ def split(path: str) -> list[str | int]:
     parts: list[str | int] = []
     for match in _PART.finditer(path):
         parts.append(int(match[2]) if match[2] else int(match[1]) if match[1].isdigit() and parts else match[1])
+    # `finditer` skips malformed text, so check that the parts give the path again, with ".2" written as "[2]".
     if not parts or join("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
         raise ScenarioError(path, "is no path; accepted is a key as stop.seconds or faults[2].node")
     return parts
@@ -82,7 +89,7 @@ def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, 
     mistakes = []
     for path, value in values.items():
         try:
-            _put(changed, _place_of(path, keys, changed), value, path)
+            _put(changed, _resolve_path(path, keys, changed), value, path)
         except ScenarioError as error:
             mistakes.append(error)
     if mistakes:
@@ -91,7 +98,8 @@ def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, 
     return changed
 
 
-def _place_of(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> list[str | int]:
+def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> list[str | int]:
+    """Return the full path of an override, which may name a key, a variable or a protocol parameter, in that order."""
     parts, variables = split(path), raw.get("variables", {})
     if parts[0] in keys:
         return parts
@@ -100,17 +108,17 @@ def _place_of(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> list[
     if path in _parameters_of(raw):
         return ["protocol", path]
     names = _names(variables)
-    inside = [f"{key}.{path}" for key in keys if isinstance(raw.get(key), Mapping) and path in raw[key]]
-    question = f'did you mean "{inside[0]}"? ' if inside else ""
-    question = question or did_you_mean(path, names) or did_you_mean(str(parts[0]), keys)
+    nested_matches = [f"{key}.{path}" for key in keys if isinstance(raw.get(key), Mapping) and path in raw[key]]
+    suggestion = f'did you mean "{nested_matches[0]}"? ' if nested_matches else ""
+    suggestion = suggestion or did_you_mean(path, names) or did_you_mean(str(parts[0]), keys)
     defined = f"variables are {', '.join(names)}" if names else "no variable is defined in [variables]"
-    raise ScenarioError(path, f"is no key and no variable; {question}keys are {', '.join(keys)}; {defined}")
+    raise ScenarioError(path, f"is no key and no variable; {suggestion}keys are {', '.join(keys)}; {defined}")
 
 
 def _parameters_of(raw: Mapping[str, Any]) -> Container[str]:
     """Return the names of the parameters of the scenario's protocol; none if that is unknown."""
-    given = raw.get("protocol", {})
-    protocol = known_protocol(str(given.get("name", DEFAULT_PROTOCOL) if isinstance(given, Mapping) else given))
+    section = raw.get("protocol", {})
+    protocol = known_protocol(str(section.get("name", DEFAULT_PROTOCOL) if isinstance(section, Mapping) else section))
     return () if protocol is None else protocol.parameters.model_fields
 
 
@@ -124,26 +132,27 @@ def _is_in(tree: Any, parts: list[str | int]) -> bool:
 
 def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) -> None:
     """Set the value, creating missing tables; list indices must exist."""
-    place: Any = tree
+    container: Any = tree
     for depth, part in enumerate(parts):
-        last = depth == len(parts) - 1
-        if isinstance(place, list):
-            if not isinstance(part, int) or part >= len(place):
-                accepted = f"[0] to [{len(place) - 1}]" if place else "none: the list is empty"
+        is_last = depth == len(parts) - 1
+        if isinstance(container, list):
+            if not isinstance(part, int) or part >= len(container):
+                accepted = f"[0] to [{len(container) - 1}]" if container else "none: the list is empty"
                 raise ScenarioError(path, f"{join('', parts[:depth])} is a list; accepted are places {accepted}")
-        elif not isinstance(place, dict) or isinstance(part, int):
+        elif not isinstance(container, dict) or isinstance(part, int):
             raise ScenarioError(path, f"{join('', parts[:depth])} is no {'list' if isinstance(part, int) else 'table'}")
-        elif not last and not isinstance(place.get(part), (dict, list)):
-            short = _choice(part) if depth == 0 else ""
-            place[part] = {short: place[part]} if short and part in place else {}
-        if last:
-            place[part] = value
+        elif not is_last and not isinstance(container.get(part), (dict, list)):
+            # Expand a shorthand such as `network = "wan"` to `{ model = "wan" }`, so that its value is not lost.
+            selecting_key = _choice(part) if depth == 0 else ""
+            container[part] = {selecting_key: container[part]} if selecting_key and part in container else {}
+        if is_last:
+            container[part] = value
         else:
-            place = place[part]
+            container = container[part]
 
 
 def _choice(key: str) -> str:
-    """Return the key that a string in place of this table sets."""
+    """Return the key that a string in place of the top-level table `key` sets ("model" for "network"), or ""."""
     field = next(field for name, field in Scenario.model_fields.items() if (field.alias or name) == key)
     kind = field.annotation
     return kind.choice if isinstance(kind, type) and issubclass(kind, Section) else ""
@@ -166,10 +175,11 @@ def fill_in(raw: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _filled(value: Any, path: str, variables: Mapping[str, Any], used: set[str]) -> Any:
+    """Substitute the variables in `value` recursively, and add their names to `used`."""
     if isinstance(value, Mapping):
         return {key: _filled(part, join(path, [key]), variables, used) for key, part in value.items()}
     if isinstance(value, list):
-        return [_filled(part, join(path, [place]), variables, used) for place, part in enumerate(value)]
+        return [_filled(part, join(path, [index]), variables, used) for index, part in enumerate(value)]
     if not isinstance(value, str) or not value.startswith("$"):
         return value
     known = _names(variables)
@@ -183,10 +193,10 @@ def _filled(value: Any, path: str, variables: Mapping[str, Any], used: set[str])
 
 def _names(variables: Any, prefix: str = "") -> dict[str, Any]:
     """Return the variables by dotted name."""
-    found: dict[str, Any] = {}
+    flattened: dict[str, Any] = {}
     for name, value in variables.items() if isinstance(variables, Mapping) else ():
         if isinstance(value, Mapping):
-            found |= _names(value, f"{prefix}{name}.")
+            flattened |= _names(value, f"{prefix}{name}.")
         else:
-            found[f"{prefix}{name}"] = value
-    return found
+            flattened[f"{prefix}{name}"] = value
+    return flattened

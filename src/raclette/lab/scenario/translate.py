@@ -1,4 +1,10 @@
-"""Translation of a resolved scenario into a `SimConfig`."""
+"""Translation of a scenario into the simulator's `SimConfig`, and checks that the simulator can run it.
+
+A `Resolved` is a scenario with the random choices of one seed made: hash power, stake, faults and *liars* (Byzantine
+nodes). Its `beyond` is not empty if the liars exceed what the protocol tolerates. The *fidelity* "full" simulates whole
+nodes, and "engine" only their consensus state machines. `folder` is the base of relative file names. `model.py`
+describes each setting.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -34,7 +40,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
     """Build the simulator's configuration. Raises ScenarioError."""
     scenario = resolved.scenario
     stop, machine = scenario.stop, scenario.machine
-    seals = find_protocol(scenario.protocol.name).seals
+    uses_mining = find_protocol(scenario.protocol.name).seals
     plan = plan_of(scenario, folder)
     return SimConfig(
         protocol=scenario.protocol.name,
@@ -52,7 +58,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         workload=with_calls(workload(scenario.workload), plan),
         faults=tuple(plan.fault for plan in resolved.faults),
         liars=dict(resolved.liars),
-        hash_shares=resolved.power if seals else (),
+        hash_shares=resolved.power if uses_mining else (),
         checkers=scenario.checkers,
         duration=stop.seconds,
         blocks=stop.blocks,
@@ -93,8 +99,8 @@ def _table(network: Network) -> RegionTable:
         overhead_ms=_milliseconds(network.overhead),
         download=network.download,
         upload=network.upload,
-        share=(1,) * len(network.regions),
-        fixed=network.spread == "exact",
+        share=(1,) * len(network.regions),  # by default, all regions get the same share of the nodes
+        fixed=network.spread == "exact",  # otherwise latencies are drawn at random
     )
 
 
@@ -115,9 +121,9 @@ def topology_name(scenario: Scenario, folder: Path) -> str:
         except ConfigError as error:
             raise ScenarioError("topology.file", str(error)) from None
     if topology.kind == "regular" and (topology.degree >= nodes or nodes * topology.degree % 2):
-        said = f"no graph has {topology.degree} neighbours for each of {nodes} nodes"
+        message = f"no graph has {topology.degree} neighbours for each of {nodes} nodes"
         accepted = f"2 to {nodes - 1}" + (", even, because the number of nodes is odd" if nodes % 2 else "")
-        raise ScenarioError("topology.degree", f"{said}; accepted are {accepted}")
+        raise ScenarioError("topology.degree", f"{message}; accepted are {accepted}")
     return topology.kind
 
 
@@ -140,9 +146,10 @@ def plan_of(scenario: Scenario, folder: Path) -> Plan:
     """Plan the contracts and their calls. Raises ScenarioError."""
     load = scenario.workload
     for key in ("contracts", "calls"):
+        # Contracts are optional in some ledgers, so ask whether the ledger has them with that option switched on.
         if key in load.model_fields_set and not traits_of(scenario.ledger, {CONTRACTS: True}).contracts:
-            said = f'does not apply with ledger = "{scenario.ledger}"; accepted with it is "evm" or "community"'
-            raise ScenarioError(f"workload.{key}", said)
+            message = f'does not apply with ledger = "{scenario.ledger}"; accepted with it is "evm" or "community"'
+            raise ScenarioError(f"workload.{key}", message)
     count = load.count if "count" in load.model_fields_set else None
     return make_plan(load.contracts, load.calls, count, load.accounts, folder)
 
@@ -158,7 +165,7 @@ def time_for(items: int, load: Workload) -> int:
 
 
 def slowness(written: tuple[int, ...], nodes: int) -> tuple[int, ...]:
-    """Return one factor per node, or () if all are 0."""
+    """Expand the file's CPU slowdown factors to one for each node. Return () if all are 0, which turns them off."""
     if not any(written):
         return ()
     return written * nodes if len(written) == 1 else written
@@ -167,8 +174,8 @@ def slowness(written: tuple[int, ...], nodes: int) -> tuple[int, ...]:
 def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     """Raise ScenarioError or ConfigError if the simulator cannot run the scenario."""
     scenario = resolved.scenario
-    if wrong := unknown_ledger(scenario.ledger):
-        raise ScenarioError("ledger", wrong)
+    if problem := unknown_ledger(scenario.ledger):
+        raise ScenarioError("ledger", problem)
     config = to_config(resolved, folder)
     if scenario.fidelity == "full" and scenario.nodes > NODES_MAX:
         raise ScenarioError(
@@ -177,22 +184,28 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     check_parameters(config)
     if scenario.fidelity == "engine":
         return
+    # The kernel is the simulator's event loop. The fast one can run only engines.
     if "kernel" in scenario.model_fields_set and scenario.kernel == "fast":
         raise ScenarioError("kernel", '"fast" carries engines; accepted with whole nodes are auto and reference')
     if "block_bytes" in scenario.workload.model_fields_set:
         raise ScenarioError("workload.block_bytes", 'does not apply with whole nodes; accepted is fidelity = "engine"')
     config.validate()
+    # The peer graph and the network model are built only for the errors that they may raise.
     graph_of(config)
     make_model(config.network, config.nodes, config.seed)
     if config.checkers:
-        _check_names(config)
+        _check_checker_names(config)
 
 
-def _check_names(config: SimConfig) -> None:
-    """Raise ConfigError for checkers that do not apply. Builds a simulation, a small one if that has them all."""
-    asked = {key: value for key, value in config.parameters.items() if key == "idle_interval_ms"}
+def _check_checker_names(config: SimConfig) -> None:
+    """Raise ConfigError if the scenario names a checker (of an invariant) that this run does not have.
+
+    Only building a `Simulation` shows that. A small one is tried first, and the real one only if that fails.
+    """
+    # This parameter is kept because it affects which checkers exist.
+    parameters = {key: value for key, value in config.parameters.items() if key == "idle_interval_ms"}
     small = SimConfig(
-        protocol=config.protocol, ledger=config.ledger, parameters=asked, checkers=config.checkers, accounts=1
+        protocol=config.protocol, ledger=config.ledger, parameters=parameters, checkers=config.checkers, accounts=1
     )
     try:
         Simulation(replace(small, workload=SimWorkload(count=0)))
@@ -209,12 +222,13 @@ def check_parameters(config: SimConfig) -> None:
     except ValidationError as error:
         detail = error.errors()[0]
         path = join("protocol", detail["loc"])
-        if path == "protocol.validators":
+        if path == "protocol.validators":  # this list is generated from `nodes`, so that is the key to correct
             raise ScenarioError("nodes", f"{config.nodes - config.observers} that vote; {accepts(detail)}") from None
         if detail["type"] == "extra_forbidden":
             raise ScenarioError(
                 path, f"unknown key; {accepted_are(str(detail['loc'][-1]), ['name', *model.model_fields])}"
             ) from None
         if not detail["loc"]:
-            raise ScenarioError(path, accepts(detail)) from None  # keys that do not fit together: all of them are input
+            # The error concerns a combination of keys. Its input is the whole table, which is not worth quoting.
+            raise ScenarioError(path, accepts(detail)) from None
         raise ScenarioError(path, f"{str(detail['input'])[:60]}; {accepts(detail)}") from None

@@ -1,4 +1,4 @@
-"""Parsing and formatting of durations, shares and rates as integers.
+"""Parsing and formatting of the durations, shares and rates of a scenario file, which are held as integers.
 
 Parsing uses decimals, so that "0.3" is 300,000 parts per million on every machine.
 """
@@ -14,6 +14,7 @@ from raclette.primitives.spelling import bare, parse_decimal, quoted
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, NANOSECOND, SECOND
 
 MILLION = 1_000_000
+# Nanoseconds and bits per second for each unit. The `show_` functions rely on the ascending order.
 _TIMES: dict[str, int] = {
     "ns": NANOSECOND,
     "us": MICROSECOND,
@@ -30,7 +31,7 @@ SHARE_ACCEPTED = 'a share, as "30%" or 0.3'
 RATE_ACCEPTED = 'a rate, as "20Mbit/s" (bit/s, kbit/s, Mbit/s, Gbit/s), or "unlimited"'
 
 
-def _measure(value: Any) -> tuple[Decimal | None, str]:
+def _split_unit(value: Any) -> tuple[Decimal | None, str]:
     """Split into number (None if invalid) and unit."""
     text = bare(value) if isinstance(value, str) else ""
     number = text.rstrip(ascii_letters + "/%")
@@ -47,7 +48,7 @@ def parse_duration(value: Any, *, negative: bool = False) -> int:
     """Parse a duration into nanoseconds. Raises ValueError."""
     if value == 0 and isinstance(value, int) and not isinstance(value, bool):
         return 0
-    number, unit = _measure(value)
+    number, unit = _split_unit(value)
     time = None if number is None or unit not in _TIMES else _exact(number, _TIMES[unit])
     if time is None or abs(time) > DURATION_MAX or (time < 0 and not negative):
         raise ValueError(f"{quoted(value)}; accepted is {DURATION_ACCEPTED}{', of at least 0' if not negative else ''}")
@@ -57,7 +58,7 @@ def parse_duration(value: Any, *, negative: bool = False) -> int:
 def in_common_unit(durations: Sequence[Any]) -> tuple[list[int | float], str]:
     """Return durations as numbers in the finest of their units, and that unit. Raises ValueError for other values."""
     times = [parse_duration(each, negative=True) for each in durations]
-    units = [_measure(each)[1] for each in durations if isinstance(each, str)]
+    units = [_split_unit(each)[1] for each in durations if isinstance(each, str)]
     if not units:
         raise ValueError(f"{quoted(durations)}; accepted is {DURATION_ACCEPTED}")
     unit = min(units, key=_TIMES.__getitem__)
@@ -83,7 +84,7 @@ def parse_share(value: Any, *, negative: bool = False) -> int:
     if isinstance(value, (int, float)) and not isinstance(value, bool):
         number = Decimal(repr(value))
     else:
-        percent, unit = _measure(value)
+        percent, unit = _split_unit(value)
         number = None if percent is None or unit != "%" else percent / 100
     if number is None or not number.is_finite() or not (-1 if negative else 0) <= number <= 1:
         raise ValueError(f"{quoted(value)}; accepted is {SHARE_ACCEPTED}")
@@ -94,7 +95,7 @@ def parse_rate(value: Any) -> int:
     """Parse a rate into bits per second; "unlimited" gives 0. Raises ValueError."""
     if value == "unlimited":
         return 0
-    number, unit = _measure(value)
+    number, unit = _split_unit(value)
     rate = None if number is None or unit not in _RATES else _exact(number, _RATES[unit])
     if rate is None or rate < 1:
         raise ValueError(f"{quoted(value)}; accepted is {RATE_ACCEPTED}")
