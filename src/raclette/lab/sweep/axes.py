@@ -1,9 +1,10 @@
-"""What a sweep varies: `key=0.1:0.45:8` (eight values, ends included), `key=1:1000:4:log`, or `key=0,0.5,1`.
+"""The axes of a sweep: the scenario keys that `raclette sweep --over` varies, and their values.
 
-Several keys follow one axis as `a,b=1:10,2:20`: first a = 1 with b = 10, then a = 2 with b = 20.
+An axis is written `key=0.1:0.45:8` (eight values, ends included), `key=1:1000:4:log`, or `key=0,0.5,1`. Several keys
+can be *linked* on one axis: `a,b=1:10,2:20` has the two *points* a = 1 with b = 10, and a = 2 with b = 20.
 
-Values are made in decimals, not in binary floats, so that 0.1:0.45:8 is 0.1, 0.15, ... 0.45 and a cell has the same
-name on every machine.
+Ranges are computed in decimals, not in binary floats, so that 0.1:0.45:8 is exactly 0.1, 0.15, ... 0.45. Stored runs
+are named by a hash of their values, which must be the same on every machine.
 """
 
 from collections.abc import Sequence
@@ -48,26 +49,28 @@ class Axis:
 
 def parse_axis(text: str) -> Axis:
     """Parse an argument of `--over`. Raises ConfigError."""
-    key, _, right = text.partition("=")
-    key, right = bare(key), bare(right)
-    if right.startswith("[") and right.endswith("]"):  # a list as the scenario itself would have it
-        right = right[1:-1]
-    if not (key and right and all(map(bare, right.split(",")))):
+    key, _, values_text = text.partition("=")
+    # `bare` strips surrounding white space and invisible characters.
+    key, values_text = bare(key), bare(values_text)
+    if values_text.startswith("[") and values_text.endswith("]"):  # a TOML list is accepted too
+        values_text = values_text[1:-1]
+    if not (key and values_text and all(map(bare, values_text.split(",")))):
         raise ConfigError(f"--over {text}: accepted is key=first:last:count, key=first:last:count:log or key=a,b,c")
     if "," in key:
-        return _linked(text, [bare(part) for part in key.split(",")], right)
-    parts = right.split(":")
-    values = _range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in right.split(",")]
+        return _linked(text, [bare(part) for part in key.split(",")], values_text)
+    parts = values_text.split(":")
+    values = _range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in values_text.split(",")]
     if len(set(map(repr, values))) != len(values):
         raise ConfigError(f"--over {text}: a value occurs twice")
     return Axis(key, tuple(values))
 
 
-def _linked(text: str, keys: Sequence[str], right: str) -> Axis:
+def _linked(text: str, keys: Sequence[str], values_text: str) -> Axis:
+    """Parse the points of several linked keys. `text` is the whole argument, for errors."""
     if not all(keys):
         raise ConfigError(f"--over {text}: a key is empty; expected a,b=1:10,2:20")
     points = []
-    for point in right.split(","):
+    for point in values_text.split(","):
         parts = [bare(part) for part in point.split(":")]
         if len(parts) != len(keys) or not all(parts):
             raise ConfigError(
@@ -77,6 +80,7 @@ def _linked(text: str, keys: Sequence[str], right: str) -> Axis:
         points.append(tuple(map(parse_value, parts)))
     if len(set(points)) != len(points):
         raise ConfigError(f"--over {text}: a point occurs twice; expected different points")
+    # Transpose the points into one axis for each key, and link the others to the first.
     first, *others = map(Axis, keys, zip(*points, strict=True))
     return Axis(first.key, first.values, tuple(others))
 
@@ -103,10 +107,11 @@ def parse_value(text: str) -> Value:
 
 
 def _range(text: str, parts: Sequence[str]) -> list[Value]:
+    """Expand the `parts` of first:last:count[:log]. `text` is the whole argument, for errors."""
     first, last = map(parse_decimal, parts[:2])
     count = parse_number(parts[2]) if len(parts) > 2 else None
-    by_factor = [bare(part).lower() for part in parts[3:]] == ["log"]
-    if first is None or last is None or count is None or count != int(count) or (parts[3:] and not by_factor):
+    is_logarithmic = [bare(part).lower() for part in parts[3:]] == ["log"]
+    if first is None or last is None or count is None or count != int(count) or (parts[3:] and not is_logarithmic):
         raise ConfigError(
             f"--over {text}: accepted are numbers as first:last:count or first:last:count:log; decimals follow a "
             "point, and count says how many values"
@@ -114,13 +119,13 @@ def _range(text: str, parts: Sequence[str]) -> list[Value]:
     count = int(count)
     if not 2 <= count <= VALUES_MAX:
         raise ConfigError(f"--over {text}: count is {count}; accepted are 2 to {VALUES_MAX}")
-    if by_factor and min(first, last) <= 0:
+    if is_logarithmic and min(first, last) <= 0:
         raise ConfigError(f"--over {text}: a logarithmic range has positive ends")
-    whole = first == first.to_integral_value() and last == last.to_integral_value()
+    has_integer_ends = first == first.to_integral_value() and last == last.to_integral_value()
     values: list[Value] = []
     for i in range(count):
-        share = Decimal(i) / (count - 1)
-        value = first * (last / first) ** share if by_factor else first + (last - first) * share
+        fraction = Decimal(i) / (count - 1)
+        value = first * (last / first) ** fraction if is_logarithmic else first + (last - first) * fraction
         rounded = round(value, _DIGITS - max(0, value.adjusted() + 1)) if value else value
-        values.append(int(rounded) if whole and rounded == rounded.to_integral_value() else float(rounded))
+        values.append(int(rounded) if has_integer_ends and rounded == rounded.to_integral_value() else float(rounded))
     return values

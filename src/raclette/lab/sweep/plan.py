@@ -1,7 +1,11 @@
-"""The cells of a sweep.
+"""The plan of a parameter sweep: its *cells*, one run for each combination of values and seed.
 
-A cell's name hashes the scenario, Raclette's version and model, the values and the seed, so finished cells can be
-reused. The user's own code is compared apart from the names, so that a refusal can name the edited file.
+A cell's name is a hash of the scenario, the values, the seed and the *model*: a version label that changes when the
+simulator's results do. A stored result is reused if its name matches. The user's own code is not in that hash; it is
+compared separately, so that an error can name the edited file.
+
+The `FORMER_` constants serve to recompute the names that earlier releases gave to a sweep, so that their result folders
+are still recognised. A *library* scenario is one that ships with Raclette.
 """
 
 import json
@@ -16,14 +20,14 @@ from raclette.lab.sweep.axes import Axis, Value
 from raclette.primitives.errors import ConfigError
 from raclette.sim.measured_code import MeasuredCode
 
-# Cells of one sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
+# Maximum number of cells in a sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
 CELLS_MAX = 1_000_000
 # The models that are hashed into cells' names, the current one last. Add one when a default or a metric's definition
 # changes, so that no folder mixes rows from before and after the change. A release alone leaves the names as they are.
 MODELS = ("raclette 0.1.0", "raclette 0.1.0, model 2")
-# Protocols, fidelities and liars whose results have changed since the last model, with the number of the change. Only
-# the names of their sweeps change. Whole nodes ("full") once ran without the settings of deployed ones, and unequal
-# "stake" that votes was once divided among all accounts.
+# Revision numbers of the features whose results have changed since the last model. They are appended to the model only
+# for sweeps that use the feature, so other sweeps keep their names. A key is a protocol, a kind of Byzantine node,
+# "full" (simulation of whole nodes) or "stake" (stake that is divided among the voters).
 REVISIONS = {"full": 1, "hotstuff": 1, "hybrid": 1, "private-chain": 1, "senate": 2, "stake": 1, "withhold-votes": 1}
 # The suffixes that releases have given to the last model before today's revisions.
 FORMER_REVISIONS = (
@@ -33,7 +37,8 @@ FORMER_REVISIONS = (
 )
 _INTERNET = {"network": {"model": "internet-2019"}}
 _SMALL_BLOCKS = {"workload": {"block_bytes": 250_000}}
-# Tables that library scenarios had under earlier models, where they differ from today's; None if absent.
+# For each library scenario its earlier versions, each given by the top-level TOML entries that differ from today's.
+# None stands for an entry that the version did not have.
 FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
     "ballot-two-thirds": [{"liars": [{"kind": "equivocate", "nodes": [node]}]} for node in (5, 0)],
     "ballot-partition-heals": [{"stake": {"kind": "zipf", "exponent": 1.0}}],
@@ -80,7 +85,7 @@ FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
 
 @dataclass(frozen=True)
 class Cell:
-    """One run: the scenario with `values` at these paths, under `seed`."""
+    """One run: the scenario under `seed`, with `values` set. These are pairs of dotted key path and value."""
 
     name: str
     values: tuple[tuple[str, Value], ...]
@@ -89,7 +94,11 @@ class Cell:
 
 @dataclass(frozen=True)
 class Plan:
-    """`scenario` is the file as read, before any value was changed. Every cell must run with `code`."""
+    """All cells of a sweep.
+
+    `scenario` is the input that all cells share: its entry "scenario" is the parsed file before any swept value is set,
+    beside options such as "folder". `code` is the fingerprint of the user's code, which every cell must match.
+    """
 
     scenario: Mapping[str, Any]
     axes: tuple[Axis, ...]
@@ -137,7 +146,7 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
 
 
 def revisions_of(protocols: Iterable[str]) -> str:
-    """Return the suffix of the model's name for a sweep with these keys of `REVISIONS`; others are ignored."""
+    """Return the suffix of a sweep's model. `protocols` names all its features; only those in `REVISIONS` count."""
     return "".join(f", {name} {REVISIONS[name]}" for name in sorted(REVISIONS.keys() & set(protocols)))
 
 
@@ -152,26 +161,27 @@ def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], name: str) -> 
 
     `former` are earlier forms of the scenario, which are tried too.
     """
-    given = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
+    inputs = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
     models = (*MODELS, *(MODELS[-1] + suffix for suffix in FORMER_REVISIONS))
-    plans = (make_plan(each, plan.axes, plan.seeds, model) for each, model in product(given, models))
+    plans = (make_plan(each, plan.axes, plan.seeds, model) for each, model in product(inputs, models))
     return next((replace(each, code=plan.code) for each in plans if each.name == name), None)
 
 
 def has_current_model(rows: Iterable[Mapping[str, Any]]) -> bool:
-    """Return whether rows without a model in their names all show by their columns that today's model measured them.
+    """Return whether rows that are stored under an earlier model's name were in fact measured by today's model.
 
-    Model 2 was in use before its suffix. It added the two counts below, and left an unmeasured latency empty.
+    Some folders have results of model 2 under the name of model 1. Their columns tell the two apart: only model 2 has
+    "blocks-made" and "unfinished", and stores an unmeasured median latency as None.
     """
     measured = [row for row in rows if "p50_ms" in row]
-    is_second = all(row["p50_ms"] is None or "blocks-made" in row or "unfinished" in row for row in measured)
-    return is_second and MODELS[-1].endswith(", model 2")
+    is_model_2 = all(row["p50_ms"] is None or "blocks-made" in row or "unfinished" in row for row in measured)
+    return is_model_2 and MODELS[-1].endswith(", model 2")
 
 
-def _with_former_title(given: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_former_title(inputs: Mapping[str, Any]) -> Mapping[str, Any]:
     """Restore the title that a library scenario first had, so that its sweep folders keep their cell names."""
-    raw = given.get("scenario")
-    former = json.loads((files("raclette.lab.sweep") / "former_titles.json").read_bytes())
-    if not isinstance(raw, Mapping) or raw.get("title") not in former:
-        return given
-    return {**given, "scenario": {**raw, "title": former[raw["title"]]}}
+    raw = inputs.get("scenario")
+    old_titles = json.loads((files("raclette.lab.sweep") / "former_titles.json").read_bytes())
+    if not isinstance(raw, Mapping) or raw.get("title") not in old_titles:
+        return inputs
+    return {**inputs, "scenario": {**raw, "title": old_titles[raw["title"]]}}

@@ -2,6 +2,9 @@
 
 The journal has one JSON line per run, synced before the run counts as finished. A torn last line is dropped, and that
 run is repeated.
+
+A *cell* is one run of the sweep, named by a hash of its inputs, and a *row* holds its results. The file `PLAN`
+describes the sweep; its key "plan" is the plan's name, a hash of all cells' names.
 """
 
 import csv
@@ -20,32 +23,32 @@ from raclette.version import UNIDENTIFIED, software
 
 Row: TypeAlias = dict[str, Any]
 JOURNAL, TABLE, SHEET, PLAN = "rows.jsonl", "results.parquet", "results.csv", "sweep.json"
-# Prefix of a result that has the name of a swept value.
+# Prefix for a result's column if a swept key has the same name.
 RESULT = "result."
 
 
 class Journal:
     """The rows of one sweep in `directory`; use it as a context.
 
-    `rows` maps cells' names to what they gave. `software` lists the versions of the code that added rows.
+    `rows` maps cells' names to their rows. `software` lists the versions of Raclette that added rows.
     """
 
     def __init__(self, directory: Path, plan: Mapping[str, Any]) -> None:
         """Open or create the journal, and save `plan`. Raises ConfigError if the directory holds another sweep."""
-        software()  # before the runs, which may outlast an upgrade
+        software()  # caches Raclette's version now, since it may be upgraded during the runs
         self.directory = directory
         directory.mkdir(parents=True, exist_ok=True)
-        stored = stored_plan(directory)
-        if stored is None:
+        stored_name = stored_plan(directory)
+        if stored_name is None:
             (directory / PLAN).write_text(json.dumps(plan, indent=1) + "\n", encoding="utf-8", newline="\n")
-        elif stored != plan["plan"]:
+        elif stored_name != plan["plan"]:
             raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
         self.rows: dict[str, Row] = {row["cell"]: row for row in _rows_in(path)}
         self._plan = read_json(directory / PLAN)
-        named = self._plan.get("software")
+        stored_versions = self._plan.get("software")
         self.software: list[str] = (
-            [*map(str, named if isinstance(named, list) else [UNIDENTIFIED])] if self.rows else []
+            [*map(str, stored_versions if isinstance(stored_versions, list) else [UNIDENTIFIED])] if self.rows else []
         )
         self._file = path.open("ab")
 
@@ -62,8 +65,8 @@ class Journal:
     @property
     def sources(self) -> Mapping[str, str]:
         """The hashes of the user's source files that made the rows; empty in a folder of release 0.18.1 or earlier."""
-        found = self._plan.get("sources")
-        return found if isinstance(found, dict) else {}
+        digests = self._plan.get("sources")
+        return digests if isinstance(digests, dict) else {}
 
     def set_sources(self, digests: Mapping[str, str]) -> None:
         """Record the user's source files. Call it only while there are no rows."""
@@ -72,8 +75,8 @@ class Journal:
     @property
     def files(self) -> Mapping[str, str] | None:
         """The hashes of the data files that made the rows; None in a folder of release 0.19 or earlier."""
-        found = self._plan.get("files")
-        return found if isinstance(found, dict) else None
+        digests = self._plan.get("files")
+        return digests if isinstance(digests, dict) else None
 
     def set_files(self, digests: Mapping[str, str]) -> None:
         """Record the data files that the scenario names. Call it only while there are no rows."""
@@ -84,10 +87,10 @@ class Journal:
         write_file(self.directory / PLAN, (json.dumps(self._plan, indent=1) + "\n").encode())
 
     def forget_failures(self) -> None:
-        """Leave out the rows of runs that did not finish, so that these are run again.
+        """Drop the runs that did not finish from `rows`, so that they are run again.
 
-        The cause may have passed: a killed worker, a lack of memory, a full disk. An exception inside a simulation is
-        stored as the violation "exception", not as an error.
+        The cause may have passed: a killed worker, a lack of memory, a full disk. Such a row has an "error", or, if the
+        exception arose inside the simulation, the violation "exception". The latter is kept if the scenario expects it.
         """
         self.rows = {
             name: row
@@ -108,8 +111,8 @@ def stored_plan(directory: Path) -> Any:
     """Return the name of the plan in `directory`: None if it has no sweep, "" if unnamed. Raises ConfigError."""
     if not (directory / PLAN).exists():
         return None
-    found = read_json(directory / PLAN)
-    return (isinstance(found, dict) and found.get("plan")) or ""
+    description = read_json(directory / PLAN)
+    return (isinstance(description, dict) and description.get("plan")) or ""
 
 
 def _rows_in(path: Path) -> list[Row]:
@@ -126,7 +129,7 @@ def _rows_in(path: Path) -> list[Row]:
         try:
             row = parse_json(line.strip(" \t,"))
         except TextError as wrong:
-            if number == len(lines):
+            if number == len(lines):  # no newline follows, so the write was torn
                 break
             raise TextError(wrong.said, number, str(path)) from None
         if not isinstance(row, dict) or not isinstance(row.get("cell"), str):
@@ -143,29 +146,29 @@ def write_parquet(rows: Iterable[Row], path: Path) -> None:
     import pyarrow as pa
     import pyarrow.parquet as pq
 
-    kept = list(rows)
-    names = list(dict.fromkeys(name for row in kept for name in row))
+    all_rows = list(rows)
+    names = list(dict.fromkeys(name for row in all_rows for name in row))
     columns = {}
     for name in names:
-        values = [row.get(name) for row in kept]
+        values = [row.get(name) for row in all_rows]
         kinds = {type(value) for value in values if value is not None}
         if len(kinds) > 1 and kinds != {int, float}:
             values = [None if value is None else str(value) for value in values]
         columns[name] = values
-    part = path.with_suffix(".part")
-    pq.write_table(pa.table(columns), part, compression="zstd")
-    rename(part, path)
+    temporary = path.with_suffix(".part")
+    pq.write_table(pa.table(columns), temporary, compression="zstd")
+    rename(temporary, path)
 
 
 def write_csv(rows: Iterable[Row], path: Path) -> None:
     """Write the rows atomically; missing values are empty."""
-    kept = list(rows)
-    part = path.with_suffix(".part")
-    with part.open("w", encoding="utf-8", newline="") as file:
-        writer = csv.DictWriter(file, dict.fromkeys(name for row in kept for name in row), lineterminator="\n")
+    all_rows = list(rows)
+    temporary = path.with_suffix(".part")
+    with temporary.open("w", encoding="utf-8", newline="") as file:
+        writer = csv.DictWriter(file, dict.fromkeys(name for row in all_rows for name in row), lineterminator="\n")
         writer.writeheader()
-        writer.writerows(kept)
-    rename(part, path)
+        writer.writerows(all_rows)
+    rename(temporary, path)
 
 
 def read_rows(path: Path) -> list[Row]:
@@ -182,7 +185,7 @@ def beside_values(values: Mapping[str, Any], results: Mapping[str, Any]) -> Row:
 
 
 def results_of(row: Mapping[str, Any]) -> Row:
-    """Undo `beside_values` for a reader of results: each has its own name, in place of a swept value."""
+    """Return the row with each `result.NAME` also under `NAME`, where it replaces the swept value of that name."""
     displaced = {name.removeprefix(RESULT): value for name, value in row.items() if name.startswith(RESULT)}
     return {**row, **displaced}
 

@@ -1,10 +1,14 @@
-"""Execution of a sweep's cells on local cores or an existing dask scheduler.
+"""Execution of a sweep's *cells* (single runs) on local cores or an existing dask scheduler.
+
+Each cell gives a *row* of results, which the *journal* stores on disk. An exception or a dead worker gives an error row
+and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`).
 
 Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. A cluster's
-threads are counted every second, since a batch system adds and removes them. An exception or a dead worker gives an
-error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`). A worker with
-other code, Raclette's or the user's, stops the sweep and leaves no row; each cell checks that, since workers come and
-go, and files are edited.
+threads are counted every second, since a batch system adds and removes them.
+
+All rows must come from the same code. `software()` identifies Raclette's, and `plan.code` is a fingerprint of the
+user's *own* code and data files. A worker that differs in either stops the sweep and leaves no row. Each cell checks
+that, since workers come and go, and files are edited.
 """
 
 import logging
@@ -34,7 +38,7 @@ CONNECT_S = 20
 RECOUNT_S = 1.0
 
 RunCell = Callable[[Mapping[str, Any], tuple[tuple[str, Any], ...], int], Row]
-"""`run(scenario, values, seed)` gives the row of that run. It travels to the workers, so it is a module's function."""
+"""`run(scenario, values, seed)` gives the row of that run. It is pickled, so it must be a module-level function."""
 
 
 class SchedulerGone(RacletteError):
@@ -105,13 +109,14 @@ def run_sweep(
     if not missing:
         return
     if scheduler is None:
-        for row in _run_here(plan, missing, run, usable_cores() if workers is None else workers):
+        for row in _run_locally(plan, missing, run, usable_cores() if workers is None else workers):
             keep(row)
         return
+    # This sends nothing. It warns if the code depends on objects that exist only in this process.
     plan.code.send_to("the workers of dask")
     try:
         with client_of(scheduler) as client:
-            _run_on(client, plan, missing, run, keep)
+            _run_on_cluster(client, plan, missing, run, keep)
     except CancelledError:
         kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {journal.directory}"
         raise SchedulerGone(
@@ -119,8 +124,9 @@ def run_sweep(
         ) from None
 
 
-def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
+def _run_locally(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
     work = partial(_run_with_own_code, plan.code, run, plan.scenario)
+    # If a worker could not load the same code from files, `tie_to_process` says why, and `processes` gives a notice.
     count = plan.code.processes(min(workers, len(cells)))
     if not workers or plan.code.tie_to_process():
         yield from map(work, cells)
@@ -130,7 +136,10 @@ def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> 
             yield _failed(cell, f"KilledWorker: {row}") if isinstance(row, Died) else row
 
 
-def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[_Answer], None]) -> None:
+def _run_on_cluster(
+    client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[_Answer], None]
+) -> None:
+    """Keep one cell submitted for each worker thread until all are done, and pass each answer to `keep`."""
     from distributed import KilledWorker
 
     scenario = dict(plan.scenario)
@@ -144,7 +153,7 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
         # One cell waits even without workers, so that an adaptive cluster starts one.
         for cell in islice(waiting, max(0, max(threads, 1) - len(running))):
             call = _pickled_call(_run_if_same_code, software(), plan.code, run, scenario, cell)
-            # Dask draws a new key: under a known one, it would answer with the task of another sweep.
+            # `pure=False` gives the task a new key. With a known key, dask could return another sweep's result.
             future = client.submit(pickle.loads, call, retries=0, pure=False)
             running[future] = cell
             future.add_done_callback(finished.put)
@@ -158,11 +167,13 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
             # Only dask cancels futures, when it loses the scheduler.
             raise CancelledError
         cell, error = running.pop(future), future.exception()
+        # `run_cell` catches the run's own exceptions, so any other error means that the run could not start.
         if error is not None and not isinstance(error, KilledWorker):
             raise _refusal(client, error)
         keep(future.result() if error is None else _failed(cell, f"KilledWorker: {error}"))
         if error is not None:
-            recount_at = 0.0  # the next cell must not queue behind another, on a worker that may die too
+            # Recount at once. Otherwise the next cell would queue behind another, on a worker that may die too.
+            recount_at = 0.0
 
 
 def _count_threads(client: Any) -> int:
@@ -191,9 +202,9 @@ def _pickled_call(function: Callable[..., object], *arguments: object) -> bytes:
 
 
 def _run_if_same_code(
-    wanted: str, code: MeasuredCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell
+    expected_software: str, code: MeasuredCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell
 ) -> _Answer:
-    if software() != wanted:
+    if software() != expected_software:
         raise ConfigError(f"it has Raclette {software()}")
     return _run_with_own_code(code, run, scenario, cell)
 
@@ -208,6 +219,7 @@ def _run_with_own_code(code: MeasuredCode, run: RunCell, scenario: Mapping[str, 
 
 
 def _own_code_refusal(code: MeasuredCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
+    """Explain a mismatch of the user's files: if the local ones still match the plan, a remote worker has others."""
     if on_cluster and not code.difference():
         return ConfigError(
             f"--scheduler: a worker has other custom code or data ({answer.difference}); expected the same files as "
@@ -222,14 +234,15 @@ def _own_code_refusal(code: MeasuredCode, answer: _OtherCode, *, on_cluster: boo
 
 def _refusal(client: Any, error: BaseException) -> ConfigError:
     """Describe the workers with other code, after one has failed to start a cell with `error`."""
-    found = client.run(pickle.loads, _pickled_call(software), on_error="return")
-    names = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
+    # Each worker's address maps to its version, or to the exception raised while it imported `software`.
+    versions = client.run(pickle.loads, _pickled_call(software), on_error="return")
+    templates = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
     others = [
-        f"worker {address} has {names[type(answer)].format(answer)}"
-        for address, answer in sorted(found.items())
-        if type(answer) in names and answer != software()
+        f"worker {address} has {templates[type(answer)].format(answer)}"
+        for address, answer in sorted(versions.items())
+        if type(answer) in templates and answer != software()
     ]
-    more = f" ({len(others)} of {len(found)} workers differ)" if len(others) > 1 else ""
+    more = f" ({len(others)} of {len(versions)} workers differ)" if len(others) > 1 else ""
     what = others[0] + more if others else f"a worker cannot start a run ({type(error).__name__}: {error})"
     return ConfigError(
         f"--scheduler: {what}; expected Raclette {software()}, as here. Install it and restart the workers; "
@@ -240,15 +253,15 @@ def _refusal(client: Any, error: BaseException) -> ConfigError:
 def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
     """Run a cell and return its row; an exception goes into `error`."""
     try:
-        found = run(scenario, cell.values, cell.seed)
+        results = run(scenario, cell.values, cell.seed)
     except Exception:
         return _failed(cell, traceback.format_exc())
-    return beside_values(_head(cell), {"error": ""} | found)
+    return beside_values(_identifying_columns(cell), {"error": ""} | results)
 
 
-def _head(cell: Cell) -> Row:
+def _identifying_columns(cell: Cell) -> Row:
     return {"cell": cell.name, **dict(cell.values), "seed": cell.seed}
 
 
 def _failed(cell: Cell, why: str) -> Row:
-    return _head(cell) | {"error": why, "agreed": False}
+    return _identifying_columns(cell) | {"error": why, "agreed": False}

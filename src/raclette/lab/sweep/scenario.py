@@ -1,4 +1,8 @@
-"""Execution of one cell of a scenario's sweep, and validation of axes and columns."""
+"""Execution of one cell of a scenario's sweep, and validation of axes and columns.
+
+An *axis* is a scenario key with the values to try, and a *cell* is one combination of values under one seed. Its
+results form a *row* of named columns. *Checkers* watch the simulation and report violations of invariants.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import fields
@@ -13,14 +17,18 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.sim.simulate import SimReport
 
-# Keys that do not distinguish the runs of a sweep.
-_WORDS = {"title", "about", "variables", "seeds"}
+# Scenario keys that are ignored when checking whether an axis changes the run.
+_IGNORED_KEYS = {"title", "about", "variables", "seeds"}
 # Columns that tell the runs apart, or say how they ended.
-_VERDICTS = {"cell", "error", "agreed", "as_expected", "violated"}
+_RESERVED_COLUMNS = {"cell", "error", "agreed", "as_expected", "violated"}
 
 
 def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
-    """Run `given["scenario"]` with `values` under `seed`, and return its row. Raises ScenarioError."""
+    """Run `given["scenario"]` with `values` under `seed`, and return its row. Raises ScenarioError.
+
+    `given["scenario"]` is the parsed TOML, `given["folder"]` the base of its relative paths, and `given["beyond"]`
+    allows more Byzantine nodes than the protocol tolerates.
+    """
     folder = Path(given["folder"])
     scenario = scenario_from(with_values(given["scenario"], dict(values)), beyond=given["beyond"], folder=folder)
     outcome = run_seed(scenario, seed, folder)
@@ -28,25 +36,30 @@ def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], .
 
 
 def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, float]) -> Row:
-    """Flatten a run into a row. `violated`: each checker's first finding; `as_expected`: no unexpected one failed."""
-    found: dict[str, str] = {}
+    """Flatten a run into a row of verdicts, metrics and the fields of its report.
+
+    `agreed` means that all checkers passed, and `as_expected` that only those failed which the scenario expects to.
+    `violated` has the first finding of each failed checker.
+    """
+    first_findings: dict[str, str] = {}
     for violation in report["violations"]:
-        found.setdefault(violation["checker"], violation["detail"])
+        first_findings.setdefault(violation["checker"], violation["detail"])
     row: Row = {
         "agreed": bool(report["agreed"]),
-        "as_expected": set(found) <= set(scenario.expected_violations),
-        "violated": "; ".join(f"{checker}: {detail}" for checker, detail in found.items()),
+        "as_expected": set(first_findings) <= set(scenario.expected_violations),
+        "violated": "; ".join(f"{checker}: {detail}" for checker, detail in first_findings.items()),
     }
     return row | dict(metrics) | {key: value for key, value in flat(report).items() if key not in ("seed", "agreed")}
 
 
 def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]], Scenario]) -> None:
     """Raise ConfigError for an axis that does not change the run, or whose name a sweep needs for its verdicts."""
-    for key in (key for axis in axes for key in axis.keys if key in _VERDICTS):
+    for key in (key for axis in axes for key in axis.keys if key in _RESERVED_COLUMNS):
         raise ConfigError(f"--over {key}: a sweep has a column of that name; give the variable another name")
     first = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
-        runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_WORDS) for pairs in axis.settings()[:2]]
+        # Compare the axis's first two points, with every other axis at its first.
+        runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_IGNORED_KEYS) for pairs in axis.settings()[:2]]
         if len(runs) > 1 and runs[0] == runs[1]:
             raise ConfigError(
                 f"--over {','.join(axis.keys)}: changes nothing in a run; the seeds are --seeds and --first"
@@ -55,6 +68,7 @@ def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]]
 
 def check_columns(names: Sequence[str], scenario: Scenario) -> None:
     """Raise ConfigError for a name that is neither a metric of the scenario nor a field of the report."""
+    # At instant fidelity a run is a mining race without a network, which has other metrics.
     measured = scenario.metrics or metrics_of(race=scenario.fidelity == "instant")
     reported = [field.name for field in fields(SimReport) if field.type not in ("str", str)]
     for name in names:
@@ -70,5 +84,6 @@ def check_found(names: Sequence[str], rows: Iterable[Row]) -> None:
 
 
 def _check_column(name: str, sought: str, known: Sequence[str]) -> None:
+    """Raise ConfigError about the metric `name` unless `sought`, which is that name or its first part, is known."""
     if sought not in known:
         raise ConfigError(f"--metric {name}: no run has it; {accepted_are(name, known)}")
