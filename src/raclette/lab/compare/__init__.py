@@ -1,4 +1,9 @@
-"""Comparison of protocols on the same workload and network, with and without faults."""
+"""Comparison of protocols on the same workload and network, with and without faults.
+
+`plan`, `run` and `page` implement `raclette lab compare`: each protocol runs in four fault *cases*. The `choice`
+modules measure latency against load (`--which`), and the `progress` modules latency on slow networks (`raclette lab
+progress`).
+"""
 
 from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import CASES, Case, Comparison, Job, jobs_of

@@ -1,9 +1,13 @@
-"""Latency-throughput curves of the protocols, and their longest waits with a faulty leader.
+"""Latency-throughput curves of the protocols, and their longest waits with a faulty leader (`lab compare --which`).
 
-A *place* is a number of replicas, a delay and an uplink. Engines order transactions there without a ledger. As between
-nodes, a transaction travels ahead of its block, which costs a hop and uplink capacity. A burst finds the throughput
-limit; then fractions of it are measured in the steady state, extending runs while latency grows.
-Processing takes no time (see `PROCESSOR`). The user's rate and the faulty leaders run on whole nodes, within limits.
+A *place* is a network: a number of replicas, a delay and an uplink. Only *engines*, the consensus state machines, run
+there, without a ledger or processing time. As between whole nodes, a transaction is gossiped ahead of its block, which
+costs a hop and uplink capacity. A burst of full blocks finds the throughput limit. Then fractions of that limit are
+measured in the steady state, extending runs while latency grows. The rate that the user *asked* for and the runs with a
+faulty leader (*trouble*) use whole nodes, up to `WHOLE_NODES_MAX`.
+
+Transactions (*items*) arrive in batches (*portions*) that are `pace` ns apart. A *speed* is in transactions per second.
+A block is final by a certificate of votes, or *by depth*: once enough blocks are built on it.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -43,7 +47,8 @@ BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
 PROCESSOR = 5_000
 # Batches in which the load arrives.
 PORTIONS = 24
-# Blocks and loads for finality by depth. At the limit itself its queue has no steady state.
+# With finality by depth: the length of a run in blocks, and the loads as fractions of the limit. They stay below 1,
+# since at the limit the queue of transactions has no steady state.
 MINED, MINED_PARTS = 32, (0.5, 0.85)
 # Resolution of the search, as a share of the limit.
 STEP = 0.16
@@ -52,39 +57,35 @@ LEFT = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
 STEADY, UNBOUNDED = 1.04, 1.25
-# A latency of so many times the idle one shows a queue, which may fill too slowly for a short run to tell.
+# A latency above this multiple of the idle one indicates a queue. It may grow too slowly to show in a short run, so the
+# run is extended.
 QUEUED = 1.75
-# Share of the load that must become final in a run that was extended twice.
+# Fraction of the offered rate that the throughput must reach in a run that was extended twice or more.
 CARRIED = 0.95
-# Virtual time after the last arrival at which a run is given up; miners get as many blocks at any interval.
+# Virtual time after the last arrival at which a run is abandoned. With finality by depth it is scaled by block time.
 DEADLINE = 900 * SECOND
 # Seconds of a run with a faulty leader, each with one transaction. A crash lasts for the middle third.
 TROUBLED = 39
 # Most replicas that run as whole nodes, and most executions (replicas times transactions) of such a run.
 WHOLE_NODES_MAX, EXECUTIONS_MAX = 20, 30_000
-# Whole nodes carry the user's rate for so many idle latencies, for this many seconds, and for this many transactions.
+# A run of whole nodes at the user's rate lasts at least this many idle latencies, seconds and transactions.
 ASKED_SPAN, ASKED_SECONDS, ASKED_COUNT = 8, 2, PORTIONS
 
 
 class Schedule(NamedTuple):
-    """Run lengths and loads for a place.
+    """Run lengths and loads for a place."""
 
-    `full` blocks measure the limit, and `single` transactions the idle latency. Loads are `parts` of the limit and last
-    `span` idle latencies (0: as long as the full blocks), times each of `lengths` while latency grows. A protocol that
-    decides less than the share `carried` is overloaded.
-    """
-
-    full: int
-    single: int
-    parts: tuple[float, ...]
-    span: int
-    carried: float
-    lengths: tuple[int, ...]
+    full: int  # full blocks in the burst that measures the throughput limit
+    single: int  # single transactions that measure the idle latency
+    parts: tuple[float, ...]  # the loads, as fractions of the limit
+    span: int  # base duration of a load, in idle latencies; 0: as long as the burst took
+    carried: float  # a throughput below this fraction of the offered rate means overload
+    lengths: tuple[int, ...]  # multiples of the base duration, tried in turn while latency grows
 
 
-# Cost grows with n**2, or n**3 if all propose, so large committees get shorter runs.
+# Simulating n replicas costs n**2, or n**3 if all propose, so more than `FEW_MAX` replicas get shorter runs.
 FEW, FEW_MAX = Schedule(16, 24, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
-MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
+MANY = Schedule(full=4, single=4, parts=(0.4, 0.8), span=0, carried=0.65, lengths=(1, 3, 8))
 # Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
 STEADY_EFFORT = 2.4
 # The same for the two runs with a faulty leader, and the CPU seconds of an execution at the user's rate.
@@ -93,7 +94,7 @@ TROUBLE_EFFORT, EXECUTION_S = 1, 0.001
 
 @dataclass(frozen=True)
 class Place:
-    """`delay_ms` is what every message takes; `mbit_s` the uplink of each replica."""
+    """A network in which every message takes `delay_ms`, and each replica has an uplink of `mbit_s`."""
 
     name: str
     nodes: int
@@ -119,7 +120,8 @@ class Place:
 
     @property
     def most(self) -> float:
-        """Transactions a second that the uplinks carry, with `LEFT` of them for all else."""
+        """The highest rate of transactions that the uplinks can gossip while the fraction `LEFT` of them stays free."""
+        # The divisor is the number of bits that one transaction costs each uplink.
         return (1 - LEFT) * self.mbit_s * 1e6 / (self.left(0) - self.left(1))
 
 
@@ -140,11 +142,11 @@ MORE_PLACES = (
 
 @dataclass(frozen=True)
 class Load:
-    """Transactions a second, and their mean time from submission to finality after the warm-up.
+    """A point of a curve: a rate of transactions, and their mean time from submission to finality after the warm-up.
 
-    `low_ms` and `high_ms` are its 95 % confidence interval, None without one. `seconds` is the virtual time of load.
-    `growing`: the latency still rose in the longest run, so that of the steady state is higher. `whole_nodes`: they
-    were run, not only their engines.
+    `low_ms` and `high_ms` are the 95 % confidence interval, None without one. `seconds` is the virtual time of load.
+    `growing` means that the latency still rose in the longest run, so that of the steady state is higher. `whole_nodes`
+    is False if only engines ran.
     """
 
     speed: float
@@ -172,7 +174,7 @@ class Curve:
 
     protocol: str
     place: Place
-    loads: tuple[Load, ...] = ()
+    loads: tuple[Load, ...] = ()  # the idle network first, then rising rates
     by_depth: bool = False
     why: str = ""
     asked: Load | None = None
@@ -281,6 +283,7 @@ class Trial:
         return DEADLINE * self._block_time // (MINING_INTERVAL_S * SECOND) if self.by_depth else DEADLINE
 
     def _engine(self) -> Engine:
+        """Build a run without starting it, and return one of its engines."""
         run = EnginesRun.make(protocol=self.protocol, nodes=self.place.nodes, parameters=self.parameters)
         return run.world.nodes[0].engine
 
@@ -306,43 +309,45 @@ class Trial:
             kernel="reference",
             deadline=WORK_START + portions * pace + self._deadline,
         )
-        # Where depth decides, a block is final with the one that comes so many later.
-        below = self.comparison.depth if self.by_depth else 0
-        final = [decision.settled[0] - WORK_START for decision in report.decisions][below:]
-        ends = tuple((end, decision.items) for end, decision in zip(final, report.decisions, strict=False))
+        # With finality by depth, block i is final when block i + depth is adopted. `settled[0]` is when the first node
+        # finalised or adopted a block, and `WORK_START` when the first portion arrived.
+        depth = self.comparison.depth if self.by_depth else 0
+        final_times = [decision.settled[0] - WORK_START for decision in report.decisions][depth:]
+        ends = tuple((end, decision.items) for end, decision in zip(final_times, report.decisions, strict=False))
         return Outcome(ends, items, pace) if any(number for _, number in ends) else None
 
     def measure(self) -> Curve:
         """Measure the curve from idle to the limit."""
-        deep, schedule, mined = self.by_depth, self.place.schedule, self._block_time
-        full = self.run(MINED if deep else schedule.full, BLOCK_ITEMS, 0)
-        idle = full and (self.run(MINED, 1, mined) if deep else self.run(schedule.single, 1, _idle_pace(full)))
-        if full is None or idle is None:
+        by_depth, schedule, block_ns = self.by_depth, self.place.schedule, self._block_time
+        burst = self.run(MINED if by_depth else schedule.full, BLOCK_ITEMS, pace=0)
+        idle = burst and (self.run(MINED, 1, block_ns) if by_depth else self.run(schedule.single, 1, _idle_pace(burst)))
+        if burst is None or idle is None:
             why = f"nothing was final after {self._deadline // SECOND:,} virtual seconds"
             return Curve(self.protocol, self.place, why=why)
-        if not deep and idle.count < schedule.single:
+        if not by_depth and idle.count < schedule.single:
             why = f"only {idle.count} of {schedule.single} transactions became final in an idle network"
             return Curve(self.protocol, self.place, why=why)
-        if not deep and idle.count > schedule.single:  # waits are matched by their order, and would be too short
+        if not by_depth and idle.count > schedule.single:  # waits are matched by their order, and would be too short
             why = f"the final blocks counted {idle.count} transactions, although {schedule.single} were sent"
             return Curve(self.protocol, self.place, why=why)
-        limit = min(full.speed or self.place.most, self.place.most)
-        span = schedule.span * fmean(idle.waits) or full.ends[-1][0]
+        limit = min(burst.speed or self.place.most, self.place.most)
+        span = schedule.span * fmean(idle.waits) or burst.ends[-1][0]
         # In a shorter run, a single pause would look like an overload.
-        span = max(span, full.longest_pause / (1 - schedule.carried))
-        pace = round(MINED * mined if deep else span) // PORTIONS
-        loads, reached = [self._load(idle)], 0.0
+        span = max(span, burst.longest_pause / (1 - schedule.carried))
+        pace = round(MINED * block_ns if by_depth else span) // PORTIONS
+        loads, sustained = [self._load(idle)], 0.0
         # The first load is the processor's limit, if that is lower than the schedule's.
-        for part in MINED_PARTS if deep else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
-            load = self._borne(part * limit, pace, loads[0])
+        for fraction in MINED_PARTS if by_depth else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
+            load = self._measure_steady(fraction * limit, pace, loads[0])
             if load is None:
-                loads += self._between(reached, part, limit, pace, loads[0])
+                loads += self._bisect(sustained, fraction, limit, pace, loads[0])
                 break
             loads.append(load)
-            reached = part
-        curve = Curve(self.protocol, self.place, tuple(loads), deep)
-        # The search resolves a limit only to a step. The runs of miners are too noisy to show an overload.
-        is_possible = self.rate <= (curve.most if deep else min(self.place.most, curve.most + STEP * limit))
+            sustained = fraction
+        curve = Curve(self.protocol, self.place, tuple(loads), by_depth)
+        # Try the user's rate up to one `STEP` above the highest sustained load, since the true limit may lie there.
+        # With finality by depth there is no such margin: those runs are too noisy to show an overload.
+        is_possible = self.rate <= (curve.most if by_depth else min(self.place.most, curve.most + STEP * limit))
         return replace(curve, asked=self._asked(pace, loads[0])) if self.rate and is_possible else curve
 
     def _asked(self, pace: int, idle: Load) -> Load | None:
@@ -351,7 +356,7 @@ class Trial:
         count = max(ASKED_COUNT, ceil(rate * max(ASKED_SECONDS, ASKED_SPAN * idle.latency_ms / 1_000)))
         if self.by_depth or nodes > WHOLE_NODES_MAX or nodes * count > EXECUTIONS_MAX:
             items = max(1, round(rate * pace / SECOND))
-            return self._borne(rate, items * SECOND // rate, idle)
+            return self._measure_steady(rate, items * SECOND // rate, idle)
         config = SimConfig(
             protocol=self.protocol,
             nodes=nodes,
@@ -360,25 +365,25 @@ class Trial:
             parameters=self.parameters,
             workload=Workload(count=count, interval=SECOND // rate),
         )
-        _, record = run_until_final(Simulation(config, record=True), 0, 0)
-        orders = measures.confirmations(record, 0)
-        waits = [(final - start) / MILLISECOND for start, final in orders if final != NEVER]
+        _, record = run_until_final(Simulation(config, record=True), depth=0, load_end=0)
+        transaction_times = measures.confirmations(record, depth=0)
+        waits = [(final - start) / MILLISECOND for start, final in transaction_times if final != NEVER]
         if len(waits) < count or (factor := growth(waits)) > UNBOUNDED:
             return None
         return replace(_load_of(rate, waits, count / rate), growing=factor > STEADY, whole_nodes=True)
 
-    def _between(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
+    def _bisect(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
         """Bisect between a sustainable and an unsustainable share of `limit`, yielding the sustainable loads."""
         while high - low > STEP:
             middle = (low + high) / 2
-            load = self._borne(middle * limit, pace, idle)
+            load = self._measure_steady(middle * limit, pace, idle)
             if load is None:
                 high = middle
             else:
                 yield load
                 low = middle
 
-    def _borne(self, speed: float, pace: int, idle: Load) -> Load | None:
+    def _measure_steady(self, speed: float, pace: int, idle: Load) -> Load | None:
         """Measure the steady state at `speed` transactions a second; return None if there is none."""
         schedule, items = self.place.schedule, max(1, round(speed * pace / SECOND))
         if self.by_depth:
@@ -400,17 +405,20 @@ class Trial:
         return None
 
     def _load(self, outcome: Outcome) -> Load:
+        """Convert a run of engines into a point of the curve, adding one hop for the gossip of each transaction."""
         waits = [wait / MILLISECOND + self.place.delay_ms for wait in outcome.waits]
         return _load_of(outcome.sent, waits, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
         """Measure single transactions while node 0 crashes, and while it equivocates."""
         place = self.place
-        whole = replace(self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0)
-        died, lied = (run_job(whole, Job(self.protocol, case, whole.first_seed)) for case in ("crash", "liar"))
+        settings = replace(
+            self.comparison, nodes=place.nodes, network=place.network, seconds=TROUBLED, rate=1, warm_up=0
+        )
+        died, lied = (run_job(settings, Job(self.protocol, case, settings.first_seed)) for case in ("crash", "liar"))
         return Trouble(
             self.protocol,
-            died.latency_quantiles_ms[-1],
+            died.latency_quantiles_ms[-1],  # the 100th percentile: the longest wait
             lied.latency_quantiles_ms[-1],
             lied.timeout_ms,
             lied.timeout_parameter,
@@ -430,13 +438,13 @@ def _idle_pace(burst: Outcome) -> int:
 
 
 def _load_of(speed: float, waits_ms: Sequence[float], seconds: float) -> Load:
-    found = steady_mean(waits_ms)
-    low, high = (max(0.0, found.low), found.high) if found.has_interval else (None, None)
-    return Load(speed, found.value, low, high, seconds)
+    estimate = steady_mean(waits_ms)
+    low, high = (max(0.0, estimate.low), estimate.high) if estimate.has_interval else (None, None)
+    return Load(speed, estimate.value, low, high, seconds)
 
 
-def _carry(order: tuple[Trial, bool]) -> Curve | Trouble:
-    trial, troubled = order
+def _run_task(task: tuple[Trial, bool]) -> Curve | Trouble:
+    trial, troubled = task
     try:
         return trial.trouble() if troubled else trial.measure()
     except RacletteError as error:
@@ -459,18 +467,19 @@ def measure_all(
 ) -> tuple[list[Curve], list[Trouble]]:
     """Measure all curves, also at `rate`, and the faults, calling `progress` with each result. Raises ConfigError."""
     comparison.validate()
-    orders = list(orders_of(comparison, places, rate))
+    tasks = list(orders_of(comparison, places, rate))
     for name in comparison.protocols:
         Trial(comparison, name, COUNTRY).validate()
-    found: list[Curve | Trouble] = []
+    results: list[Curve | Trouble] = []
+    # `each_run` checks this fingerprint around every run, so that all of them use the same code.
     code = measured_code(comparison.protocols, [comparison.ledger])
-    longest_first = sorted(orders, key=lambda order: -order[0].place.nodes)
-    for (trial, troubled), result in each_run(code, _carry, longest_first, jobs):
+    longest_first = sorted(tasks, key=lambda task: -task[0].place.nodes)
+    for (trial, troubled), result in each_run(code, _run_task, longest_first, jobs):
         if isinstance(result, Died):
             result = _failed(trial, troubled, str(result))
-        found.append(result)
+        results.append(result)
         progress(result)
-    return in_order(comparison, places, found)
+    return in_order(comparison, places, results)
 
 
 def in_order(
@@ -488,15 +497,16 @@ def in_order(
 
 def effort(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> float:
     """Estimate the CPU seconds of `measure_all`."""
-    found = 0.0
+    total_s = 0.0
     for trial, troubled in orders_of(comparison, places):
-        seconds, power = declaration_of(trial.protocol).effort
-        part = 1 if trial.place.nodes <= FEW_MAX else 0.3
-        size = max(0.5, part * (trial.place.nodes / 10) ** power)
-        found += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if troubled else 1)
+        # A protocol declares its CPU seconds for ten replicas, and the exponent by which they grow with their number.
+        seconds, exponent = declaration_of(trial.protocol).effort
+        schedule_factor = 1 if trial.place.nodes <= FEW_MAX else 0.3  # the runs of `MANY` are shorter
+        size = max(0.5, schedule_factor * (trial.place.nodes / 10) ** exponent)
+        total_s += seconds * size * STEADY_EFFORT * (TROUBLE_EFFORT if troubled else 1)
         if not troubled:
-            found += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * ASKED_SECONDS)
-    return found
+            total_s += EXECUTION_S * min(EXECUTIONS_MAX, trial.place.nodes * rate * ASKED_SECONDS)
+    return total_s
 
 
 def orders_of(comparison: Comparison, places: Sequence[Place], rate: int = 0) -> Iterator[tuple[Trial, bool]]:

@@ -1,6 +1,11 @@
-"""SVG of the latency-throughput curves, for light and dark pages.
+"""SVG of the latency-throughput curves that `choice.py` measures, for light and dark pages.
 
-Each place has a panel; the last shows faulty leaders. Much slower protocols go into a strip above the axes.
+Each *place* (a simulated network) has a panel with a `Curve` for each protocol. A curve's points are its `loads`, each
+a `speed` in transactions per second with a latency. The first is the idle network, whose latency is `curve.latency_ms`;
+`curve.most` is the highest speed. Much slower protocols go into a strip above the axes. The last panel shows the
+*troubles*: the longest waits with a faulty leader.
+
+`series` maps each protocol to one of eight colours. `say` formats a number with its unit.
 """
 
 import re
@@ -15,28 +20,30 @@ from raclette.lab.compare.choice import PROCESSOR, Curve, Place, Trouble
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import capital
 
-# Pixels: the picture is as wide as a page of documentation.
+# In pixels: the picture's width (that of a documentation page), a panel's height, and the gap between panels.
 WIDTH, HEIGHT, GAP = 880, 310, 20
 PANEL = (WIDTH - GAP) // 2
-# Around a panel's axes. To the right is room for names.
+# Margins around a panel's axes. The right one holds the protocols' names.
 _LEFT, _RIGHT, _TOP, _BOTTOM = 52, 74, 46, 40
-# A line of the strip, and between two names.
+# Height of a row in the strip, and the minimum distance between two names.
 _ROW = 15
 # Multiple of the lowest latency above which a curve goes into the strip.
 _FAR = 5
 # Transactions a second at the left edge: an idle network.
 _IDLE = 10
+# Matches (number, colour) of a series in `report.css`, which has eight for light pages and then eight for dark ones.
 _SERIES = re.compile(r"--s(\d): (#\w{6})")
+# Colours of (text, secondary text, grid, background), for light and for dark pages.
 _INK = (("#22252b", "#636a76", "#d9dce1", "#ffffff"), ("#e8e6e3", "#a5a19b", "#3d3f45", "#16181d"))
 
 
 class _Axes(NamedTuple):
     """The logarithmic scales of a panel."""
 
-    right: float
-    low: float
-    high: float
-    top: float
+    right: float  # transactions per second at the right edge
+    low: float  # latency in ms at the bottom
+    high: float  # latency in ms at the top
+    top: float  # pixels from the panel's top to the plot area
 
     def x(self, speed: float) -> float:
         """Return the pixels from the panel's left edge."""
@@ -59,14 +66,14 @@ def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
     series = {name: number % 8 for number, name in enumerate(names)}
     right = 1.2 * max((curve.most for curve in curves), default=PROCESSOR)
     panels = [
-        _place(place, [curve for curve in curves if curve.place == place], series, right)
+        _place_panel(place, [curve for curve in curves if curve.place == place], series, right)
         for place in dict.fromkeys(curve.place for curve in curves)
     ]
-    panels += [_troubles(troubles, series)] if troubles else []
+    panels += [_trouble_panel(troubles, series)] if troubles else []
     height = ceil(len(panels) / 2) * (HEIGHT + GAP) - GAP
     body = "".join(
-        f'<g transform="translate({place % 2 * (PANEL + GAP)} {place // 2 * (HEIGHT + GAP)})">{panel}</g>'
-        for place, panel in enumerate(panels)
+        f'<g transform="translate({index % 2 * (PANEL + GAP)} {index // 2 * (HEIGHT + GAP)})">{panel}</g>'
+        for index, panel in enumerate(panels)
     )
     return (
         f'<svg class="choice" xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" '
@@ -77,9 +84,12 @@ def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
 
 
 def _style() -> str:
-    """Return the CSS, with the colour-blind-safe palette of `report.css`."""
-    found = _SERIES.findall(text_of("report.css"))
-    light, dark = (_colours(found[begin : begin + 8], ink) for begin, ink in zip((0, 8), _INK, strict=True))
+    """Return the CSS, with the colour-blind-safe palette of `report.css`.
+
+    The classes "sN" and "fN" stroke and fill in colour N, "to" is a thin line, and "core" the dashed CPU limit.
+    """
+    palette = _SERIES.findall(text_of("report.css"))
+    light, dark = (_colours(palette[begin : begin + 8], ink) for begin, ink in zip((0, 8), _INK, strict=True))
     return (
         ".choice{max-width:100%;height:auto}.choice path{fill:none;stroke-width:2}.choice .grid{stroke-width:1}"
         ".choice .core{stroke-width:1;stroke-dasharray:3 3}.choice .to{stroke-width:1}"
@@ -97,19 +107,19 @@ def _colours(series: Sequence[tuple[str, str]], ink: tuple[str, str, str, str]) 
     )
 
 
-def _text(x: float, y: float, text: str, kind: str = "", more: str = "") -> str:
-    return f'<text x="{x:.1f}" y="{y:.1f}" class="{kind}"{more}>{escape(text)}</text>'
+def _text(x: float, y: float, text: str, css_class: str = "", attributes: str = "") -> str:
+    return f'<text x="{x:.1f}" y="{y:.1f}" class="{css_class}"{attributes}>{escape(text)}</text>'
 
 
-def _title(title: str, below: str) -> str:
+def _title(title: str, subtitle: str) -> str:
     bold = ' font-weight="600" font-size="14"'
-    return _text(0, 14, capital(title), more=bold) + _text(0, 31, below, "soft")
+    return _text(0, 14, capital(title), attributes=bold) + _text(0, 31, subtitle, "soft")
 
 
 # A place
 
 
-def _place(place: Place, curves: Sequence[Curve], series: Mapping[str, int], right: float) -> str:
+def _place_panel(place: Place, curves: Sequence[Curve], series: Mapping[str, int], right: float) -> str:
     limit = _FAR * min(curve.latency_ms for curve in curves)
     slow = [curve for curve in curves if curve.latency_ms > limit]
     quick = [curve for curve in curves if curve.latency_ms <= limit]
@@ -128,17 +138,18 @@ def _place(place: Place, curves: Sequence[Curve], series: Mapping[str, int], rig
     return "".join([*parts, *_names(quick, axes, series)])
 
 
-def _error_bars(curve: Curve, axes: _Axes, number: int) -> Iterator[str]:
+def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
     """Draw the confidence interval of each load, cut at the edges of the panel."""
-    for place, load in enumerate(curve.loads):
+    for index, load in enumerate(curve.loads):
         low, high = (axes.y(min(max(bound, axes.low), axes.high)) for bound in load.bounds)
         if low - high >= 1:
-            x = axes.x(load.speed) if place else _LEFT
+            x = axes.x(load.speed) if index else _LEFT
             bar = f"M{x - 2:.1f} {low:.1f}h4m-2 0V{high:.1f}m-2 0h4"
-            yield f'<path class="to s{number}" d="{bar}"/>'
+            yield f'<path class="to s{colour}" d="{bar}"/>'
 
 
 def _grid(axes: _Axes) -> Iterator[str]:
+    """Draw grid lines, axis labels, and a line at `PROCESSOR`, the rate that one CPU core is assumed to execute."""
     bottom, end = HEIGHT - _BOTTOM, PANEL - _RIGHT
     for value in _ticks(axes.low, axes.high):
         y = axes.y(value)
@@ -153,7 +164,7 @@ def _grid(axes: _Axes) -> Iterator[str]:
 
 
 def _ticks(low: float, high: float) -> list[float]:
-    """Round values; only powers of ten where there are many."""
+    """Return round tick values for a logarithmic axis; the wider the range, the fewer in each decade."""
     steps = (1,) if high > 200 * low else (1, 2, 5) if high > 8 * low else (1, 2, 3, 5, 7)
     values = [step * 10.0**power for power in range(floor(log10(low)), ceil(log10(high))) for step in steps]
     return [value for value in values if low <= value <= high]
@@ -164,31 +175,32 @@ def _names(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> I
     ends = sorted(
         (axes.y(curve.loads[-1].latency_ms), axes.x(curve.loads[-1].speed), curve.protocol) for curve in curves
     )
-    for (y, x, name), place in zip(
+    for (y, x, name), label_y in zip(
         ends, spread([y for y, _, _ in ends], _ROW, axes.top, HEIGHT - _BOTTOM), strict=True
     ):
-        number = series[name]
-        yield f'<circle class="f{number}" cx="{x:.1f}" cy="{y:.1f}" r="3.5"/>'
-        yield f'<path class="to s{number}" d="M{x:.1f} {y:.1f}L{x + 10:.1f} {place:.1f}"/>'
-        yield _text(x + 13, place + 4, name)
+        colour = series[name]
+        yield f'<circle class="f{colour}" cx="{x:.1f}" cy="{y:.1f}" r="3.5"/>'
+        yield f'<path class="to s{colour}" d="M{x:.1f} {y:.1f}L{x + 10:.1f} {label_y:.1f}"/>'
+        yield _text(x + 13, label_y + 4, name)
 
 
 def spread(wanted: Sequence[float], apart: float, low: float, high: float) -> list[float]:
     """Return ascending positions near `wanted`, at least `apart`, between `low` and `high` if they fit."""
-    places: list[float] = []
+    # Push each position past its predecessor. Then cap the last one at `high`, and push the others back as needed.
+    positions: list[float] = []
     for want in wanted:
-        places.append(max(want, places[-1] + apart if places else low))
-    places[-1:] = [min(places[-1], high)] if places else []
-    for later, before in pairwise(range(len(places) - 1, -1, -1)):
-        places[before] = min(places[before], places[later] - apart)
-    return places
+        positions.append(max(want, positions[-1] + apart if positions else low))
+    positions[-1:] = [min(positions[-1], high)] if positions else []
+    for later, before in pairwise(range(len(positions) - 1, -1, -1)):
+        positions[before] = min(positions[before], positions[later] - apart)
+    return positions
 
 
 # Trouble
 
 
-def _troubles(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
-    """Draw the longest waits as dots on a logarithmic axis: filled if the leader dies, hollow if it lies."""
+def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
+    """Draw the longest waits as dots on a logarithmic axis: filled if the leader crashes, hollow if it equivocates."""
     times = [time for each in troubles for time in (each.died_ms, each.lied_ms, each.timeout_ms) if time]
     low, high = min(times, default=1) / 1.5, max(times, default=10) * 1.2
     left, right, bottom = 74, PANEL - 130, HEIGHT - _BOTTOM
@@ -204,16 +216,16 @@ def _troubles(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
         parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
     height = (bottom - _TOP) / max(8, len(troubles))
     for row, trouble in enumerate(troubles):
-        y, number = _TOP + (row + 0.5) * height, series[trouble.protocol]
+        y, colour = _TOP + (row + 0.5) * height, series[trouble.protocol]
         parts.append(_text(left - 8, y + 4, trouble.protocol, "end"))
         if trouble.timeout_ms:
-            parts.append(f'<path class="to s{number}" d="M{x(trouble.timeout_ms):.1f} {y - 10:.1f}v20"/>')
-        for wait, look in (
-            (trouble.died_ms, f'class="f{number}" r="3.5"'),
-            (trouble.lied_ms, f'class="s{number}" r="6" fill="none"'),
+            parts.append(f'<path class="to s{colour}" d="M{x(trouble.timeout_ms):.1f} {y - 10:.1f}v20"/>')
+        for wait, attributes in (
+            (trouble.died_ms, f'class="f{colour}" r="3.5"'),
+            (trouble.lied_ms, f'class="s{colour}" r="6" fill="none"'),
         ):
             if wait:
-                parts.append(f'<circle {look} cx="{x(wait):.1f}" cy="{y:.1f}"/>')
+                parts.append(f'<circle {attributes} cx="{x(wait):.1f}" cy="{y:.1f}"/>')
         waits = " / ".join(say(wait, "ms") if wait else "cut off" for wait in (trouble.died_ms, trouble.lied_ms))
         parts.append(_text(right + 10, y + 4, "not measured" if trouble.why else waits, "soft", ' font-size="11"'))
     return "".join(parts)

@@ -1,4 +1,13 @@
-"""Advice, tables and report page of `raclette lab compare --which`."""
+"""Advice, tables and report page of `raclette lab compare --which`.
+
+`choice.py` supplies the measurements. A *place* is a simulated network. A `Curve` has one protocol's `loads` there:
+points of rate and latency, from the idle network up to the highest sustained rate, `most`. Its `asked` is the point at
+the user's `rate` (0: none given). If nothing was measured, it has no loads, and `why` says why. A `Trouble` has the
+longest waits while the leader crashes (`died_ms`) or equivocates (`lied_ms`). Most runs simulate only *engines*, the
+consensus state machines, instead of whole nodes.
+
+`say` formats a number with its unit, and `listed` joins names as in a sentence.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -32,9 +41,9 @@ TROUBLE_HEAD = ("protocol", "leader crashes", "leader equivocates", "timeout")
 def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0) -> Iterator[str]:
     """Yield sentences on each place's best protocols at `rate` per second, CPU limits, faults and failed runs."""
     places = list(dict.fromkeys(curve.place for curve in curves if curve.loads))
-    best, times = _most_often(curves, places, rate)
+    best, wins = _most_often_fastest(curves, places, rate)
     if len(places) > 1 and best:
-        yield f"{_lowest(best, times, len(places))}."
+        yield f"{_winner_sentence(best, wins, len(places))}."
     for place in places:
         latency, throughput = _best_in(place, curves, rate)
         load = f" at {_about(rate)} transactions/s" if rate else ""
@@ -42,11 +51,11 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
         yield from _undecided(place, curves, rate)
     if places:
         yield _processor(curves)
-    yield from _fidelities(curves)
+    yield from _caveats(curves)
     if troubles:
         yield trouble_conditions(troubles)
-    yield from _after(troubles, best, "crashes", lambda trouble: trouble.died_ms)
-    yield from _after(troubles, best, "equivocates", lambda trouble: trouble.lied_ms)
+    yield from _fault_sentences(troubles, best, "crashes", lambda trouble: trouble.died_ms)
+    yield from _fault_sentences(troubles, best, "equivocates", lambda trouble: trouble.lied_ms)
     names = dict.fromkeys(curve.protocol for curve in curves)
     if mined := [name for name in names if find_protocol(name).seals]:
         yield f"Open membership by proof of work: {listed(mined)}."
@@ -58,10 +67,14 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
             yield f"Not measured: {trouble.protocol} with a faulty leader: {trouble.why}."
 
 
-def _soonest(place: Place, curves: Sequence[Curve], rate: float) -> tuple[Leaders, dict[str, Load]]:
-    """Rank the protocols that carry `rate` in a place by their latency; also return their loads."""
+def _rank_by_latency(place: Place, curves: Sequence[Curve], rate: float) -> tuple[Leaders, dict[str, Load]]:
+    """Rank the protocols that carry `rate` in a place by their latency; also return their loads.
+
+    `Leaders` are the winners of the ranking: the `best` protocols, and the `undecided` ones that none clearly beats.
+    """
     here = [curve for curve in curves if curve.place == place and curve.loads]
     loads = {curve.protocol: load for curve in here if (load := curve.asked if rate else curve.loads[0])}
+    # A latency that was still growing when its run ended has no upper bound.
     latencies = {
         name: Estimate(load.latency_ms, load.bounds[0], inf if load.growing else load.bounds[1])
         for name, load in loads.items()
@@ -71,33 +84,36 @@ def _soonest(place: Place, curves: Sequence[Curve], rate: float) -> tuple[Leader
 
 def _undecided(place: Place, curves: Sequence[Curve], rate: float) -> Iterator[str]:
     """Name the protocols whose latency is too uncertain to be called the lowest or a higher one."""
-    found, loads = _soonest(place, curves, rate)
-    if found.undecided:
-        values = listed([f"{_latency(loads[name])} for {name}" for name in found.undecided])
+    ranking, loads = _rank_by_latency(place, curves, rate)
+    if ranking.undecided:
+        values = listed([f"{_latency(loads[name])} for {name}" for name in ranking.undecided])
         yield f"Undecided, {place.name}: the latency is too uncertain to rank, with {values}."
 
 
 def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, str]:
     """Name the protocols with the lowest latency at `rate` and those with the highest throughput, with the values."""
-    soon, loads = _soonest(place, curves, rate)
+    ranking, loads = _rank_by_latency(place, curves, rate)
     latency = "undecided" if loads else "none was seen to sustain this load"
-    if soon.best:
-        values = _range([_latency(replace(loads[name], low_ms=None)) for name in soon.best])
-        others = f", with {len(soon.undecided)} undecided" if soon.undecided else ""
-        latency = f"{listed(soon.best)} ({values}){others}"
+    if ranking.best:
+        # Without `low_ms`, a latency is formatted without its interval.
+        values = _range([_latency(replace(loads[name], low_ms=None)) for name in ranking.best])
+        others = f", with {len(ranking.undecided)} undecided" if ranking.undecided else ""
+        latency = f"{listed(ranking.best)} ({values}){others}"
     limits = {curve.protocol: curve.most for curve in curves if curve.place == place and curve.loads}
-    # Limits are searched in steps, so those within a step of the highest are not ranked.
-    strong = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - STEP)).best
-    amount = _range([_about(limits[name]) for name in reversed(strong)])
-    return latency, f"{listed([name for name in limits if name in strong])} ({amount} transactions/s)"
+    # Limits are found only to within the fraction `STEP`, so those that close to the highest are tied. `leaders`
+    # prefers low values, hence the reciprocal; `single` makes an estimate without an interval.
+    highest = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - STEP)).best
+    amount = _range([_about(limits[name]) for name in reversed(highest)])
+    return latency, f"{listed([name for name in limits if name in highest])} ({amount} transactions/s)"
 
 
 def _range(ascending: Sequence[str]) -> str:
     return ascending[0] if ascending[0] == ascending[-1] else f"{ascending[0]} to {ascending[-1]}"
 
 
-def _fidelities(curves: Sequence[Curve]) -> Iterator[str]:
+def _caveats(curves: Sequence[Curve]) -> Iterator[str]:
     """Name the protocols that were not loaded to their limit, and those of which only engines ran at the rate."""
+    # Protocols whose blocks are final by depth are loaded only to the fractions `MINED_PARTS` of their limit.
     if mined := dict.fromkeys(curve.protocol for curve in curves if curve.by_depth):
         part = f"{100 * MINED_PARTS[-1]:.0f} %"
         yield f"The loads of {listed(list(mined))} end at {part} of what full blocks carried in one run."
@@ -109,6 +125,7 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     """Describe the runs with a faulty leader."""
     beyond = [trouble.protocol for trouble in troubles if trouble.beyond]
     excess = f" One liar is more than {listed(beyond)} can tolerate there." if beyond else ""
+    # A run lasts `TROUBLED` seconds, and the crash its middle third.
     return (
         f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. The faulty leader "
         f"was node 0, which under mining is just one miner. Its crash lasted {TROUBLED // 3} s, and a client tried "
@@ -117,41 +134,43 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
 
 
 def _processor(curves: Sequence[Curve]) -> str:
-    """Describe the limit of one core."""
-    most: dict[str, float] = {}
+    """State the assumed throughput of one CPU core, and name the protocols that never reach it."""
+    peak_rates: dict[str, float] = {}
     for curve in curves:
         if curve.loads:
-            most[curve.protocol] = max(most.get(curve.protocol, 0), curve.most)
-    weak = [name for name, speed in most.items() if speed < PROCESSOR]
+            peak_rates[curve.protocol] = max(peak_rates.get(curve.protocol, 0), curve.most)
+    weak = [name for name, speed in peak_rates.items() if speed < PROCESSOR]
     below = f"; {listed(weak)} {'stays' if len(weak) == 1 else 'stay'} below that in every network" if weak else ""
     return f"Assumed, not simulated: one core executes {_about(PROCESSOR)} transactions/s{below}."
 
 
-def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
+def _most_often_fastest(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
     """Return the protocols that are fastest in the most places, and the number of those places."""
-    wins = Counter(name for place in places for name in _soonest(place, curves, rate)[0].best)
+    wins = Counter(name for place in places for name in _rank_by_latency(place, curves, rate)[0].best)
     times = max(wins.values(), default=0)
     return [name for name, count in wins.items() if count == times], times
 
 
-def _after(
-    troubles: Sequence[Trouble], best: Sequence[str], what: str, wait_of: Callable[[Trouble], float | None]
+def _fault_sentences(
+    troubles: Sequence[Trouble], best: Sequence[str], fault: str, wait_of: Callable[[Trouble], float | None]
 ) -> Iterator[str]:
     """Describe the waits after a leader fault: the shortest, and those of the `best` protocols."""
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
         timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
-        told = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (waits[0][1], *best)]
-        yield f"When the leader {what}, the longest wait is {listed(told)}."
+        phrases = [
+            f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (waits[0][1], *best)
+        ]
+        yield f"When the leader {fault}, the longest wait is {listed(phrases)}."
     if stuck := [trouble for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
         names = listed([trouble.protocol for trouble in stuck])
         end = say(min(trouble.virtual_s or 0 for trouble in stuck), "s")
-        yield f"When the leader {what}, some transactions were not final with {names} after a run of {end}."
+        yield f"When the leader {fault}, some transactions were not final with {names} after a run of {end}."
 
 
-def _lowest(names: list[str], times: int, places: int) -> str:
+def _winner_sentence(names: list[str], wins: int, places: int) -> str:
     verb = "has" if len(names) == 1 else "have"
-    return f"{listed(names)} {verb} the lowest latency, alone or tied, in {times} of {places} networks"
+    return f"{listed(names)} {verb} the lowest latency, alone or tied, in {wins} of {places} networks"
 
 
 def _about(speed: float) -> str:

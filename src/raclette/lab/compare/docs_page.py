@@ -1,8 +1,13 @@
 """The generator of the measured parts of docs/study/compare-protocols.md and docs/concepts/protocols.md.
 
 `python -m raclette.lab.compare.docs_page FOLDER...`, run in the repository, reads folders that `raclette lab compare
---out` wrote. A comparison renews its table and the medians in the table of protocols; `--which` renews the table of
-networks, the sentences below it and, without `--full`, the picture.
+--out` wrote. These are of two kinds.
+
+`comparison.json` has a `Row` for each protocol, seed and *case*: "calm" (no fault), "crash", "liar" (a Byzantine node)
+or "partition". It updates the table of results, and the median latencies in the overview of protocols.
+
+`choice.json`, from `--which`, has the best protocols for each simulated network (*place*). It updates the table of
+networks, the sentences below it and the picture.
 """
 
 import re
@@ -29,7 +34,7 @@ _HEAD = (
 )
 
 
-def _measured() -> str:
+def _version_note() -> str:
     return f"Simulated with Raclette {VERSION}."
 
 
@@ -49,11 +54,12 @@ def renew_block(path: Path, name: str, text: str) -> None:
 
 def table(rows: Sequence[Row]) -> str:
     """Return the totals of the runs, and a Markdown table with the fastest protocol first."""
-    found = {(each.protocol, each.case): each for each in summarise(rows)}
-    calm = [each for each in found.values() if each.case == "calm"]
+    summaries = {(each.protocol, each.case): each for each in summarise(rows)}
+    calm = [each for each in summaries.values() if each.case == "calm"]
+    # An estimate is (value, low, high). A protocol without a measured latency comes last.
     calm.sort(key=lambda each: each.estimates.get("latency_p50_ms", (float("inf"),))[0])
     lines = [
-        f"{_measured()} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} had no violation, and in "
+        f"{_version_note()} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} had no violation, and in "
         f"{sum(row.recovered for row in rows)} all transactions became final.",
         "",
         _HEAD,
@@ -62,12 +68,12 @@ def table(rows: Sequence[Row]) -> str:
     for each in calm:
         cells = [
             f"`{each.protocol}`",
-            each.finality,
+            each.finality,  # how blocks become final, such as "certificate"
             number(each, "latency_p50_ms", interval=True),
             *(number(each, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
             timeouts.cell(each.timeout_ms, each.timeout_parameter),
-            *(number(found[each.protocol, case], "pause_s") for case in CASES),
-            number(found[each.protocol, "liar"], "latency_p50_ms"),
+            *(number(summaries[each.protocol, case], "pause_s") for case in CASES),
+            number(summaries[each.protocol, "liar"], "latency_p50_ms"),
         ]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines)
@@ -77,13 +83,17 @@ def choice(best: Sequence[Sequence[str]], advice: Sequence[str]) -> str:
     """Return the table of the best protocols by network, and the advice that the table does not repeat."""
     networks = tuple(f"{capital(place.name)}:" for place in MORE_PLACES)
     rows = [f"| {' | '.join(row)} |" for row in (BEST_HEAD, ["---"] * len(BEST_HEAD), *best)]
-    return "\n".join([*rows, "", *(f"- {line}" for line in advice if not line.startswith(networks)), "", _measured()])
+    return "\n".join(
+        [*rows, "", *(f"- {line}" for line in advice if not line.startswith(networks)), "", _version_note()]
+    )
 
 
 def with_medians(overview: str, found: Sequence[Summary]) -> str:
     """Replace the time at the start of the last cell in each protocol's row of the overview."""
     for each in found:
         if each.case == "calm" and "latency_p50_ms" in each.estimates:
+            # Group 1 is the row from "| [`protocol`]" up to its last cell. The time after it is like "80 ms" or "1 min
+            # 5 s".
             row = rf"(?m)^(\| \[`{re.escape(each.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
             overview = re.sub(row, rf"\g<1>{number(each, 'latency_p50_ms')}", overview)
     return overview
@@ -94,16 +104,17 @@ def renew(root: Path, folder: Path) -> None:
     page = (root / PAGE).read_text(encoding="utf-8")
     if (folder / "comparison.json").exists():
         runs = orjson.loads((folder / "comparison.json").read_bytes())["runs"]
+        # "recovered" is in the JSON, but is a property of `Row` and not a field.
         rows = [Row(**{key: value for key, value in run.items() if key != "recovered"}) for run in runs]
         page = replace_block(page, "table", table(rows))
         overview = with_medians((root / OVERVIEW).read_text(encoding="utf-8"), summarise(rows))
         (root / OVERVIEW).write_text(overview, encoding="utf-8", newline="\n")
     elif (folder / "choice.json").exists():
-        found = orjson.loads((folder / "choice.json").read_bytes())
-        if "best" not in found:
+        results = orjson.loads((folder / "choice.json").read_bytes())
+        if "best" not in results:
             raise ConfigError(f"{folder}: choice.json has no key 'best'; repeat `raclette lab compare --which`")
-        page = replace_block(page, "which", choice(found["best"], found["advice"]))
-        if len(found["best"]) <= len(PLACES):
+        page = replace_block(page, "which", choice(results["best"], results["advice"]))
+        if len(results["best"]) <= len(PLACES):  # a run with `--full` has more networks than the picture is to show
             (root / PICTURE).write_bytes((folder / "choice.svg").read_bytes())
     else:
         raise ConfigError(f"{folder}: no results; expected a folder of `raclette lab compare --out`")

@@ -1,7 +1,10 @@
-"""An observer of finality, for users' programs that import it. Raclette itself reads a record: `sim.measures`.
+"""An observer that records when transactions become final in a simulation.
 
-A block is final at a node when the node says so or, without certificates, when it is `depth` blocks deep. A transaction
-is final with its block at the first honest node. Finality by depth can be *reverted*.
+It exists for users' programs. Raclette itself computes finality after a run, in `sim.measures`.
+
+A block is final at a node when the node reports that with a `NewFinal` notice or, in protocols without finality
+certificates, when `depth` blocks are built on it. A transaction is final once its block is final at any honest node. A
+reorganisation can *revert* a block that was final by depth.
 """
 
 from collections.abc import Callable
@@ -16,11 +19,15 @@ from raclette.sim.world import World
 class FinalWatch:
     """Observer of finality at honest nodes.
 
-    `final_at` maps raw transactions to virtual ns. `said` counts finality notices.
+    `final_at` maps each encoded transaction to the virtual time (ns) at which it first became final, even if it was
+    reverted later. `said` counts the `NewFinal` notices.
     """
 
     def __init__(self, view_of: Callable[[Host], NodeView], depth: int) -> None:
-        """Create the observer; with `depth` 0 only the nodes' notices make blocks final."""
+        """Create the observer; with `depth` 0 only the nodes' notices make blocks final.
+
+        `view_of` returns read access to the chain of a `Host`, the simulated machine of one node.
+        """
         self.final_at: dict[bytes, int] = {}
         self._reverted: set[bytes] = set()
         self.said = 0
@@ -47,6 +54,7 @@ class FinalWatch:
                 self._extend(world, host, notice.added[-1].number - self._depth)
 
     def _cut(self, host: Host, removed: tuple[Header, ...]) -> None:
+        """Count as reverted the final blocks that a reorganisation has `removed` from the host's chain."""
         final = self._final.get(host.index, [])
         for header in removed:
             if header.number <= len(final):
@@ -54,6 +62,7 @@ class FinalWatch:
                 del final[header.number - 1 :]
 
     def _extend(self, world: World, host: Host, number: int) -> None:
+        """Mark the host's blocks up to height `number` as final, stopping at the first that it does not have."""
         final = self._final.setdefault(host.index, [])
         view = self._view_of(host)
         while len(final) < number:

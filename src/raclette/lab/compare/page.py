@@ -1,4 +1,10 @@
-"""A comparison as tables, figures and a page."""
+"""The results of `raclette lab compare` as tables, figures and an HTML page.
+
+Each protocol runs in four *cases*: "calm" (no fault), "crash", "liar" (a Byzantine node, whose behaviour is its *lie*)
+and "partition". A `Row` is one run. A `Summary` combines the seeds of one protocol and case, and `found` is always a
+list of summaries. A run *held* if no invariant was violated and no final block reverted, and it *recovered* if all its
+transactions became final. `number` formats a summary's mean of a quantity, and `say` a value with its unit.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -41,9 +47,9 @@ TROUBLE_HEAD = (
     "proofs of misbehaviour",
     "remark",
 )
-# Fewest blocks during the load that give its rates a meaning.
+# With fewer blocks than this during the load, the report warns that throughput and traffic are unreliable.
 STEADY_BLOCKS = 5
-# What a reader sees of a case, beside its name.
+# The label of each case in a figure's legend.
 _IN_CASE = {
     "calm": "nothing wrong",
     "crash": "node 0 down",
@@ -53,7 +59,7 @@ _IN_CASE = {
 
 
 def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
-    """Return each protocol's latency and traffic without faults, as rows of text."""
+    """Return the rows below `COSTS_HEAD`: each protocol's latency and traffic without faults."""
     names = (
         "latency_p50_ms",
         "latency_p99_ms",
@@ -71,7 +77,7 @@ def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
 
 
 def trouble(found: Sequence[Summary]) -> list[tuple[str, ...]]:
-    """Return a row of text for each protocol and case."""
+    """Return the rows below `TROUBLE_HEAD`: how each protocol fared in each case."""
     return [
         (
             each.protocol,
@@ -130,7 +136,7 @@ def remark(summary: Summary) -> str:
     parts = []
     if summary.lie:
         parts.append(f"lie: {summary.lie}")
-    if summary.beyond:
+    if summary.beyond:  # the liar is more than the protocol claims to tolerate
         parts.append("beyond its claim")
     if summary.violated:
         parts.append(f"violated: {summary.violated}")
@@ -141,17 +147,18 @@ def remark(summary: Summary) -> str:
 
 def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
     """Return the figures of latency, its distribution, pauses, messages and bytes."""
-    runs = f"Mean of {seeds} runs with 95 % confidence intervals." if seeds > 1 else "One run, so no intervals."
+    seeds_note = f"Mean of {seeds} runs with 95 % confidence intervals." if seeds > 1 else "One run, so no intervals."
     calm = [each for each in found if each.case == "calm"]
-    timed = {each.protocol: each.timeout_ms / 1_000 for each in found if each.timeout_ms is not None}
+    timeouts_s = {each.protocol: each.timeout_ms / 1_000 for each in found if each.timeout_ms is not None}
+    # The arguments of a figure: name, title, x axis, y axis, layers (data series), caption.
     drawn = [
         Figure(
             "latency",
             "How long until a transaction is final",
             Axis("protocol"),
             Axis("submission to finality, median", "log", unit="ms"),
-            _cases(found, "latency_p50_ms"),
-            f"Half of the transactions submitted after the warm-up were final after that time. {runs}",
+            _layers_by_case(found, "latency_p50_ms"),
+            f"Half of the transactions submitted after the warm-up were final after that time. {seeds_note}",
             wide=True,
             footnotes=_left_out(found, "latency_p50_ms"),
         ),
@@ -165,7 +172,7 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
                 for each in calm
                 if each.quantiles
             ],
-            f"A line ends early where the remaining transactions did not become final. {runs}",
+            f"A line ends early where the remaining transactions did not become final. {seeds_note}",
             wide=True,
         ),
         Figure(
@@ -173,14 +180,18 @@ def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
             "How long nothing became final",
             Axis("protocol"),
             Axis("longest pause", "log", unit="s"),
-            [*_cases(found, "pause_s"), Dots("leader timeout (a setting)", list(timed), list(timed.values()))],
-            f"The longest time in which a transaction waited and none became final. {runs}",
+            [
+                *_layers_by_case(found, "pause_s"),
+                Dots("leader timeout (a setting)", list(timeouts_s), list(timeouts_s.values())),
+            ],
+            f"The longest time in which a transaction waited and none became final. {seeds_note}",
             wide=True,
             footnotes=_left_out(found, "pause_s"),
         ),
-        _costs(calm, "messages", "Messages sent", runs),
-        _costs(calm, "bytes", "Data sent", runs),
+        _traffic_figure(calm, "messages", "Messages sent", seeds_note),
+        _traffic_figure(calm, "bytes", "Data sent", seeds_note),
     ]
+    # Drop the series of bars or dots (a subclass of `Bars`) that have no data, and then the figures without a series.
     drawn = [
         replace(figure, layers=[layer for layer in figure.layers if not isinstance(layer, Bars) or layer.labels])
         for figure in drawn
@@ -197,15 +208,17 @@ def _columns(estimates: Sequence[Estimate]) -> tuple[list[float], list[float], l
 
 
 def _is_drawn(summary: Summary, quantity: str) -> bool:
+    """Return whether the quantity was measured, and not cut short by the end of a run."""
     return quantity in summary.estimates and not summary.is_lower_bound(quantity)
 
 
 def _layer(kind: type[Bars], name: str, found: Sequence[Summary], quantity: str) -> Bars:
+    """Return a series of bars or dots, with one value of `quantity` for each protocol."""
     drawn = [each for each in found if _is_drawn(each, quantity)]
     return kind(name, [each.protocol for each in drawn], *_columns([each.estimates[quantity] for each in drawn]))
 
 
-def _cases(found: Sequence[Summary], quantity: str) -> list[Bars]:
+def _layers_by_case(found: Sequence[Summary], quantity: str) -> list[Bars]:
     return [_layer(Dots, _IN_CASE[case], [each for each in found if each.case == case], quantity) for case in CASES]
 
 
@@ -214,9 +227,11 @@ def _left_out(found: Sequence[Summary], quantity: str) -> list[str]:
     return [f"Not drawn, since transactions were not final in the end: {listed(missing)}."] if missing else []
 
 
-def _costs(calm: Sequence[Summary], name: str, title: str, runs: str) -> Figure:
+def _traffic_figure(calm: Sequence[Summary], name: str, title: str, seeds_note: str) -> Figure:
     layers = [_layer(Bars, f"for each {what}", calm, f"{name}_per_{what}") for what in ("block", "transaction")]
-    caption = f"What the nodes sent under load in calm runs, divided by that time's blocks and transactions. {runs}"
+    caption = (
+        f"What the nodes sent under load in calm runs, divided by that time's blocks and transactions. {seeds_note}"
+    )
     axis = Axis("data", unit="bytes") if name == "bytes" else Axis(name)
     return Figure(name, title, Axis("protocol"), axis, layers, caption, wide=True)
 

@@ -1,7 +1,11 @@
-"""Settings of a comparison, and the simulation of each of its `CASES`.
+"""Settings of a comparison of protocols, and the simulator's configuration for each of its fault `CASES`.
 
-Parameters are the defaults unless the user sets them or they follow the number of nodes (`Declaration.fit`). Nothing is
-tuned to the network, because tuning for one workload hurts another; see docs/study/compare-protocols.md.
+The *load* is the period in which clients submit transactions. A *liar* is a Byzantine node, and its *lie* is its
+behaviour. A block is final by a certificate of votes or, without one, *by depth*: once enough blocks are built on it.
+
+Protocols run with their default parameters, apart from the user's overrides and those that a protocol needs to tolerate
+one liar among this many nodes (`Declaration.fit`). Nothing is tuned to the network, because tuning for one workload
+hurts another; see docs/study/compare-protocols.md.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,17 +23,17 @@ from raclette.sim.faults import Crash, Fault, Partition
 from raclette.sim.liars import LIARS, LiarSpec
 from raclette.sim.models import NetworkSpec
 
-# Nodes: the fewest of which one liar is within every protocol's claim (a ninth of the weight for ballot).
+# The fewest nodes among which every protocol tolerates one liar. The bound of `ballot` is a ninth of the weight.
 NODES_DEFAULT = 10
-# Load, in virtual time: long enough for a few blocks of proof of work in each third.
+# Virtual seconds of load: enough for a few proof-of-work blocks before, during and after a fault.
 SECONDS_DEFAULT = 60
-# Transactions per virtual second: far below what any of them carries, so that latency is the protocol's own.
+# Transactions per virtual second: far below every protocol's limit, so that queueing adds no latency.
 RATE_DEFAULT = 2
 # Depth at which a block of proof of work is called final here: Bitcoin's habit.
 DEPTH_DEFAULT = 6
-# A run with finality by depth ends when all is final, or after so many times the mean time for that depth.
+# With finality by depth, a run goes on after the load for at most this multiple of the mean time to reach that depth.
 AFTERMATH = 10
-# The default warm-up is the first of so many equal parts of the load.
+# The default warm-up is the load's duration divided by this.
 WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
     "calm": "nothing goes wrong",
@@ -69,14 +73,14 @@ class Comparison:
     def validate(self) -> None:
         """Raise ConfigError for an invalid option."""
         for name in (*self.protocols, *self.parameters):
-            if wrong := unknown_protocol(name):
-                raise ConfigError(f"protocols: {wrong}")
+            if problem := unknown_protocol(name):
+                raise ConfigError(f"protocols: {problem}")
         if not self.protocols or len(set(self.protocols)) != len(self.protocols):
             raise ConfigError("protocols: accepted is a list of different names, one at least")
-        if wrong := unknown_ledger(self.ledger):
-            raise ConfigError(f"ledger: {wrong}")
-        for name, put in self.parameters.items():
-            self._check_parameters(name, put)
+        if problem := unknown_ledger(self.ledger):
+            raise ConfigError(f"ledger: {problem}")
+        for name, overrides in self.parameters.items():
+            self._check_parameters(name, overrides)
         limits = {
             "nodes": (self.nodes, 4, NODES_MAX),
             "seeds": (self.seeds, 1, 1_000),
@@ -93,12 +97,14 @@ class Comparison:
                 f"of the {self.seconds} s of load"
             )
 
-    def _check_parameters(self, protocol: str, put: Mapping[str, Any]) -> None:
+    def _check_parameters(self, protocol: str, overrides: Mapping[str, Any]) -> None:
         if protocol not in self.protocols:
             compared = ", ".join(self.protocols)
-            raise ConfigError(f"{protocol}.{next(iter(put))}: {protocol} is not compared; accepted are {compared}")
+            raise ConfigError(
+                f"{protocol}.{next(iter(overrides))}: {protocol} is not compared; accepted are {compared}"
+            )
         known = find_protocol(protocol).parameters.model_fields
-        for key in put:
+        for key in overrides:
             if key not in known:
                 hint = did_you_mean(key, known)
                 raise ConfigError(f"{protocol}.{key}: unknown key; {hint}accepted are {', '.join(known)}")
@@ -106,7 +112,7 @@ class Comparison:
 
 @dataclass(frozen=True)
 class Case:
-    """A run's configuration; `beyond` says how it exceeds what the protocol tolerates."""
+    """A run's configuration. `beyond` says how its liar exceeds what the protocol tolerates, or is empty."""
 
     config: SimConfig
     beyond: str
@@ -131,7 +137,7 @@ def jobs_of(comparison: Comparison) -> Iterator[Job]:
 
 
 def case_of(comparison: Comparison, job: Job) -> Case:
-    """Build a job's configuration."""
+    """Build a job's configuration. A crash or partition lasts for the middle third of the load."""
     third = comparison.seconds * SECOND // 3
     start = SECOND
     faults: tuple[Fault, ...] = ()
@@ -162,7 +168,7 @@ def case_of(comparison: Comparison, job: Job) -> Case:
 
 
 def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:
-    """Return the ns that a mined block takes in the simulator: its interval, or the window of its vote if longer."""
+    """Return the expected ns per block: the mining interval, or the voting window (`window_ms`) if that is longer."""
     resolved = with_defaults(protocol, {"block_interval_s": MINING_INTERVAL_S, **parameters})
     return max(int(resolved["block_interval_s"]) * SECOND, int(resolved.get("window_ms", 0)) * MILLISECOND)
 
@@ -174,10 +180,10 @@ def aftermath(protocol: str, parameters: Mapping[str, Any], depth: int) -> int:
 
 def parameters_of(comparison: Comparison, protocol: str) -> dict[str, Any]:
     """Return the protocol's overrides: those fitted to the number of nodes, then the user's."""
-    put = comparison.parameters.get(protocol, {})
-    return {**find_protocol(protocol).declared.fit(comparison.nodes, put), **put}
+    overrides = comparison.parameters.get(protocol, {})
+    return {**find_protocol(protocol).declared.fit(comparison.nodes, overrides), **overrides}
 
 
 def lie_in(protocol: str) -> str:
-    """Return "equivocate" if the protocol supports that lie, else "twins"."""
+    """Return "equivocate" if the protocol supports that lie, else "twins": two copies of a node that share its key."""
     return "equivocate" if LIARS["equivocate"].fits(protocol) else "twins"

@@ -1,9 +1,9 @@
-"""Time to finality of payments where hops are slow and members stay offline.
+"""Time to finality of payments on slow networks with offline members, for `raclette lab progress`.
 
-Each run has constant delays and the same offline members from its beginning to its end: nothing heals. Protocols start
-with their default timeouts and have to learn the rest. Their engines order payments over modelled wires, as in
-`choice`; a payment counts as final when half of the members that are online have made it final, or have it `depth`
-blocks deep where blocks have no certificate.
+A *hop* is the delay of one message. It is constant within a run, and the same members (validators or miners) are
+offline throughout. Protocols start with their default timeouts, and must adapt them to the delay. Only *engines*, the
+consensus state machines, are simulated. A payment counts as final when half of the online members have finalised it or,
+where blocks have no certificate of votes, have `depth` blocks on top of it.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -33,13 +33,14 @@ from raclette.sim.models import Lan
 HOPS_MS = (5, 50, 200, 1_000, 5_000, 20_000)
 SIZES = (4, 10, 31)
 PAYMENTS = 12
-# Between two payments, so that most find an idle network: hops, and the least in ns.
+# Time between two payments, long enough that most find the network idle: in hops, and its minimum in ns.
 PACE_HOPS, PACE_MIN = 16, SECOND
-# Where blocks come by luck, payments are so many blocks apart.
+# Without certificates, payments are also at least this many block times apart.
 PACE_BLOCKS = 8
-# Timeout after the last payment, in hops and at least in ns. Miners also get their `aftermath`.
+# Time limit after the last payment: in hops, and its minimum in ns. Without certificates it is at least `aftermath`, a
+# generous time for mining `depth` more blocks.
 PATIENCE_HOPS, PATIENCE_MIN = 400, 2 * MINUTE
-# Of each member's uplink: wide enough to add nothing to a hop.
+# Bandwidth of each member's uplink, high enough to add nothing to a hop.
 BITS_PER_SECOND = 10**9
 
 
@@ -81,14 +82,16 @@ class Latency:
 def offline_max(protocol: str, nodes: int) -> int:
     """Return how many of `nodes` equal members may stay offline in a new chain; always less than half."""
     model = find_protocol(protocol).parameters
+    # Build the parameters of a new genesis (`written_out`), with placeholder validators if the protocol lists any.
     ids = ["0x" + number.to_bytes(NODE_ID_BYTES, "big").hex() for number in range(1, nodes + 1)]
-    named = {"validators": ids} if "validators" in model.model_fields else {}
-    parameters = parse_parameters(model, model.written_out(named))
-    most = (nodes - 1) // 2
-    if (found := tolerance(parameters, [1] * nodes)) is not None:
-        return min(found.offline, most)
+    overrides = {"validators": ids} if "validators" in model.model_fields else {}
+    parameters = parse_parameters(model, model.written_out(overrides))
+    minority = (nodes - 1) // 2
+    if (outage_bound := tolerance(parameters, [1] * nodes)) is not None:
+        return min(outage_bound.offline, minority)
+    # The protocol has no known bound for outages, so use the number of Byzantine nodes that it tolerates.
     count = 0
-    while count < most and not too_many(protocol, range(count + 1), nodes, [1] * nodes):
+    while count < minority and not too_many(protocol, range(count + 1), nodes, [1] * nodes):
         count += 1
     return count
 
@@ -101,23 +104,23 @@ def cases_of(
 ) -> Iterator[Case]:
     """Yield each size with no and with the most tolerated offline members. Raises ConfigError."""
     for protocol in protocols:
-        if wrong := unknown_protocol(protocol):
-            raise ConfigError(f"protocols: {wrong}")
-        chosen = (parameters or {}).get(protocol, {})
+        if problem := unknown_protocol(protocol):
+            raise ConfigError(f"protocols: {problem}")
+        overrides = (parameters or {}).get(protocol, {})
         for nodes in sizes:
             for offline in sorted({0, offline_max(protocol, nodes)}):
-                yield from (Case(protocol, nodes, offline, hop, chosen) for hop in hops_ms)
+                yield from (Case(protocol, nodes, offline, hop, overrides) for hop in hops_ms)
 
 
 def measure(case: Case) -> Latency:
     """Run one case. Errors of the protocol become its `why`."""
     try:
-        waits, over = _waits(case)
+        waits, unfinished_wait = _waits(case)
     except RacletteError as error:
         return Latency(*_key(case), why=str(error))
     if len(waits) < case.payments:
         why = f"{len(waits)} of {case.payments} payments became final within the run's time limit"
-        return Latency(*_key(case), why=why, over_ms=over / MILLISECOND)
+        return Latency(*_key(case), why=why, over_ms=unfinished_wait / MILLISECOND)
     return Latency(*_key(case), median(waits) / MILLISECOND, max(waits) / MILLISECOND)
 
 
@@ -125,14 +128,15 @@ def measure_all(
     cases: Sequence[Case], *, jobs: int = 1, progress: Callable[[Latency], None] = lambda latency: None
 ) -> list[Latency]:
     """Return the latencies in the order of `cases`, calling `progress` as each finishes."""
-    found: dict[tuple[str, int, int, int], Latency] = {}
+    latencies: dict[tuple[str, int, int, int], Latency] = {}
+    # `each_run` checks this fingerprint around every run, so that all of them use the same code.
     code = measured_code(case.protocol for case in cases)
     for case, result in each_run(code, measure, sorted(cases, key=_effort, reverse=True), jobs):
         if isinstance(result, Died):
             result = Latency(*_key(case), why=str(result))
-        found[_key(case)] = result
+        latencies[_key(case)] = result
         progress(result)
-    return [found[_key(case)] for case in cases]
+    return [latencies[_key(case)] for case in cases]
 
 
 def _key(of: Case | Latency) -> tuple[str, int, int, int]:
@@ -149,25 +153,28 @@ def _waits(case: Case) -> tuple[list[float], int]:
     # Engines say themselves whether certificates make their blocks final: for some it depends on the parameters.
     engine = EnginesRun.make(protocol=case.protocol, nodes=case.nodes, parameters=case.parameters).world.nodes[0].engine
     depth = 0 if engine.needs_certificate else case.depth
-    hop, mined = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
-    pace = max(PACE_BLOCKS * mined if depth else PACE_MIN, PACE_HOPS * hop)
-    patience = max(PATIENCE_MIN, PATIENCE_HOPS * hop, aftermath(case.protocol, case.parameters, depth) if depth else 0)
-    # Spread over the committee, the first leader among them.
-    offline = [place * case.nodes // case.offline for place in range(case.offline)]
+    hop, block_ns = case.hop_ms * MILLISECOND, block_time(case.protocol, case.parameters)
+    pace = max(PACE_BLOCKS * block_ns if depth else PACE_MIN, PACE_HOPS * hop)
+    timeout = max(PATIENCE_MIN, PATIENCE_HOPS * hop, aftermath(case.protocol, case.parameters, depth) if depth else 0)
+    # Spread the offline members evenly, starting with node 0, the first leader.
+    offline = [index * case.nodes // case.offline for index in range(case.offline)]
     report = run_engines(
         protocol=case.protocol,
         nodes=case.nodes,
         network=Lan(hop, BITS_PER_SECOND),
         parameters=case.parameters,
+        # The workload is `blocks` batches of `items` payments, `pace` ns apart, from the time `WORK_START` on.
         blocks=case.payments + depth,
         items=1,
         pace=pace,
         seed=case.seed,
-        faults=tuple(Crash(0, node) for node in offline),
-        deadline=WORK_START + case.payments * pace + patience,
+        faults=tuple(Crash(0, node) for node in offline),  # at time 0, without a restart
+        deadline=WORK_START + case.payments * pace + timeout,
     )
+    # `settled` has the times at which the members finalised or adopted a block. Dropping the first `depth` times pairs
+    # block i with the time of block i + depth. `ends` then has (time of finality, payments) for each block.
     final = [round(median(decision.settled)) - WORK_START for decision in report.decisions if decision.settled][depth:]
     ends = [(end, decision.items) for end, decision in zip(final, report.decisions, strict=False)]
-    # Engines get a payment all at once; between nodes it first travels one hop.
-    waits = [wait + hop for wait in measures.portion_waits(ends, 1, pace)][: case.payments]
+    # All engines are handed a payment at the same instant. Add the hop that gossip between whole nodes would take.
+    waits = [wait + hop for wait in measures.portion_waits(ends, items=1, pace=pace)][: case.payments]
     return waits, report.virtual_ns - WORK_START - len(waits) * pace

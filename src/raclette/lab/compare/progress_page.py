@@ -2,6 +2,9 @@
 
 `raclette lab progress --json | python -m raclette.lab.compare.progress_page`, run in the repository, replaces the
 tables of that page. With files of such JSON as arguments, it joins their results.
+
+A `Latency` is the result of one run of `progress.py`. A *hop* is the delay of one message. A *committee* is a
+combination of protocol, number of members and number of offline members; it has one run for each hop length.
 """
 
 import sys
@@ -41,8 +44,8 @@ def rows_of(latencies: Sequence[Latency]) -> list[tuple[str, ...]]:
     for latency in latencies:
         groups.setdefault((latency.protocol, latency.nodes, latency.offline), {})[latency.hop_ms] = latency
     return [
-        (protocol, str(nodes), str(offline), *(_cell(found.get(hop)) for hop in _hops(latencies)))
-        for (protocol, nodes, offline), found in groups.items()
+        (protocol, str(nodes), str(offline), *(_cell(by_hop.get(hop)) for hop in _hops(latencies)))
+        for (protocol, nodes, offline), by_hop in groups.items()
     ]
 
 
@@ -51,6 +54,7 @@ def _hops(latencies: Sequence[Latency]) -> list[int]:
 
 
 def _cell(latency: Latency | None) -> str:
+    """Format a run as "median / longest". If it ended with a payment still waiting, give that wait (`over_ms`)."""
     if latency is None:
         return ""
     if latency.median_ms is None or latency.longest_ms is None:
@@ -66,14 +70,14 @@ def to_json(latencies: Sequence[Latency]) -> dict[str, Any]:
 
 def figures_of(latencies: Sequence[Latency]) -> list[Figure]:
     """Draw median latency by message delay, for each size with and without offline members."""
-    found = []
+    figures = []
     for nodes, is_offline in dict.fromkeys((latency.nodes, latency.offline > 0) for latency in latencies):
         lines: dict[str, list[tuple[int, float]]] = {}
-        for one in latencies:
-            if one.nodes == nodes and (one.offline > 0) == is_offline and one.median_ms is not None:
-                lines.setdefault(one.protocol, []).append((one.hop_ms, one.median_ms))
+        for run in latencies:
+            if run.nodes == nodes and (run.offline > 0) == is_offline and run.median_ms is not None:
+                lines.setdefault(run.protocol, []).append((run.hop_ms, run.median_ms))
         who = "as many offline as each protocol tolerates" if is_offline else "all online"
-        found.append(
+        figures.append(
             Figure(
                 name=f"progress-{nodes}-{'offline' if is_offline else 'online'}",
                 title=f"{nodes} members, {who}",
@@ -82,7 +86,7 @@ def figures_of(latencies: Sequence[Latency]) -> list[Figure]:
                 layers=[Line(name, [x for x, _ in line], [y for _, y in line]) for name, line in lines.items()],
             )
         )
-    return found
+    return figures
 
 
 def write_page(latencies: Sequence[Latency], directory: Path, *, command: str = "") -> Path:
@@ -90,10 +94,10 @@ def write_page(latencies: Sequence[Latency], directory: Path, *, command: str = 
     document = Document("How long does a payment take on a slow network?", "Constant delays, and offline members")
     if stuck := [latency for latency in latencies if latency.median_ms is None]:
         document.verdict(
-            False, f"{len(stuck)} of {len(latencies)} runs failed, or ended before every payment was final."
+            holds=False, text=f"{len(stuck)} of {len(latencies)} runs failed, or ended before every payment was final."
         )
     else:
-        document.verdict(True, f"All payments became final in all {len(latencies)} runs.")
+        document.verdict(holds=True, text=f"All payments became final in all {len(latencies)} runs.")
     for figure in figures_of(latencies):
         document.figure(figure)
     document.text("Median and longest latency for each length of a hop.")

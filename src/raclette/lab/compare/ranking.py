@@ -1,4 +1,10 @@
-"""Rankings of protocols that claim only what the runs support."""
+"""Rankings of protocols for a comparison's report, which name a winner only if the statistics support one.
+
+A `Summary` has the results of one protocol in one *case*: "calm" (no fault), "crash", "liar" (a Byzantine node) or
+"partition". For each quantity it has `samples`, one per seed, and their `Estimate`: the mean and its 95 % confidence
+interval. A *pause* is a time in which transactions waited and none became final. It is only a lower bound if a run
+ended with transactions still waiting.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -11,7 +17,10 @@ from raclette.lab.report.statistics import Estimate, difference
 
 
 class Question(NamedTuple):
-    """What is ranked, and the words for it: `wins` follows one protocol, `tie` several. Lower is better."""
+    """A quantity to rank in one case, where lower is better, and the phrases of the answer.
+
+    `subject` opens the sentence. `wins` follows the name of a single winner, and `tie` the names of tied protocols.
+    """
 
     subject: str
     case: str
@@ -36,9 +45,9 @@ QUESTIONS = (
 )
 # The cases whose pause lasts until a timeout replaces the leader.
 _TIMED_OUT = ("crash", "liar")
-# Protocols that are named where one seed ranks none.
+# Number of protocols to list when there is only one seed, which allows no ranking.
 _NAMED = 3
-# Means that the runs do not separate are called about equal only within this factor.
+# Means without a significant difference are called about equal within this factor; otherwise more seeds are advised.
 _NEAR = 1.1
 # An interval is wide if it reaches above this multiple of its value.
 _WIDE = 1.1
@@ -83,6 +92,7 @@ def number(summary: Summary, name: str, *, interval: bool = False) -> str:
     estimate = summary.estimates.get(name)
     if estimate is None:
         return "-"
+    # `say` formats a number with the unit from `QUANTITIES`. Throughput is shown without its unit.
     value, low, high = (say(max(0.0, each), QUANTITIES[name].replace("1/s", "")) for each in estimate)
     if summary.is_lower_bound(name):
         return f"at least {value}"
@@ -95,17 +105,20 @@ def rank(found: Sequence[Summary], question: Question) -> Iterator[str]:
     A protocol wins only if each other one is beaten: the 95 % interval of its difference to a better one excludes zero.
     Protocols whose runs did not measure the quantity are named, not ranked.
     """
-    quantity, here = question.quantity, [each for each in found if each.case == question.case]
-    ranked = [each for each in here if quantity in each.samples and not each.is_lower_bound(quantity)]
+    quantity, in_case = question.quantity, [each for each in found if each.case == question.case]
+    ranked = [each for each in in_case if quantity in each.samples and not each.is_lower_bound(quantity)]
     ranked.sort(key=lambda each: each.estimates[quantity].value)
     if ranked:
         yield f"{question.subject}: {_verdict(ranked, question)}."
-    if others := [each.protocol for each in here if each not in ranked]:
+    if others := [each.protocol for each in in_case if each not in ranked]:
         yield f"{question.subject}: unknown for {listed(others)}, where transactions were not final in the end."
 
 
 def _verdict(ranked: Sequence[Summary], question: Question) -> str:
+    """Name the winner and the runner-up, or say why there is no winner. `ranked` is sorted best first."""
+
     def value(each: Summary) -> str:
+        # `beside` gives a suffix such as " (timeout 2 s)".
         timeout = beside(each.timeout_ms) if question.case in _TIMED_OUT else ""
         return number(each, question.quantity, interval=True) + timeout
 
@@ -118,11 +131,11 @@ def _verdict(ranked: Sequence[Summary], question: Question) -> str:
     samples = {each.protocol: each.samples[question.quantity] for each in ranked}
     if any(len(sample) == 1 for sample in samples.values()):
         return f"undecided with one seed; {values(ranked[:_NAMED])}"
-    found = leaders(
+    ranking = leaders(
         {each.protocol: each.estimates[question.quantity] for each in ranked},
         is_below=lambda one, other: difference(samples[one], samples[other]).high < 0,
     )
-    tied = [each for each in ranked if each.protocol in found.unbeaten]
+    tied = [each for each in ranked if each.protocol in ranking.unbeaten]
     if len(tied) > 1:
         names = listed([each.protocol for each in tied])
         if tied[-1].estimates[question.quantity].value <= _NEAR * best.estimates[question.quantity].value:

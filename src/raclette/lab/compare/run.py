@@ -1,4 +1,10 @@
-"""Execution of a comparison on whole nodes, and its summary over seeds."""
+"""Execution of a comparison of protocols on simulated whole nodes, and its summary over seeds.
+
+A `Job` is one protocol under one seed in one *case*: "calm" (no fault), "crash", "liar" (a Byzantine node) or
+"partition". The *load* is the period in which clients submit transactions. A block is final by a certificate of votes
+(`depth` is then 0), or else once `depth` blocks are built on it. A simulation yields a *report* of totals and violated
+invariants, and a *record* with the timeline from which `sim.measures` computes the quantities.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
@@ -41,11 +47,11 @@ class Row:
     protocol: str
     case: str
     seed: int
-    finality: str
-    lie: str
-    beyond: str
+    finality: str  # how blocks became final, such as "certificate" or "depth 6"
+    lie: str  # the Byzantine node's behaviour; empty without one
+    beyond: str  # how that node exceeds what the protocol tolerates; empty if it does not
     submitted: int
-    final: int
+    final: int  # submitted transactions that became final
     height: int
     latency_p50_ms: float | None
     latency_p99_ms: float | None
@@ -55,14 +61,14 @@ class Row:
     bytes_per_block: float | None
     messages_per_transaction: float | None
     bytes_per_transaction: float | None
-    evidence: int
-    reverted: int
+    evidence: int  # proofs of misbehaviour, at the node that has most
+    reverted: int  # final blocks that a reorganisation removed
     held: bool
-    violated: str
-    digest: str
+    violated: str  # names of the checkers that found a violation
+    digest: str  # a hash of all events, which identifies the run
     measured: int = 0
     latency_quantiles_ms: tuple[float | None, ...] = ()
-    timeout_ms: float | None = None
+    timeout_ms: float | None = None  # after which a silent leader is replaced; set by `timeout_parameter`
     timeout_parameter: str = ""
     blocks: int | None = None
     virtual_s: float | None = None
@@ -96,10 +102,11 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     case = case_of(comparison, job)
     simulation, depth = world_of(comparison, case.config)
     report, record = run_until_final(simulation, depth, case.config.duration)
-    orders = measures.confirmations(record, depth)
-    waits, reverted = measures.latencies(record, orders), len(measures.reverted_blocks(record, depth))
+    # In this list, `executed` is the time at which a transaction became final, or `NEVER`.
+    transactions = measures.confirmations(record, depth)
+    waits, reverted = measures.latencies(record, transactions), len(measures.reverted_blocks(record, depth))
     quantiles = dict(zip(PERCENTS, latency_quantiles(waits, PERCENTS), strict=True))
-    per_block = measures.traffic_per_block(record) or (None, None)
+    per_block = measures.traffic_per_block(record) or (None, None)  # (messages, bytes)
     per_transaction = measures.traffic_per_transaction(record) or (None, None)
     timeout_ms, timeout_parameter = timeout_of(job.protocol, record.conditions.parameters)
     return Row(
@@ -110,12 +117,12 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         lie=", ".join(report.liars.values()),
         beyond=case.beyond,
         submitted=report.submitted,
-        final=sum(order.executed != NEVER for order in orders),
+        final=sum(transaction.executed != NEVER for transaction in transactions),
         height=report.height,
         latency_p50_ms=quantiles[50],
         latency_p99_ms=quantiles[99],
         throughput=measures.throughput(record),
-        pause_s=measures.longest_pause(orders, record.end) / SECOND,
+        pause_s=measures.longest_pause(transactions, record.end) / SECOND,
         messages_per_block=per_block[0],
         bytes_per_block=per_block[1],
         messages_per_transaction=per_transaction[0],
@@ -123,9 +130,9 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         evidence=report.evidence,
         reverted=reverted,
         held=not report.violations and not reverted,
-        violated=", ".join(dict.fromkeys(found["checker"] for found in report.violations)),
+        violated=", ".join(dict.fromkeys(violation["checker"] for violation in report.violations)),
         digest=report.digest,
-        measured=len(waits.ended) + len(waits.censored),
+        measured=len(waits.ended) + len(waits.censored),  # a censored wait was still open when the run ended
         latency_quantiles_ms=tuple(quantiles.values()),
         timeout_ms=timeout_ms,
         timeout_parameter=timeout_parameter,
@@ -136,7 +143,11 @@ def run_job(comparison: Comparison, job: Job) -> Row:
 
 
 def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
-    """Return the simulation and its finality depth (0 with certificates). With a depth it may run for `aftermath`."""
+    """Build the simulation; return it with its finality depth, which is 0 with certificates.
+
+    Only a built node tells whether it uses certificates. If it does not, the simulation is built again with extra time
+    (`aftermath`) for the last transactions to reach the depth.
+    """
 
     def simulation_of(config: SimConfig) -> Simulation:
         warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
@@ -152,7 +163,10 @@ def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int
 
 
 def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[SimReport, RunRecord]:
-    """Run a recorded simulation. With a `depth`, end it once it has settled and every transaction lies that deep."""
+    """Run a recorded simulation. With a `depth`, stop early once every transaction lies that deep.
+
+    It does not stop early before `load_end` (ns), or while `simulation.missing` says why the nodes have not converged.
+    """
     world = simulation.world
     for _ in simulation.steps():
         if depth and world.kernel.now >= load_end and _is_buried(simulation, depth) and not simulation.missing(world):
@@ -178,10 +192,11 @@ def is_by_depth(comparison: Comparison) -> bool:
 
 
 def _finality(depth: int, record: RunRecord) -> str:
+    """Describe how blocks became final. "Its own word" means that nodes declared them final without a certificate."""
     if not depth:
         return "certificate"
-    is_said = any(record.honest[final.node] for final in record.finals)
-    return f"its own word, or depth {depth}" if is_said else f"depth {depth}"
+    is_declared = any(record.honest[final.node] for final in record.finals)
+    return f"its own word, or depth {depth}" if is_declared else f"depth {depth}"
 
 
 def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | None]:
@@ -191,23 +206,24 @@ def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | Non
     return [None if time is None else time / MILLISECOND for time in times]
 
 
-def _carry(order: tuple[Comparison, Job]) -> Row:
-    return run_job(*order)
+def _run_task(task: tuple[Comparison, Job]) -> Row:
+    return run_job(*task)
 
 
 def run_comparison(
     comparison: Comparison, *, jobs: int = 1, progress: Callable[[Row], None] | None = None
 ) -> list[Row]:
     """Return the rows in the order of `jobs_of`, calling `progress` after each. Raises ConfigError, WorkerDied."""
-    wanted, rows = list(jobs_of(comparison)), {}
+    planned, rows = list(jobs_of(comparison)), {}
+    # `each_run` checks this fingerprint around every run, so that all of them use the same code.
     code = measured_code(comparison.protocols, [comparison.ledger])
-    for (_, job), row in each_run(code, _carry, [(comparison, job) for job in wanted], jobs):
+    for (_, job), row in each_run(code, _run_task, [(comparison, job) for job in planned], jobs):
         if isinstance(row, Died):
             raise WorkerDied(f"{job.protocol}, {job.case}, seed {job.seed}: {row}")
         rows[job] = row
         if progress is not None:
             progress(row)
-    return [rows[job] for job in wanted]
+    return [rows[job] for job in planned]
 
 
 @dataclass(frozen=True)
@@ -217,6 +233,9 @@ class Summary:
     `estimates` are means with 95 % confidence intervals (Student's t) of the `samples`. Both have only the quantities
     that every run measured: a mean over the other runs alone would leave out the worst. `quantiles` are such means for
     each of `PERCENTS`.
+
+    `held` and `recovered` count runs. `final`, `submitted` and `reverted` are sums of the rows' fields, and `evidence`
+    is their maximum.
     """
 
     protocol: str

@@ -6,7 +6,7 @@ from statistics import fmean
 
 from raclette.lab.report.statistics import Estimate, difference, mean
 
-# The warm-up is the first of so many equal parts of a run.
+# The first 1 / WARM_UP_PARTS of a run's waits is the warm-up, which is left out.
 WARM_UP_PARTS = 4
 # Consecutive waits are correlated, so the interval is computed from the means of a few long batches.
 BATCHES = 4
@@ -19,21 +19,21 @@ def after_warm_up(waits: Sequence[float]) -> Sequence[float]:
 
 def steady_mean(waits: Sequence[float]) -> Estimate:
     """Estimate the mean after the warm-up, with a 95 % interval from batch means. Raises ValueError for no waits."""
-    kept = after_warm_up(waits)
-    count = min(BATCHES, len(kept))
+    measured = after_warm_up(waits)
+    count = min(BATCHES, len(measured))
     # Batches are equally long; the remainder extends the warm-up.
-    borders = range(len(kept) % count, len(kept) + 1, len(kept) // count) if count else ()
-    return mean([fmean(kept[begin:end]) for begin, end in pairwise(borders)])
+    boundaries = range(len(measured) % count, len(measured) + 1, len(measured) // count) if count else ()
+    return mean([fmean(measured[begin:end]) for begin, end in pairwise(boundaries)])
 
 
 def growth(waits: Sequence[float]) -> float:
     """Return the mean of the later half of the waits after the warm-up, divided by that of the earlier half.
 
     The result is near 1 in a steady state, and near 1.9 where a queue grows at a constant rate from the start. It is 1
-    where the difference between the halves is within the scatter of the waits.
+    unless the increase is significant: the 95 % interval of the halves' difference must lie above 0.
     """
-    kept = after_warm_up(waits)
-    half = len(kept) // 2
-    if not half or difference(kept[half:], kept[:half]).low <= 0:
+    measured = after_warm_up(waits)
+    half = len(measured) // 2
+    if not half or difference(measured[half:], measured[:half]).low <= 0:
         return 1.0
-    return fmean(kept[half:]) / fmean(kept[:half])
+    return fmean(measured[half:]) / fmean(measured[:half])

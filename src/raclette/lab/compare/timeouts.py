@@ -1,4 +1,7 @@
-"""The timeout after which a protocol replaces a silent leader, which decides most of the pause after a fault."""
+"""The timeout after which a protocol replaces a silent leader, which decides most of the pause after a fault.
+
+Reports that compare protocols show it next to each measured pause in finality.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,19 +18,21 @@ def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | No
 
     `parameters` override those of a new network. A protocol without such a parameter gives (None, "").
     """
-    known = find_protocol(protocol)
-    fields = known.parameters.model_fields
-    key, times = known.declared.leader_timeout or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
+    definition = find_protocol(protocol)
+    fields = definition.parameters.model_fields
+    # A declared timeout is (parameter, factor): the timeout is that multiple of the parameter's value.
+    key, factor = definition.declared.leader_timeout or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
     if not key:
         return None, ""
-    value = known.parameters.written_out(parameters).get(key, fields[key].default)
+    # `written_out` adds the values that a new genesis gets, which may differ from the fields' defaults.
+    value = definition.parameters.written_out(parameters).get(key, fields[key].default)
     if not isinstance(value, int | float):
         return None, ""
-    return times * value, key if times == 1 else f"{times} x {key}"
+    return factor * value, key if factor == 1 else f"{factor} x {key}"
 
 
 def beside(timeout_ms: float | None) -> str:
-    """Return " (timeout 2 s)", to follow a pause; an empty string without a timeout."""
+    """Return a suffix such as " (timeout 2 s)" for the text of a measured pause; "" without a timeout."""
     return "" if timeout_ms is None else f" (timeout {say(timeout_ms, 'ms')})"
 
 
