@@ -1,4 +1,8 @@
-"""The runs of one measurement, each with the same code, in as many processes as that code allows."""
+"""Parallel execution of a measurement's runs, with a check that all of them use the same code.
+
+`MeasuredCode` is a fingerprint of the user's custom protocols, ledgers and data files, taken before the first run.
+Checking it around each run keeps results from before and after an edit from being mixed.
+"""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -8,7 +12,7 @@ from raclette.sim.measured_code import MeasuredCode
 
 
 def run_confirmed(code: MeasuredCode, run: Callable[[Item], Result], item: Item) -> Result:
-    """Return `run(item)`. Raises ConfigError if this process has other code before it or after it."""
+    """Return `run(item)`. Raises ConfigError if this process's code differs from `code` before or after the run."""
     code.confirm()
     result = run(item)
     code.confirm()
@@ -18,5 +22,9 @@ def run_confirmed(code: MeasuredCode, run: Callable[[Item], Result], item: Item)
 def each_run(
     code: MeasuredCode, run: Callable[[Item], Result], items: list[Item], jobs: int
 ) -> Iterator[tuple[Item, Result | Died]]:
-    """Yield each item with its result, from up to `jobs` processes. Raises ConfigError after an edit."""
+    """Yield each item with its result, or with `Died` if its worker died, from up to `jobs` processes.
+
+    All runs stay in this process if a worker could not load the same code from files (`code.processes` decides that).
+    Raises ConfigError if a fingerprinted file is edited meanwhile.
+    """
     return each(partial(run_confirmed, code, run), items, code.processes(min(jobs, len(items))))

@@ -1,4 +1,10 @@
-"""HTML for notebooks: the sentences and figures of the reports, without scripts or style sheets. Text is escaped."""
+"""HTML for notebooks: the sentences and figures of the reports, without scripts or style sheets. Text is escaped.
+
+`lab.tables` calls these functions to display results. An `Outcome` is the result of one simulated run: its `report` has
+the totals, its optional `record` the timeline that figures are drawn from, and its `course` an analysis of that
+timeline. `answer` turns these into summary sentences. A `Row` is a run flattened into columns, and an `Axis` is a
+setting that a sweep varies.
+"""
 
 from base64 import b64encode
 from collections.abc import Iterable, Sequence
@@ -43,39 +49,41 @@ def of_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: 
         for name, entry in summarise([each.metrics for each in outcomes]).items()
     ]
     table = rows_html(("metric", "mean", "95 % from", "to", "unit"), estimates)
-    return _page(title, sentences, main_figures(*runs) if runs else [], table + _rows((), rows))
+    return _page(title, sentences, main_figures(*runs) if runs else [], table + _excerpt_html((), rows))
 
 
 def of_sweep(title: str, axes: Sequence[Axis], rows: Sequence[Row], notes: Sequence[str] = ()) -> str:
-    """Render a sweep: its summary, `notes`, and a figure for each usual metric that changes."""
+    """Render a sweep: its summary, `notes`, and a figure for each default metric (`usual_metrics`) that varies."""
     sentences, figures = sweep_overview(rows, axes)
-    return _page(title, [*sentences, *notes], figures, _rows(axes, rows))
+    return _page(title, [*sentences, *notes], figures, _excerpt_html(axes, rows))
 
 
 def as_text(axes: Sequence[Axis], rows: Sequence[Row]) -> str:
     """Return the first rows as aligned text."""
-    head, shown = _excerpt(axes, rows)
-    cells = [head, *([digits(cell) if isinstance(cell, float) else str(cell) for cell in row] for row in shown)]
+    header, first_rows = _excerpt(axes, rows)
+    cells = [header, *([digits(cell) if isinstance(cell, float) else str(cell) for cell in row] for row in first_rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    return "\n".join([*("  ".join(map(str.rjust, row, widths)) for row in cells), _extent(rows)])
+    return "\n".join([*("  ".join(map(str.rjust, row, widths)) for row in cells), _size_note(rows)])
 
 
 def _excerpt(axes: Sequence[Axis], rows: Sequence[Row]) -> tuple[list[str], list[list[Any]]]:
+    """Return the column names and the cells of the first `ROWS_SHOWN` rows."""
     head = [*(key for axis in axes for key in axis.keys), "seed", *usual_metrics(rows)]
     return head, [["-" if row.get(name) is None else row[name] for name in head] for row in rows[:ROWS_SHOWN]]
 
 
-def _extent(rows: Sequence[Row]) -> str:
+def _size_note(rows: Sequence[Row]) -> str:
     return (
         f"{len(rows):,} rows of {len({name for row in rows for name in row})} columns; pandas.DataFrame(table) has all."
     )
 
 
-def _rows(axes: Sequence[Axis], rows: Sequence[Row]) -> str:
-    return f"{rows_html(*_excerpt(axes, rows))}<p>{_extent(rows)}</p>"
+def _excerpt_html(axes: Sequence[Axis], rows: Sequence[Row]) -> str:
+    return f"{rows_html(*_excerpt(axes, rows))}<p>{_size_note(rows)}</p>"
 
 
 def _page(title: str, sentences: Iterable[str], figures: Sequence[Figure], tables: str) -> str:
+    """Assemble the HTML fragment. `tables` is HTML already, and is not escaped."""
     if figures and find_spec("matplotlib") is None:
         sentences, figures = [*sentences, f"Figures need matplotlib: {install_command('lab')}"], []
     parts = [f"<h4>{escape(title)}</h4>", *(f"<p>{escape(sentence)}</p>" for sentence in sentences)]

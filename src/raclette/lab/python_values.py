@@ -1,4 +1,9 @@
-"""Conversion of a program's arguments into the values of a scenario file. All functions raise ConfigError."""
+"""Conversion of a program's arguments into the values of a scenario file. All functions raise ConfigError.
+
+`lab.tables` passes the arguments of `run_scenario` and `run_sweep` through here, so that numpy values, ranges, sets and
+paths become plain TOML types. Throughout, `given` is the caller's unchecked value, and `name` labels it in errors. An
+*axis* is a scenario key with the values that a sweep tries for it.
+"""
 
 import os
 from collections.abc import Iterable, Mapping, Set
@@ -12,7 +17,7 @@ from raclette.lab.scenario.model import SEED_MAX, SEEDS_MAX
 from raclette.lab.sweep.axes import VALUES_MAX, Axis, parse_axis
 from raclette.primitives.errors import ConfigError
 
-# Deepest nesting of a value; it also ends a value that contains itself.
+# Maximum nesting depth of a value. The limit also stops the recursion into a value that contains itself.
 DEPTH_MAX = 16
 
 
@@ -24,7 +29,7 @@ def read_source(given: Any) -> str:
 
 
 def whole_number(name: str, given: Any, least: int = 0, most: int = SEED_MAX) -> int:
-    """Return an integer of Python or numpy."""
+    """Return a Python or numpy integer as an `int`, after checking that it lies from `least` to `most`."""
     if isinstance(given, bool) or not isinstance(given, Integral) or not least <= int(given) <= most:
         limit = f"from {least} to {most:,}" if most < SEED_MAX else f"of at least {least}, below 2**63"
         raise ConfigError(f"{name}: {short(given)}; accepted is a whole number {limit}")
@@ -42,14 +47,14 @@ def read_seeds(given: Any, first: int) -> list[int]:
 
 
 def read_overrides(given: Any) -> dict[str, Any]:
-    """Return the values by dotted path. A nested mapping sets its keys and leaves the table's others."""
+    """Return the overrides by dotted path. A nested mapping overrides only its own keys, not the whole TOML table."""
     if given is not None and not isinstance(given, Mapping):
         raise ConfigError(f'overrides: {short(given)}; accepted is a mapping, such as {{"nodes": 7}}')
     return _dotted("overrides", _plain("overrides", given or {}), "")
 
 
 def read_axes(given: Any) -> list[Axis]:
-    """Return the axes of a mapping from keys to values, or of texts as `--over` takes them."""
+    """Return the axes of a mapping from keys to values, or of texts in the syntax of `raclette sweep --over`."""
     texts = [given] if isinstance(given, str) else _items("over", given, DEPTH_MAX) if _is_collection(given) else []
     try:
         if isinstance(given, Mapping) and given:
@@ -57,11 +62,13 @@ def read_axes(given: Any) -> list[Axis]:
         if texts and all(isinstance(text, str) for text in texts):
             return [parse_axis(text) for text in texts]
     except ConfigError as error:
+        # `parse_axis` names the option "--over"; in Python the argument is called "over".
         raise ConfigError(str(error).removeprefix("--")) from None
     raise ConfigError(f'over: {short(given)}; accepted is a mapping of keys to values, such as {{"nodes": [4, 7]}}')
 
 
 def _axis(key: Any, given: Any) -> Axis:
+    """Build an axis. A tuple of keys varies together, and each of its points has one value for each key."""
     keys = key if isinstance(key, tuple) else (key,)
     if not keys or not all(isinstance(each, str) for each in keys):
         raise ConfigError(f"over: the key {short(key)}; accepted is a text, or a tuple of texts")
@@ -77,16 +84,19 @@ def _axis(key: Any, given: Any) -> Axis:
             raise ConfigError(f"over {name}: {short(value)}; accepted is one number, text or boolean for each key")
     if len(set(map(tuple, points))) < len(points):
         raise ConfigError(f"over {name}: a value occurs twice")
+    # Transpose the points into one axis for each key, and link the others to the first.
     first, *others = map(Axis, keys, zip(*points, strict=True))
     return Axis(first.key, first.values, tuple(others))
 
 
 def _dotted(name: str, tree: Mapping[Any, Any], prefix: str) -> dict[Any, Any]:
+    """Flatten nested mappings: {"stop": {"blocks": 5}} gives {"stop.blocks": 5}."""
     if prefix.count(".") > DEPTH_MAX:
         raise ConfigError(f"{name} {prefix[:-1]}: is nested deeper than {DEPTH_MAX} levels")
     flat: dict[Any, Any] = {}
     for key, value in tree.items():
         path = f"{prefix}{key}" if prefix else key
+        # `seeds = {first, count}` is a single value, although it is written as a table.
         is_table = isinstance(value, Mapping) and value and path != "seeds"
         for inner, leaf in (_dotted(name, value, f"{path}.") if is_table else {path: value}).items():
             if inner in flat:
@@ -101,7 +111,7 @@ def _plain(name: str, value: Any, depth: int = 0) -> Any:
         raise ConfigError(f"{name}: is nested deeper than {DEPTH_MAX} levels")
     if isinstance(value, Real | Decimal) and not isinstance(value, Integral):
         return float(f"{float(str(value) if hasattr(value, 'dtype') else value):.15g}")  # float32 0.35 stays 0.35
-    if getattr(value, "shape", None) == ():
+    if getattr(value, "shape", None) == ():  # a numpy scalar
         value = value.item()
     if isinstance(value, bool | int | float | str):
         return value
@@ -125,10 +135,11 @@ def _is_collection(value: Any) -> bool:
     return isinstance(value, Iterable) and not is_scalar
 
 
-def _items(name: str, given: Iterable[Any], most: int) -> list[Any]:
-    items = list(islice(given, most + 1))
-    if len(items) > most:
-        raise ConfigError(f"{name}: {short(given)}; accepted are at most {most:,} values")
+def _items(name: str, given: Iterable[Any], count_max: int) -> list[Any]:
+    """Return at most `count_max` items as a list. A set is sorted, numbers first, so that the order is repeatable."""
+    items = list(islice(given, count_max + 1))
+    if len(items) > count_max:
+        raise ConfigError(f"{name}: {short(given)}; accepted are at most {count_max:,} values")
     return (
         sorted(items, key=lambda item: (0, item) if isinstance(item, Real) else (1, str(item)))
         if isinstance(given, Set)

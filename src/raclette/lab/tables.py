@@ -1,4 +1,10 @@
-"""Scenarios and sweeps from Python, with results as tables (`raclette docs notebooks`)."""
+"""Scenarios and sweeps from Python, with results as tables (`raclette docs notebooks`).
+
+A *scenario* is a TOML file that describes a simulation. A *sweep* runs it for every combination of values of some keys
+(its *axes*). A `Job` is one scenario under one seed, and an `Outcome` its result. A run's *record* is the detailed
+timeline that figures need. `MeasuredCode` fingerprints the user's code and data files, so that edits between runs are
+detected.
+"""
 
 import multiprocessing
 import sys
@@ -24,9 +30,9 @@ from raclette.primitives.errors import ConfigError
 from raclette.sim.measured_code import MeasuredCode, measured_code
 from raclette.system.usage import usable_cores
 
-# Most runs of a call that keep their records. A run without one is repeated when it is drawn.
+# A call with more runs than this keeps no records. A run without a record is repeated when a notebook displays it.
 RECORDS_MAX = 5
-# Seconds of remaining work from which starting processes pays.
+# Worker processes are started once the remaining runs are estimated to take more seconds than this.
 PARALLEL_FROM_S = 4.0
 # Seconds between two updates of the progress line.
 PROGRESS_S = 0.2
@@ -50,6 +56,7 @@ class Run(dict[str, Any]):
 
     def _repr_html_(self) -> str:
         notes = seed_notes(self._job.scenario, [self._outcome.numbers | self._outcome.report])
+        # The digest, a hash of all events, is empty if the run ended in an exception or its worker died.
         if self._outcome.record is None and self.report["digest"]:
             try:
                 self._outcome = self._repeat_with_record()
@@ -58,7 +65,7 @@ class Run(dict[str, Any]):
         return notebook_views.of_run(self._title, self._job.scenario, self._outcome, notes)
 
     def _repeat_with_record(self) -> Outcome:
-        [(_, outcome)] = _execute([self._job._replace(record=True)], self._code, 1)
+        [(_, outcome)] = _execute([self._job._replace(record=True)], self._code, jobs=1)
         if outcome.report["digest"] != self.report["digest"]:
             raise ConfigError("it now gives another result")
         return outcome
@@ -126,7 +133,7 @@ def run_sweep(
     `run_scenario`. Raises ConfigError before the first run.
     """
     file, values, axes = open_scenario(read_source(name_or_file)), read_overrides(overrides), read_axes(over)
-    chosen = read_seeds(SWEEP_SEEDS if seeds is None else seeds, 1)
+    seed_list = read_seeds(SWEEP_SEEDS if seeds is None else seeds, first=1)
     keys = [key for axis in axes for key in axis.keys]
     if "seeds" in (*keys, *values):
         raise ConfigError("seeds: given in over or overrides; accepted in a sweep is the argument seeds")
@@ -134,13 +141,14 @@ def run_sweep(
         raise ConfigError(f"overrides {key}: also given in over; use only one of them")
 
     def scenario_of(point: Mapping[str, Any]) -> Scenario:
-        return read_scenario(file, {**values, **point, "seeds": chosen}, beyond=beyond)
+        return read_scenario(file, {**values, **point, "seeds": seed_list}, beyond=beyond)
 
     try:
-        check_size(axes, chosen)
+        check_size(axes, seed_list)
         points = [_Point(dict(point), scenario_of(dict(point))) for point in combinations(axes)]
         check_axes(axes, scenario_of)
     except ConfigError as error:
+        # The checks word their errors for the command line. Remove the dashes and the hint about its options.
         if str(error).startswith("--over"):
             raise ConfigError(str(error).removeprefix("--").partition("; the seeds are")[0]) from None
         raise
@@ -148,6 +156,8 @@ def run_sweep(
 
 
 class _Point(NamedTuple):
+    """One combination of swept values (empty outside a sweep), and the scenario with these values set."""
+
     values: dict[str, Any]
     scenario: Scenario
 
@@ -160,6 +170,7 @@ def _run(
     jobs: int | None,
     progress: bool,
 ) -> Table:
+    """Run every point under each of its seeds, and return the rows in that order."""
     processes = 0 if jobs is None else whole_number("jobs", jobs)
     files = {
         path
@@ -170,7 +181,7 @@ def _run(
     code = measured_code(protocols, {point.scenario.ledger for point in points}, files)
     cells = [(point, seed) for point in points for seed in point.scenario.seeds]
     folder = file.folder.absolute()
-    work = [Job(point.scenario, seed, folder, len(cells) <= RECORDS_MAX) for point, seed in cells]
+    work = [Job(point.scenario, seed, folder, record=len(cells) <= RECORDS_MAX) for point, seed in cells]
     finished = _execute(work, code, processes)
     outcomes = dict(_counted(finished, file.name, len(work)) if progress else finished)
     title = file.heading(points[0].scenario.title, overrides)
@@ -183,42 +194,45 @@ def _run_numbered(code: MeasuredCode, item: tuple[int, Job]) -> Outcome:
 
 
 def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tuple[int, Outcome]]:
-    """Yield each job's number and outcome. Raises ConfigError after an edit.
+    """Yield each job's index and outcome. Raises ConfigError if the fingerprinted code was edited.
 
-    Custom code that only Raclette has loaded runs in new interpreters, so that no call leaves values for the next.
-    With `jobs` 0, built-in code begins in this process and uses all cores once that pays.
+    Custom protocols and ledgers (`code.extensions`) run in new interpreters where possible, so that one call leaves no
+    module state for the next. `jobs` is the number of processes. With 0, built-in code starts in this process, and
+    moves to all cores once enough work remains.
     """
     code.confirm_installation()
     code.confirm()
     run = partial(_run_numbered, code)
+    # A daemon process is itself a worker of some pool.
     wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
-    count = code.processes(min(wanted, len(work)))
+    process_count = code.processes(min(wanted, len(work)))
+    # `tie_to_process` returns a reason if a worker could not load the same code from files.
     is_portable = not code.tie_to_process()
     waiting, began = enumerate(work), time.monotonic()
     for done in range(len(work)):
         left = len(work) - done
-        pays = jobs or (done and (time.monotonic() - began) / done * left > PARALLEL_FROM_S)
-        if is_portable and (code.extensions or (pays and min(count, left) > 1)):
-            with Workers(run, min(count, left), embedded=True) as workers:
-                for (number, job), found in workers.run(waiting):
-                    yield number, outcome_of(job, found)
+        wants_workers = jobs or (done and (time.monotonic() - began) / done * left > PARALLEL_FROM_S)
+        if is_portable and (code.extensions or (wants_workers and min(process_count, left) > 1)):
+            with Workers(run, min(process_count, left), embedded=True) as workers:
+                for (number, job), result in workers.run(waiting):
+                    yield number, outcome_of(job, result)
             return
         yield done, run(next(waiting))
 
 
 def _counted(finished: Iterator[tuple[int, Outcome]], name: str, total: int) -> Iterator[tuple[int, Outcome]]:
-    """Pass the items on, and count them in one line."""
+    """Yield the items unchanged while updating a progress line."""
     stream = sys.stdout if "ipykernel" in sys.modules else sys.stderr  # a notebook shows stderr as a warning
 
     def show(done: int) -> float:
         print(f"\r{name}: {done:,} of {total:,} runs", end="", file=stream, flush=True)
         return time.monotonic()
 
-    shown = show(0)
+    shown_at = show(0)
     try:
         for done, item in enumerate(finished, 1):
-            if done == total or time.monotonic() - shown >= PROGRESS_S:
-                shown = show(done)
+            if done == total or time.monotonic() - shown_at >= PROGRESS_S:
+                shown_at = show(done)
             yield item
     finally:
         print(file=stream, flush=True)

@@ -1,6 +1,7 @@
-"""Check of a scenario's Byzantine nodes against what the protocol tolerates.
+"""Check of a scenario's Byzantine nodes (*liars*, given by node number) against what the protocol tolerates.
 
-The bound is the `claim` of the protocol's declaration, or else its `liars(nodes)`.
+A protocol may declare a `claim`: a bound on the liars' stake or hash power, for example. Without one, its function
+`liars(n)` gives how many of n voters may be Byzantine.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -17,7 +18,11 @@ def too_many(
     power: Sequence[int],
     parameters: Mapping[str, Any] = MappingProxyType({}),
 ) -> str:
-    """Describe how `liars` exceed the protocol's bound, or return "". `parameters` override the defaults."""
+    """Describe how `liars` exceed the protocol's bound, or return "" if they do not.
+
+    Nodes 0 to `voters` - 1 vote or mine; the rest only observe. `power` is each node's relative stake, hash power or
+    voting weight. `parameters` override the protocol's defaults.
+    """
     if not liars:
         return ""
     known = known_protocol(protocol)
@@ -25,14 +30,17 @@ def too_many(
         return f"{protocol} declares no tolerance of Byzantine nodes; accepted are none"
     claim = known.declared.claim
     if claim is None:
-        lying, borne = sum(1 for node in liars if node < voters), known.liars(voters)
-        return f"{lying} of {voters} nodes lie; {protocol} tolerates {borne}" if lying > borne else ""
-    found = claim.check(liars, voters, power, parameters)
-    return f"{found}: {protocol} tolerates {claim.text}" if found else ""
+        lying, tolerated = sum(1 for node in liars if node < voters), known.liars(voters)
+        return f"{lying} of {voters} nodes lie; {protocol} tolerates {tolerated}" if lying > tolerated else ""
+    excess = claim.check(liars, voters, power, parameters)
+    return f"{excess}: {protocol} tolerates {claim.text}" if excess else ""
 
 
 def too_many_in_terms(protocol: str, liars: Collection[int], terms: Sequence[Mapping[int, int]]) -> str:
-    """Describe the first term whose seats, by node, include more liars than the protocol tolerates, or return ""."""
+    """Describe the first term in which the liars have more seats than the protocol tolerates, or return "".
+
+    A *term* is the period of one validator set. Each entry of `terms` maps node numbers to *seats* (voting weight).
+    """
     for number, seats in enumerate(terms):
         lying, total = sum(seats.get(node, 0) for node in liars), sum(seats.values())
         if lying > (tolerated := find_protocol(protocol).liars(total)):
