@@ -1,4 +1,9 @@
-"""Hunt adapter for PBFT."""
+"""Adapter that describes PBFT to the hunt: its messages, parameters, invariants and time limits.
+
+The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
+simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
+transactions. PBFT-n are rules of spec/pbft.md.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -24,9 +29,10 @@ from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, M
 from raclette.sim.harness.quorum_rules import faults_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
-# A healed world is settled within this many full timeouts: one for each bad primary in a row, one under way when it
-# healed, one for the view timers that run apart, and one to fetch and order what was left.
+# Full timeouts that a healed world gets to settle, besides one for each of f faulty primaries. They cover the view that
+# was under way, view timers that are out of step, and fetching and ordering the remaining transactions.
 ROUNDS_TO_SETTLE = 4
+# Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
     "view_timeout_ms": (130, 333, 1_001),
@@ -42,12 +48,14 @@ class Pbft(LeaderTurns):
     """The hunt's adapter for PBFT."""
 
     protocol = "pbft"
+    # The kinds of messages that the network may lose selectively; `phases` are those of a view's normal case.
     kinds = ("pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "committed", "status", "sync")
     phases = ("pre-prepare", "prepare", "commit")
-    deciding = ("commit", "committed", "checkpoint")
+    deciding = ("commit", "committed", "checkpoint")  # these tell a replica that a block is decided
     adversary = PbftAdversary
-    convicts = ("prepare", "commit")
+    convicts = ("prepare", "commit")  # equivocation in these must lead to an accusation with evidence
     odd_values = ODD_VALUES
+    # Counters, of `tally` or of the hunt itself, that a full hunt must raise at least once.
     expected = (
         "view-changes",
         "new-views",
@@ -57,7 +65,7 @@ class Pbft(LeaderTurns):
         "round-partitions",
         "liar:twins",
     )
-    timeout = "view_timeout_ms"
+    timeout = "view_timeout_ms"  # the parameter with the base timeout
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         interval = random.choice((1, 2, 4, 4, 16))
@@ -72,17 +80,18 @@ class Pbft(LeaderTurns):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw short timeouts for a run of whole nodes; unless `plain`, vary further parameters too."""
         timeout = random.choice((200, 500, 1_000))
-        given: dict[str, Any] = {"view_timeout_ms": timeout, "view_timeout_cap_ms": timeout * 8}
+        parameters: dict[str, Any] = {"view_timeout_ms": timeout, "view_timeout_cap_ms": timeout * 8}
         if not plain:
             interval = random.choice((1, 2, 4))
-            given |= {
+            parameters |= {
                 "checkpoint_interval": interval,
                 "window": max(2, interval * random.choice((2, 4))),
                 "pipeline": random.choice((1, 2, 8)),
                 "batch_delay_ms": random.choice((0, 5, 50)),
             }
-        return given
+        return parameters
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return int(drawn["view_timeout_ms"])
@@ -110,14 +119,17 @@ class Pbft(LeaderTurns):
         return message.view if isinstance(message, Vote | PrePrepare | ViewChange | NewView) else None
 
     def followers(self, world: EngineWorld) -> list[Replica]:
-        """Return only the voters: an observer that misses an announcement (PBFT-48) needs a node's sync."""
+        """Return the replicas that must execute all transactions, which are only the voters.
+
+        An observer that misses an announcement (PBFT-48) needs a node's sync to catch up, and a world has none.
+        """
         return world.voters
 
     def state_of(self, replica: Replica) -> str:
         return f"{replica.name} view {replica.view} final {replica.height}"
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """Derive the time to settle from the timeout's cap and the tolerated faults (section 4.5.2)."""
+        """Return the time within which a healed world must settle (Castro & Liskov 1999, section 4.5.2)."""
         cap: int = world.parameters["view_timeout_cap_ms"]
         return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * cap + 2_000
 
@@ -125,6 +137,7 @@ class Pbft(LeaderTurns):
         return bool(replica.engine.timers.patience.doublings) and super().is_backed_off(replica)
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
+        """Count what happened in the run, for the hunt's coverage. "checkpoints" is the highest low watermark."""
         reasons = [effect.reason for _, effect in world.accusations]
         return super().tally(world) | {
             "view-changes": max((replica.view for replica in world.replicas), default=0),

@@ -4,6 +4,13 @@ They are the parts of published attacks: votes for another block, view or height
 omitted, outdated or false certificates in a VIEW-CHANGE, a NEW-VIEW from chosen or too few VIEW-CHANGEs (4.4), and
 small changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023:
 bounded mutations find what arbitrary ones miss).
+
+The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
+and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
+`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+
+`core` is the engine's state, and its `own_*` methods sign a message. A *claim* is a signature with its author and
+digest. A certificate's *rank* is (view, height). A view's *base* is the block from which it starts.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,9 +39,10 @@ from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.views import choose_base
 from raclette.sim.harness.adversary import FAR, CommitteeAdversary, below, keep, rival_block
 
-# Prepared certificates kept: in a run of engines, all.
+# Limit of the recorded prepared certificates; a short run of engines alone stays below it.
 CERTIFICATES_MAX = 1_024
 _VOTES = ("prepare", "commit")
+# Name of each lie -> the kinds of messages that it can replace.
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("pre-prepare", *_VOTES),
     "other-parent": ("pre-prepare",),
@@ -65,6 +73,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
 
     LIES = LIES
     RETORTS = ("eager-commit", "echo-vote", "lonely-commit", "second-new-view")
+    # Forgeries that fail the receiver's checks of format and signatures; those in `ACCEPTED` reach its engine.
     REFUSED = (
         "too-few-signers",
         "own-signature-alone",
@@ -92,8 +101,9 @@ class PbftAdversary(CommitteeAdversary[Core]):
 
     def prepare(self) -> None:
         super().prepare()
-        # By view and sender, including those that the engine has dropped.
+        # View -> sender -> VIEW-CHANGE, including those that the engine has dropped.
         self.changes: dict[int, dict[int, ViewChange]] = {}
+        # Ordered sets of the prepared and the checkpoint certificates seen, oldest first.
         self.certificates: dict[Certificate, None] = {}
         self.checkpoints: dict[Certificate, None] = {}
 
@@ -110,6 +120,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 self.overhear(change)
 
     def intercept(self, message: Message) -> bool:
+        """Record the engine's own certificates before it sends a message, and let any message be replaced."""
         self._note_certificates(self.core)
         return True
 
@@ -163,7 +174,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return Committed(header, certificate, (commit.claim,), block)
 
     def _false_prepared(self, name: str, view: int, height: int) -> Certificate:
-        """Forge a certificate for an invented block from this replica's PREPARE alone (see `false_votes`)."""
+        """Forge a certificate for an invented block; `name` selects the signers, which all get our own signature."""
         vote = self.core.own_prepare(view, height, self.random.bytes(32), self.me)
         return Certificate(vote.statement, self.false_votes(name, vote.claim.signature))
 
@@ -209,6 +220,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return self.with_header(proposal, moved(proposal.header, parent, block.transactions))
 
     def _false_change(self, name: str, change: ViewChange) -> Message:
+        """Return the VIEW-CHANGE as the lie `name` alters it."""
         view, prepared, random = change.view, change.prepared, self.random
         match name:
             case "forgotten-prepared":
@@ -227,7 +239,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return self.changed(change, view=view, prepared=prepared)
 
     def _false_new_view(self, name: str, message: NewView) -> NewView:
-        own = self.core.own_view_change(message.view, None, None, self.me)
+        """Return a NEW-VIEW whose own VIEW-CHANGE hides all certificates: alone, repeated, or in a random quorum."""
+        own = self.core.own_view_change(message.view, checkpoint=None, prepared=None, me=self.me)
         if name != "chosen-quorum":
             return self._new_view(message.view, [own] * (1 if name == "small-quorum" else len(self.smallest_quorum())))
         others = [change for change in self._changes_for(message).values() if change.sender != self.me]
@@ -243,7 +256,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
         return changes
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields to mutate; a PRE-PREPARE or NEW-VIEW moves only to views that this replica leads."""
+        """Return the fields to mutate; a PRE-PREPARE or NEW-VIEW moves only to views that this replica leads.
+
+        A number moves by its listed step (default 1), and a hash or certificate becomes one of the listed values.
+        """
         core = self.core
         return {
             **dict.fromkeys(("view_changes", "active", "final", "tip", "low"), ()),
@@ -255,6 +271,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         }
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
+        """Build a valid block that conflicts with `header`; None if that fails or it would have no transactions."""
         return rival_block(self.core.chain, header, rivals, empty=False)
 
     def with_other_proof(self, message: Message) -> Message | None:
@@ -293,19 +310,20 @@ class PbftAdversary(CommitteeAdversary[Core]):
         others.sort(key=lambda change: _rank_of(change.prepared))
         best = max((known for known in self._by_rank() if known.view < view), key=_rank_of, default=None)
         start = core.chain.genesis
-        before = choose_base(first.view_changes, start)[:2]
+        first_base = choose_base(first.view_changes, start)[:2]  # its height and hash
         quorums = [
             self._until_quorum([core.own_view_change(view, None, prepared, self.me), *chosen])
             for prepared in (None, best)
             for chosen in (others, others[::-1])
         ]
-        different = [changes for changes in quorums if choose_base(changes, start)[:2] != before]
+        different = [changes for changes in quorums if choose_base(changes, start)[:2] != first_base]
         return self._new_view(view, self.random.choice(different or quorums))
 
     def forge(self, name: str) -> Message | None:
+        """Make the forgery `name`; return None if the material for it has not been seen yet."""
         core, me, random = self.core, self.me, self.random
         view, final, quorum, window = core.view, core.final, self.smallest_quorum(), core.parameters.window
-        led = view + 1 + (me - view - 1) % core.committee.size  # the next view whose primary is this replica
+        own_view = view + 1 + (me - view - 1) % core.committee.size  # our next view as primary, if each has one seat
         match name:
             case "too-few-signers" | "own-signature-alone" | "foreign-signer":
                 return self._showing(self._false_prepared(name, view, final.number + 1))
@@ -322,10 +340,10 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 return core.own_prepare(
                     view, final.number + 1, random.choice(self.hashes() or [random.bytes(32)]), other
                 )
-            case "certificate-of-another-height" if shown := core.chain.certificate(final.parent_hash):
-                return Committed(final, shown, ())
+            case "certificate-of-another-height" if certificate := core.chain.certificate(final.parent_hash):
+                return Committed(final, certificate, ())
             case "new-view-in-others-names":
-                return self._new_view(led, (core.own_view_change(led, None, None, other) for other in quorum))
+                return self._new_view(own_view, (core.own_view_change(own_view, None, None, other) for other in quorum))
             case "hides-what-it-prepared":
                 return core.own_view_change(view + 1, core.checkpoint, None, me)
             case "stale-certificate" if old := [known for known in self._recent() if known != core.prepared]:
@@ -335,16 +353,16 @@ class PbftAdversary(CommitteeAdversary[Core]):
             case "far-view-change":
                 return core.own_view_change(view + FAR, core.checkpoint, core.prepared, me)
             case "new-view-from-itself":
-                own = core.own_view_change(led, core.checkpoint, None, me)
-                return self._new_view(led, [own] * random.choice((1, len(quorum))))
+                own = core.own_view_change(own_view, core.checkpoint, None, me)
+                return self._new_view(own_view, [own] * random.choice((1, len(quorum))))
             case "new-view-of-other-views" if self.changes:
                 latest = {sender: change for known in self.changes.values() for sender, change in known.items()}
-                return self._new_view(led, self._until_quorum([latest[sender] for sender in sorted(latest)]))
+                return self._new_view(own_view, self._until_quorum([latest[sender] for sender in sorted(latest)]))
             case "invented-checkpoint":
                 interval = core.parameters.checkpoint_interval
                 height = core.low - core.low % interval + interval * (1 + random.below(4))
                 return core.own_checkpoint(height, random.bytes(32), me)
-            case "boast":
+            case "boast":  # a STATUS that overstates this replica's progress
                 far = random.choice((1, 10, FAR))
                 return Status(view + far, random.chance(1, 2), final.number + far, final.number + far, core.low)
             case "vote-of-a-far-view":
@@ -369,18 +387,19 @@ class PbftAdversary(CommitteeAdversary[Core]):
             return None  # the state of the final block is not available
         if name == "final-by-itself":
             return self._final_by_one(block.header, block)
-        if not (shown := core.chain.certificate(final.hash)):
+        if not (real_certificate := core.chain.certificate(final.hash)):
             return None
-        proof = core.codec.decode_finality(final, shown)
+        proof = core.codec.decode_finality(final, real_certificate)
         certificate = core.codec.encode_finality(proof.statement, proof.votes, (final, *proof.descendants))
         return Committed(block.header, certificate, (), block)
 
     def junk(self) -> Message:
+        """Return a well-formed but useless message, for spam. `FAR` is a number beyond any honest one."""
         core, random = self.core, self.random
         view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
         height = random.choice((core.final.number + 1 + random.below(core.parameters.window), random.below(FAR)))
         block_hash = random.bytes(32)
-        match random.below(6) if self.has_vote else 3:
+        match random.below(6) if self.has_vote else 3:  # without a vote, only the unsigned STATUS
             case 0:
                 return core.own_commit(view, height, block_hash, self.me)
             case 1:
@@ -389,7 +408,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 header = Header(block_hash, height, core.final.timestamp, extra_data=core.node_id)
                 return self._proposal(view - view % core.committee.size + self.me, header, Block(header, ()))
             case 3:
-                return Status(view, True, height, height, height)
+                return Status(view, active=True, final=height, tip=height, low=height)
             case 4:
                 return core.own_view_change(view + 1, core.checkpoint, core.prepared, self.me)
         return core.own_prepare(view, height, block_hash, self.me)

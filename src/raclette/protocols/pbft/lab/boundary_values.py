@@ -1,4 +1,9 @@
-"""Boundary values of PBFT's rules: Castro & Liskov 1999, sections 3 and 4; spec/pbft.md for seats and clocks."""
+"""Boundary-value tests of PBFT's quorums, leaders, timeouts and watermarks.
+
+The randomised tests call `ask` with a `Case`, which is one committee with its parameters. The tests that all committees
+share are in `committees`; a *dialect* builds this protocol's messages for them. A *turn* is a view, and a *seat* a unit
+of voting weight. Sources: Castro & Liskov 1999, sections 3 and 4, and spec/pbft.md (rules PBFT-n).
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -19,6 +24,7 @@ from raclette.sim.harness.world import EngineWorld
 
 # Blocks to make after leaders were lost, if the log's window is too long to fill.
 BLOCKS = 3
+# Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM = 769
 
 
@@ -27,31 +33,36 @@ class PbftDialect(Dialect):
 
     first_round = 0
     timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}  # noqa: RUF012  # read only
-    lost = ("pre-prepare",)
-    patience = Patience
+    lost = ("pre-prepare",)  # dropping these makes every primary fail
+    patience = Patience  # the checker of the timeout's back-off
 
     def header(self, header: Header, leader: bytes, turn: int) -> Header:
         return replace(header, extra_data=leader)
 
     def proposal(self, header: Header, turn: int) -> Message:
+        """Make an unsigned PRE-PREPARE for view `turn`, in the name of replica 0."""
         return PrePrepare.of(Prepare(*Statement(turn, header.number, header.hash), 0, UNSIGNED), header)
 
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        made: bytes = engine.core.codec.encode_finality(Statement(0, 0, bytes(32)), tuple(votes), tuple(above))
-        return made
+        """Encode a commit certificate of view 0 from (replica, signature) pairs and the headers `above` its block."""
+        encoded: bytes = engine.core.codec.encode_finality(Statement(0, 0, bytes(32)), tuple(votes), tuple(above))
+        return encoded
 
     def longest(self, parameters: Any) -> int:
+        """Return how many headers a certificate may hold (PBFT-25)."""
         return int(parameters.window)
 
     def gives_up(self, engine: Any, sender: int) -> Message:
-        said: Message = engine.core.codec.make_view_change(3, None, None, sender, bytes(SIGNATURE_BYTES))
-        return said
+        """Make the sender's VIEW-CHANGE for view 3, which `follows` expects, with no certificates or signature."""
+        change: Message = engine.core.codec.make_view_change(3, None, None, sender, bytes(SIGNATURE_BYTES))
+        return change
 
     def follows(self, status: Mapping[str, Any]) -> bool:
         """Return whether the replica has joined the others' view (PBFT-35)."""
         return bool(status["view"] == 3)
 
     def blocks_after_loss(self, parameters: Any) -> int:
+        """Return how many blocks to make before `check_log`: more than the window holds, if that is short."""
         return int(parameters.window) + 2 if parameters.window <= SHORT_CHAIN else BLOCKS
 
     def check_log(self, world: EngineWorld, parameters: Any) -> None:
@@ -59,8 +70,8 @@ class PbftDialect(Dialect):
         for replica in world.replicas:
             status = replica.engine.status()
             low = status["final"] - status["final"] % parameters.checkpoint_interval
-            found = status["low"], status["high"]
-            expect(f"the watermarks after {status['final']} blocks", found, (low, low + parameters.window))
+            watermarks = status["low"], status["high"]
+            expect(f"the watermarks after {status['final']} blocks", watermarks, (low, low + parameters.window))
 
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:

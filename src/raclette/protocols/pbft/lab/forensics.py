@@ -1,15 +1,20 @@
 """Forensics of PBFT: finds equivocations, and VIEW-CHANGEs that hide a commit.
 
-1. Two PREPAREs or COMMITs of one replica for one (view, height) and different blocks, or two CHECKPOINTs for one
-   height: no honest replica signs both.
-2. A COMMIT for (view v, height h), and a VIEW-CHANGE for a view above v whose prepared certificate ranks below (v, h)
-   or is missing: a replica that commits has a certificate of that rank on disk, and always shows its highest one.
+The simulator's checker `accountability` passes a run's messages to `hear` and its finality certificates to `certified`.
+After a fork it asks whether the culprits own enough *seats* (units of voting weight). Two offences convict a replica:
 
-If two honest replicas finalise different blocks at one height, these convict the owners of f+1 seats (by default a
-replica has one). In one view the two quorums of COMMITs share f+1 seats (1). Across views v < w, the first view above v
-whose base conflicts with the committed block was entered by a quorum of VIEW-CHANGEs; f+1 seats of them are of replicas
-that had committed in v, and each either showed less (2), or a certificate of v for another block, whose quorum of
-PREPAREs meets that behind the COMMITs in f+1 (1).
+Rule 1: two PREPAREs or COMMITs for one (view, height) and different blocks, or two different CHECKPOINTs for one
+height.
+
+Rule 2: a COMMIT for (view v, height h), and a VIEW-CHANGE for a view above v whose prepared certificate is missing or
+has a *rank*, (view, height), below (v, h). An honest replica stores that certificate before it commits, and always
+shows its highest one.
+
+If honest replicas finalise different blocks at one height, these rules convict the owners of f+1 seats. If that happens
+in one view, the two quorums of COMMITs share f+1 seats (rule 1). Otherwise let v be the earlier view, and take the
+first later view that starts from a conflicting block. Its quorum of VIEW-CHANGEs shares f+1 seats with the COMMITs of
+v. Either their owners showed too low a certificate (rule 2), or one showed a certificate of v for another block, and
+then two quorums of PREPAREs in v share f+1 seats (rule 1).
 """
 
 from typing import Any
@@ -37,10 +42,11 @@ class PbftForensics:
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
         self._codec = Codec(committee, window)
-        # (kind, view, height, replica) -> the blocks it voted for there.
+        # (kind, view, height, replica) -> the hashes that it voted for. CHECKPOINTs have no view and use 0.
         self._votes: dict[tuple[str, int, int, int], set[bytes]] = {}
         # replica -> (new view, rank of the certificate shown); (-1, -1) for none.
         self._changes: dict[int, set[tuple[int, tuple[int, int]]]] = {}
+        # Certificates that are already recorded; commit certificates as (block hash, encoding).
         self._read: set[Certificate | tuple[bytes, bytes]] = set()
 
     @classmethod
@@ -72,23 +78,24 @@ class PbftForensics:
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record the COMMITs in a certificate."""
-        place = (header.hash, certificate)
-        if not certificate or place in self._read:
+        key = (header.hash, certificate)
+        if not certificate or key in self._read:
             return
-        self._read.add(place)
+        self._read.add(key)
         try:
             proof = self._codec.decode_finality(header, certificate)
         except InvalidCertificate:
             return  # another checker reports invalid certificates
+        # The COMMITs are for `proof.top`, which is this block or a descendant.
         for number, _ in proof.votes:
             self._vote(COMMIT, proof.view, proof.top.number, number, proof.top.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify evidence by the protocol's rules."""
+        """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
         return (check_evidence(self.committee, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """Return the replicas convicted by the module's two rules."""
+        """Return a description of each convicted replica's offence, by node id."""
         guilty: dict[int, str] = {}
         commits: dict[int, list[tuple[int, int]]] = {}
         for (kind, view, height, sender), hashes in self._votes.items():
@@ -97,11 +104,11 @@ class PbftForensics:
             if kind == COMMIT:
                 commits.setdefault(sender, []).append((view, height))
         for sender, changes in self._changes.items():
-            for view, shown in changes:
-                held = max((rank for rank in commits.get(sender, ()) if rank[0] < view), default=(-1, -1))
-                if shown < held:
+            for view, shown_rank in changes:
+                committed = max((rank for rank in commits.get(sender, ()) if rank[0] < view), default=(-1, -1))
+                if shown_rank < committed:
                     guilty.setdefault(
-                        sender, f"committed in view {held[0]}, height {held[1]}, and hid it in view {view}"
+                        sender, f"committed in view {committed[0]}, height {committed[1]}, and hid it in view {view}"
                     )
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 
@@ -110,14 +117,15 @@ class PbftForensics:
         return too_few(self.committee, self.culprits())
 
     def _vote(self, kind: str, view: int, height: int, sender: int, block_hash: bytes) -> None:
-        place = (kind, view, height, sender)
-        known = self._votes.get(place)
-        if known is None:
-            self._votes[place] = {block_hash}
+        position = (kind, view, height, sender)
+        hashes = self._votes.get(position)
+        if hashes is None:
+            self._votes[position] = {block_hash}
         else:
-            known.add(block_hash)
+            hashes.add(block_hash)
 
     def _change(self, change: ViewChange) -> None:
+        """Record the rank that a VIEW-CHANGE shows, and the votes inside its certificates."""
         prepared = change.prepared
         rank = prepared.rank if prepared is not None else (-1, -1)
         self._changes.setdefault(change.sender, set()).add((change.view, rank))
@@ -128,6 +136,7 @@ class PbftForensics:
                     self._vote(kind, certificate.view, certificate.height, number, certificate.block_hash)
 
 
+# The simulator looks up this name to create the protocol's forensics.
 make_judge = PbftForensics.of
 
 

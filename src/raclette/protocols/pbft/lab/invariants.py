@@ -1,6 +1,13 @@
-"""Invariants of PBFT engines, computed from the committee's size without the engine under test.
+"""Invariants of simulated PBFT engines. Quorums and leaders are recomputed without the code under test.
 
-Source: Castro & Liskov 1999 (n, f, quorum: sections 3 and 4.2; choice of the new view: 4.4).
+The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
+replica. A `Violation` takes the name of the broken invariant first. A replica's `place` is its index in the simulated
+network (`world`), and its `number` the index of its key. A *seat* is a unit of voting weight.
+
+`core` is the engine's state. A view's *base* is the block from which it starts, `tip` is the last block accepted in it,
+`voted` has its own PREPAREs by height, and `active` is False during a view change.
+
+Sources: spec/pbft.md (PBFT-n), spec/terms.md (TERM-n), and Castro & Liskov 1999, sections 3, 4.2 and 4.4.
 """
 
 from collections.abc import Iterable
@@ -27,6 +34,7 @@ class Certificates(invariants.Certificates):
     """Invariant: prepared and checkpoint certificates have a quorum, as those of final blocks do."""
 
     def __init__(self, *, lies: bool = True) -> None:
+        """Require Byzantine quorums; without `lies`, a majority suffices for a final block."""
         super().__init__(lies=lies)
         # By place and kind: the last certificate that passed. Certificates are immutable.
         self._passed: dict[tuple[int, str], object] = {}
@@ -53,8 +61,11 @@ class Honesty(Checker):
     """
 
     def __init__(self) -> None:
+        # (kind, view, height, replica number) -> the first hash that it voted for.
         self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
+        # Replica number -> the view of its highest VIEW-CHANGE; it has left all lower views.
         self.left: dict[int, int] = {}
+        # (replica number, view) -> the height and hash of its base.
         self.bases: dict[tuple[int, int], tuple[int, bytes]] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -66,8 +77,8 @@ class Honesty(Checker):
             self.left[replica.number] = max(message.view, self.left.get(replica.number, 0))
 
     def _vote(self, replica: Replica, vote: Vote) -> None:
-        place = (vote.kind, vote.view, vote.height, replica.number)
-        first = self.said_hash.setdefault(place, vote.block_hash)
+        position = (vote.kind, vote.view, vote.height, replica.number)
+        first = self.said_hash.setdefault(position, vote.block_hash)
         if first != vote.block_hash:
             detail = f"{replica.name} signed two {vote.kind}s for view {vote.view}, height {vote.height}"
             raise Violation("equivocation", detail, replica.number)
@@ -114,6 +125,7 @@ class Recall(Checker):
         self._check_lock(replica, core.prepared)
 
     def _check_lock(self, replica: Replica, prepared: Certificate | None) -> None:
+        """Check that the prepared certificate is at least as high as the replica's highest COMMIT, if it sent any."""
         view, height = self._commits.get(replica.place, (0, 0))
         if height and (prepared is None or (prepared.view, prepared.height) < (view, height)):
             detail = f"{replica.name} has lost the certificate behind its COMMIT for view {view}, height {height}"
@@ -128,7 +140,7 @@ class NewViews(Checker):
     """
 
     def __init__(self) -> None:
-        self.seen: dict[int, object] = {}
+        self.seen: dict[int, object] = {}  # by place: the NEW-VIEW checked last
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         core = replica.engine.core
@@ -143,11 +155,11 @@ class NewViews(Checker):
             detail = f"entered view {proof.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
             raise Violation("view-quorum", f"{replica.name} {detail}", replica.number)
         shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
-        best, first = max(shown, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
-        right = (best.height, best.block_hash) if best is not None else (first.number, first.hash)
+        best, genesis = max(shown, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
+        expected = (best.height, best.block_hash) if best is not None else (genesis.number, genesis.hash)
         is_final = core.base_height <= core.final.number
-        if (core.base_height, core.base_hash) != right and not (is_final and core.base_height > right[0]):
-            detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {right[0]}"
+        if (core.base_height, core.base_hash) != expected and not (is_final and core.base_height > expected[0]):
+            detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {expected[0]}"
             raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
 
@@ -163,13 +175,14 @@ class Patience(quorum_rules.Patience):
     """Invariant of view timeouts (PBFT-55, PBFT-56); a retransmitted VIEW-CHANGE counts once."""
 
     timer = VIEW
-    unit = "view_timeout"
+    unit = "view_timeout"  # prefix of the parameters `view_timeout_ms` and `view_timeout_cap_ms`
 
     def __init__(self) -> None:
         super().__init__()
-        self._left: dict[int, int] = {}
+        self._left: dict[int, int] = {}  # by place: the view of its highest VIEW-CHANGE
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
+        """Return whether the replica abandoned a view in this event, which doubles its timeout."""
         left = before = self._left.get(replica.place, 0)
         for effect in effects:
             if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
@@ -178,12 +191,18 @@ class Patience(quorum_rules.Patience):
 
 
 class MarksDue(Checker):
-    """Invariant: a block without a mark does not restart the view timer while a marked one is due (PBFT-73)."""
+    """Invariant: a block without a mark does not restart the view timer while a marked one is due (PBFT-73).
+
+    An outer engine, `core.frame`, *marks* a block through `mix_hash` and `nonce`, as for a change of validators. Its
+    `wanted` says whether it requests a block, and `mark` which mark that would get. A primary must not be able to put
+    that block off with ordinary ones.
+    """
 
     def __init__(self) -> None:
-        # By place: the view for which its timer runs, and whether that had begun.
+        # By place, while its view timer runs: the `view` and `active` with which the timer was set.
         self._running: dict[int, tuple[int, bool]] = {}
-        # By place: whether a block was wanted before the event, whose final block may end a back-off (TERM-20).
+        # By place: whether a block was wanted before the event. A block that becomes final in the event may itself make
+        # the marked one due (TERM-20), and may then restart the timer.
         self._was_wanted: dict[int, bool] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -201,9 +220,10 @@ class MarksDue(Checker):
         core = replica.engine.core
         before, self._running[replica.place] = self._running.get(replica.place), (core.view, core.active)
         final, frame = core.final, core.frame
+        # A running timer is restarted in the same view, and the last final block has no mark.
         is_plain = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
         is_wanted = self._was_wanted.get(replica.place) and frame.wanted(final)
-        # A primary that has proposed one marked block puts off nothing, even if another record is due as well.
+        # A primary that has proposed a marked block puts off nothing, even if another change is due as well.
         has_proposed = core.is_primary and core.tip is not None and (core.tip.mix_hash, core.tip.nonce) != UNMARKED
         if is_plain and is_wanted and not has_proposed and frame.mark(final, now) != UNMARKED:
             detail = f"{replica.name} lets block {final.number} put off the marked block that is due"
@@ -218,7 +238,7 @@ class Company(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         core = replica.engine.core
-        if not replica.honest or core.me is None:
+        if not replica.honest or core.me is None:  # an observer has no replica number
             return
         self._check_chain(replica)
         if not core.view_changes:
@@ -230,17 +250,19 @@ class Company(Checker):
 
     def _check_chain(self, replica: Replica) -> None:
         core = replica.engine.core
-        step = core.tip if core.active else None
-        while step is not None and step.number > core.final.number:
-            voted = core.voted.get(step.number, step.hash)
-            if voted != step.hash:
-                detail = f"{replica.name} voted for a block {step.number} in view {core.view} that its tip is not above"
+        ancestor = core.tip if core.active else None
+        while ancestor is not None and ancestor.number > core.final.number:
+            voted = core.voted.get(ancestor.number, ancestor.hash)
+            if voted != ancestor.hash:
+                detail = (
+                    f"{replica.name} voted for a block {ancestor.number} in view {core.view} that its tip is not above"
+                )
                 raise Violation("broken-chain", detail, replica.number)
-            step = replica.chain.header(step.parent_hash)
+            ancestor = replica.chain.header(ancestor.parent_hash)
 
 
 def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
-    """Return the sizes and bounds of a replica's collections; its log holds one vote per replica and position."""
+    """Return (name, size, limit) of each collection of the engine, for the checker of bounded memory."""
     core, checkpoints = engine.core, engine.checkpoints
     n, window, votes = len(core.committee.ids), core.parameters.window, 0
     for slot in core.slots.values():
@@ -258,7 +280,11 @@ def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
 
 
 def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
-    """Return the most views that a decision may take; `sim.checkers.bounded_views` derives the bound."""
+    """Return the most views that a decision may take; `sim.checkers.bounded_views` derives the bound.
+
+    It adds the timeout's doublings up to its cap, the views within the `calm_ns` that the network needs to recover, f
+    faulty primaries, and three views: one under way, one entered out of step, and one that decides.
+    """
     ratio = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
     returning = -(-calm_ns // (parameters.view_timeout_cap_ms * MILLISECOND))
     return (ratio - 1).bit_length() + returning + faults_of(seats) + 3
@@ -279,10 +305,11 @@ def evidence_place(engine: PbftEngine, evidence: bytes) -> tuple[str, int, int, 
     return Prepare.kind if is_prepare else Commit.kind, view, height, sender
 
 
+# The checks that simulations of whole nodes, and not only of engines, apply by default.
 ON_NODES = invariants.OnNodes(
     {"new-views": NewViews},
     sizes=sizes,
     views_max=views_max,
     vote_log=invariants.VoteLog(logged_vote, evidence_place),
-    batches=True,
+    batches=True,  # nodes delay blocks under load to batch transactions
 )

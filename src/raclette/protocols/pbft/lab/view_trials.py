@@ -1,4 +1,8 @@
-"""Cases of PBFT's view change and recovery that random faults seldom reach, for the tactic `borders`."""
+"""Tests of PBFT's view change and recovery in cases that random faults seldom reach.
+
+`boundary_values.ask` runs them on a `Case`: one committee, whose parsed parameters are `case.read`. A view's *base* is
+the block from which it starts. Engines verify no signatures, so zeros serve. PBFT-n are rules of spec/pbft.md.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -16,6 +20,7 @@ from raclette.sim.harness.quorum_rules import quorum_of, turns_of
 from raclette.sim.harness.world import EngineWorld, Violation
 
 _NOW, _SIGNATURE = EPOCH_S * SECOND, bytes(SIGNATURE_BYTES)
+# Each entry names kinds of messages that are all lost, which stalls the replicas in a different phase.
 _LOSSES = (("prepare",), ("commit",), ("checkpoint",), ("commit", "view-change"), ("commit", "new-view"))
 
 
@@ -28,30 +33,32 @@ class _Change(NamedTuple):
 
 
 def ask_new_views(case: Case, random: Random) -> None:
-    """Check that only a whole proof begins a view, on its highest prepared block, and once (PBFT-32, 34, 38)."""
+    """Check that only a valid NEW-VIEW begins a view, on its highest prepared block, and once (PBFT-32, 34, 38)."""
     weights, view = list(case.read.weights) or [1] * case.nodes, random.between(2, 5)
-    turns = turns_of(weights, alternate=case.read.alternate)
+    turns = turns_of(weights, alternate=case.read.alternate)  # the primaries of one rotation
     primary = turns[view % len(turns)]
-    engine, _ = case.engine((primary + 1) % case.nodes)
+    engine, _ = case.engine((primary + 1) % case.nodes)  # a backup is under test
     engine.handle(Started(_NOW))
     codec, votes = engine.core.codec, tuple((number, _SIGNATURE) for number in range(case.nodes))
 
     def view_and_base_after(changes: Sequence[_Change]) -> tuple[int, int]:
+        """Deliver a NEW-VIEW of these VIEW-CHANGEs; return the engine's view and the height of its base."""
         proof = []
-        for sender, wanted, prepared in sorted(changes, key=lambda change: change.sender):
+        for sender, target_view, prepared in sorted(changes, key=lambda change: change.sender):
+            # The invented block hash repeats the two bytes of view and height.
             shown = prepared and Certificate(Statement(*prepared, bytes(prepared) * 16), votes)
-            proof.append(codec.make_view_change(wanted, None, shown, sender, _SIGNATURE))
+            proof.append(codec.make_view_change(target_view, None, shown, sender, _SIGNATURE))
         engine.handle(Received(_NOW, case.ids[primary], codec.make_new_view(view, tuple(proof), _SIGNATURE)))
         status = engine.status()
         return status["view"], status["base"]
 
-    true = _draw_quorum(weights, view, random)
-    for flaw, changes in _flawed(true):
-        if view_and_base_after(changes) != (0, 0):
+    valid = _draw_quorum(weights, view, random)
+    for flaw, changes in _flawed(valid):
+        if view_and_base_after(changes) != (0, 0):  # it must stay in view 0, on genesis
             raise Violation("view-quorum", f"a replica enters view {view} by a NEW-VIEW with {flaw}")
-    shown = [change.prepared for change in true if change.prepared]
+    shown = [change.prepared for change in valid if change.prepared]
     _, base = max(shown, default=(0, 0))
-    if (found := view_and_base_after(true)) != (view, base):
+    if (found := view_and_base_after(valid)) != (view, base):
         raise Violation("view-base", f"NEW-VIEW {view} shows {shown} as prepared, but view and base become {found}")
     if view_and_base_after(_draw_quorum(weights, view, random)) != (view, base):
         raise Violation("view-base", f"a second NEW-VIEW changes the base of view {view}")
@@ -67,6 +74,7 @@ def _draw_quorum(weights: Sequence[int], view: int, random: Random) -> list[_Cha
 
 
 def _flawed(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]]:
+    """Yield (description, VIEW-CHANGEs) for each invalid variant of a quorum."""
     *others, last = quorum
     yield "too few seats", others
     yield "each sender twice", others * 2
@@ -76,23 +84,23 @@ def _flawed(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]
 
 
 def ask_recovery(case: Case, random: Random) -> None:
-    """Check that a bare quorum goes on after lost messages have stalled it, and some or all of it has restarted."""
+    """Check that three of four replicas go on after lost messages have stalled them, and any of them have restarted."""
     adapter, lost = find_adapter(case.protocol), random.choice(_LOSSES)
     timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}
-    small = Case(case.protocol, case.seed, 4, {**timing, "checkpoint_interval": 1, "window": 2})
+    small = Case(case.protocol, case.seed, nodes=4, parameters={**timing, "checkpoint_interval": 1, "window": 2})
     world = EngineWorld(small.factory(), small.complete, small.ids, seed=case.seed, checkers=adapter.checkers())
-    world.wire = False
+    world.wire = False  # the simulated network passes messages without encoding them
     world.start()
     absent, *running = random.sample(range(small.nodes), small.nodes)
     world.crash(absent)
     world.withhold(*lost)
-    for number in range(small.read.window + 1):
+    for number in range(small.read.window + 1):  # more blocks than fit between the watermarks
         world.submit(b"stalled %d" % number)
         world.run_for(TIMEOUT_MS)
     restarted = running[: random.below(small.nodes)]
     for place in restarted:
         world.crash(place)
-    world.settle(absent=(absent,))
+    world.settle(absent=(absent,))  # ends the losses and restarts the other replicas
     if not world.run_until(lambda: world.included_everywhere(world.submitted), adapter.patience_ms(world)):
         cause = f"the loss of each {' and '.join(lost)}, and a restart of {restarted}"
         raise Violation("liveness", f"replicas {running} of {small.nodes} stall after {cause}")

@@ -1,4 +1,9 @@
-"""Planted durability bugs of PBFT: votes sent before they are on disk, and state lost in a restart."""
+"""Planted durability bugs of PBFT: votes sent before they are on disk, and state lost in a restart.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. PBFT-n are rules of spec/pbft.md.
+"""
 
 from typing import Any
 from weakref import WeakSet
@@ -12,13 +17,14 @@ from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.records import Restored
 from raclette.protocols.pbft.recovery import Recovery
 
+# The original functions, saved before any patch so that their replacements can call them.
 _handle = PbftEngine.handle
 _init = PbftEngine.__init__
 _restore = Recovery.restore
 
 
 def _promise_nothing(self: Outbound) -> None:
-    """Skip the flush before the next frame."""
+    """Do not request the disk flush that must precede the next outgoing message."""
 
 
 def _handle_without_records(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
@@ -36,6 +42,7 @@ class _Idle:
     """Tracker of replicas that started empty and caught up by sync, which then never vote."""
 
     def __init__(self) -> None:
+        # Engines that started without blocks or records, and have finalised nothing since.
         self.fresh: WeakSet[PbftEngine] = WeakSet()
 
     def init(self, engine: PbftEngine, setup: Any) -> None:
@@ -49,8 +56,8 @@ class _Idle:
         effects = _handle(engine, event)
         if engine in self.fresh and core.final.number > before:
             self.fresh.discard(engine)
-            if isinstance(event, BlockReceived):
-                core.me = None
+            if isinstance(event, BlockReceived):  # its first final block came by sync
+                core.me = None  # without a replica number, the engine is an observer
         return effects
 
 
@@ -67,7 +74,7 @@ def _handle_watched(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P13",
+        "P13",  # breaks PBFT-14
         "pbft",
         "votes are sent before they are on disk",
         source="aptos-labs/aptos-core #18298",
@@ -75,7 +82,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Outbound, "promise", _promise_nothing),),
     ),
     mutant(
-        "P13b",
+        "P13b",  # breaks PBFT-40
         "pbft",
         "a replica restarts without its consensus state",
         source="onflow/flow-go #105 (a node that lost its state proposed twice)",
@@ -83,7 +90,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(PbftEngine, "handle", _handle_without_records),),
     ),
     mutant(
-        "T4",
+        "T4",  # breaks PBFT-43
         "pbft",
         "amnesia: a restarted replica forgets what it has prepared and voted for",
         source="CometBFT evidence specification (amnesia)",

@@ -1,4 +1,12 @@
-"""Planted ordering bugs of PBFT: two votes for one position, an unbounded log, unchecked checkpoints."""
+"""Planted ordering bugs of PBFT: two votes for one position, an unbounded log, unchecked checkpoints.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. PBFT-n are rules of spec/pbft.md.
+
+`core` is the engine's state: `slots` is its message log by height, `voted` its own PREPAREs in this view, `tip` the
+last block that it accepted, and `low` its low watermark. A view's *base* is the block from which it starts.
+"""
 
 from typing import Any
 
@@ -14,11 +22,13 @@ from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.statement import Statement
 
+# The original functions, saved before any patch so that their replacements can call them.
 _on_pre_prepare = Ordering.on_pre_prepare
 _find_base = Ordering._find_base
 
 
 def _file_last(votes: dict[int, Any], vote: Any) -> Filing:
+    """Overwrite the sender's earlier vote and report the vote as new, so that no conflict is noticed."""
     votes[vote.sender] = vote
     return Filing.NEW
 
@@ -31,7 +41,7 @@ def _take_second_proposal(self: Ordering, message: PrePrepare) -> None:
     parent = core.chain.header(message.header.parent_hash)
     if slot is not None and parent is not None and voted not in (None, message.header.hash):
         del core.voted[height]
-        slot.committed_view = -1
+        slot.committed_view = -1  # forget the own COMMIT for this height
         core.tip = parent
     _on_pre_prepare(self, message)
 
@@ -39,12 +49,12 @@ def _take_second_proposal(self: Ordering, message: PrePrepare) -> None:
 def _vote_below_base(self: Ordering, me: int) -> None:
     """Vote again on every block between the last final one and the base."""
     core = self.core
-    fresh = core.tip is None and core.active and core.new_view is not None
+    awaits_base = core.tip is None and core.active and core.new_view is not None
     _find_base(self, me)
-    if fresh and core.tip is not None:
+    if awaits_base and core.tip is not None:
         for header in core.path_from_final(core.tip) or []:
             if header.number < core.base_height and core.in_window(header.number):
-                core.broadcast(self._cast(me, header))
+                core.broadcast(self._cast(me, header))  # `_cast` records and signs a PREPARE
 
 
 def _above_low(self: Core, height: int) -> bool:
@@ -52,10 +62,12 @@ def _above_low(self: Core, height: int) -> bool:
 
 
 def _raise_low_only(self: Core, height: int) -> None:
+    """Raise the low watermark without discarding the log below it."""
     self.low = max(self.low, height)
 
 
 def _on_vote_anywhere(self: PbftEngine, message: Prepare | Commit) -> None:
+    """Log the vote without comparing its height with the watermarks."""
     self.ordering.on_vote(message)
 
 
@@ -68,12 +80,13 @@ def _count_any_checkpoint(self: Checkpoints, vote: CheckpointVote) -> None:
         if vote.height in self.votes[sender]
     ]
     if len(signatures) > core.committee.faults:
+        # A checkpoint belongs to no view, so its statement has view 0.
         self.learn(Certificate(Statement(0, vote.height, vote.block_hash), tuple(signatures)))
 
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P9",
+        "P9",  # breaks PBFT-28 and PBFT-29
         "pbft",
         "no watermarks: votes are kept for any height, and the log is never truncated at a checkpoint",
         source="Castro & Liskov 1999, 4.3",
@@ -85,7 +98,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P10",
+        "P10",  # breaks PBFT-27
         "pbft",
         "a checkpoint is stable at f+1 votes whose digests are not compared",
         source="Castro & Liskov 1999, 4.3: a quorum of equal digests",
@@ -93,7 +106,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Checkpoints, "_count", _count_any_checkpoint),),
     ),
     mutant(
-        "P12",
+        "P12",  # breaks PBFT-10 and PBFT-11
         "pbft",
         "a second proposal for the same view and height is accepted too",
         source="Castro & Liskov 1999, 4.2: no other pre-prepare for the same view and number",

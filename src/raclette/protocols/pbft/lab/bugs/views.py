@@ -1,4 +1,13 @@
-"""Planted view-change bugs of PBFT: lost prepared certificates, unverified NEW-VIEWs, wrong timeouts."""
+"""Planted view-change bugs of PBFT: lost prepared certificates, unverified NEW-VIEWs, wrong timeouts.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. PBFT-n are rules of spec/pbft.md.
+
+A view's *base* is the block from which it starts, and its `holder` is the replica whose VIEW-CHANGE shows it. The
+*lock*, `core.prepared`, is a replica's prepared certificate of highest *rank*, which is (view, height). `core.tip` is
+the last block accepted in the view, or None while the base is missing. `core.active` is False during a view change.
+"""
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -13,6 +22,7 @@ from raclette.protocols.pbft.timers import Timers
 from raclette.protocols.pbft.view_change import ViewChanging
 from raclette.protocols.pbft.views import Base, choose_base
 
+# The original functions, saved before any patch so that their replacements can call them.
 _start = ViewChanging.start
 _on_new_view = ViewChanging.on_new_view
 _choose = ViewChanging.choose
@@ -28,7 +38,7 @@ _on_vote = Timers.on_vote
 def _from_final(changing: ViewChanging) -> Base:
     """Return the last final block as the base."""
     final = changing.core.final
-    return Base(final.number, final.hash, None)
+    return Base(final.number, final.hash, holder=None)
 
 
 def _choose_freely(self: ViewChanging, message: NewView) -> Base:
@@ -55,6 +65,7 @@ def _start_and_forget(self: ViewChanging, view: int) -> None:
 
 
 def _believe(self: ViewChanging, message: NewView) -> bool:
+    """Take every NEW-VIEW as proof of its view."""
     return True
 
 
@@ -72,16 +83,17 @@ def _rank(change: ViewChange) -> tuple[int, int]:
 
 
 def _decode_any_prepared(self: Codec, items: list[Item]) -> ViewChange:
+    """Decode a VIEW-CHANGE as if one signer were a quorum, so that invalid certificates reach the engine."""
     change: ViewChange = with_quorum(self.committee, 1, lambda: _decode_view_change(self, items))
     return change
 
 
 def _choose_by_height(self: ViewChanging, message: NewView) -> Base:
-    best: tuple[int, int, bytes, int] | None = None
+    best: tuple[int, int, bytes, int] | None = None  # (height, view, block hash, sender)
     for change in message.view_changes:
         if change.prepared is not None:
-            found = (change.prepared.height, change.prepared.view, change.prepared.block_hash, change.sender)
-            best = found if best is None else max(best, found)
+            candidate = (change.prepared.height, change.prepared.view, change.prepared.block_hash, change.sender)
+            best = candidate if best is None else max(best, candidate)
     return _choose(self, message) if best is None else Base(best[0], best[2], best[3])
 
 
@@ -89,6 +101,7 @@ def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
     """Accept a second NEW-VIEW for the current view."""
     core = self.core
     active = core.active
+    # Pretend that the replica still waits to enter this view.
     core.active = active and message.view != core.view
     _on_new_view(self, message)
     core.active = core.active or active
@@ -98,10 +111,14 @@ def _find_base_if_locked_on(self: Ordering, me: int) -> None:
     """Vote on a base only if it is the prepared block or a descendant of it."""
     core = self.core
     if core.tip is None and core.active and core.prepared is not None and core.base_height > core.final.number:
-        step: Header | None = core.chain.header(core.base_hash)
-        while step is not None and step.number > core.prepared.height:
-            step = core.chain.header(step.parent_hash)
-        if core.prepared.height > core.final.number and step is not None and step.hash != core.prepared.block_hash:
+        ancestor: Header | None = core.chain.header(core.base_hash)
+        while ancestor is not None and ancestor.number > core.prepared.height:
+            ancestor = core.chain.header(ancestor.parent_hash)
+        if (
+            core.prepared.height > core.final.number
+            and ancestor is not None
+            and ancestor.hash != core.prepared.block_hash
+        ):
             return
     _find_base(self, me)
 
@@ -117,7 +134,7 @@ def _accept_if_locked_on(self: Ordering, me: int) -> bool:
 
 
 def _refusal_whatever_parent(self: Ordering, tip: Header, sender: int, header: Header, block: Block) -> str:
-    """Validate a proposal against its own parent instead of the tip."""
+    """Validate a proposal against its own parent instead of the tip; return the reason to refuse it, if any."""
     parent = self.core.chain.header(header.parent_hash)
     return _refusal(self, tip if parent is None else parent, sender, header, block)
 
@@ -158,7 +175,7 @@ def _always_impatient(self: Timers, *, view_needed: bool, batch_needed: bool, re
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P5",
+        "P5",  # breaks PBFT-32
         "pbft",
         "a view change drops prepared certificates: the new primary starts from what it has finalised",
         source="johnhenry/raijin #8",
@@ -166,7 +183,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "choose", _choose_freely),),
     ),
     mutant(
-        "P6",
+        "P6",  # breaks PBFT-34
         "pbft",
         "a NEW-VIEW is accepted without its quorum of VIEW-CHANGEs",
         source="Castro & Liskov 1999, 4.4; boscore/bos #166",
@@ -174,7 +191,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "proves", _believe),),
     ),
     mutant(
-        "P7",
+        "P7",  # breaks PBFT-38
         "pbft",
         "one invalid prepared certificate in a VIEW-CHANGE hides the valid ones of the others",
         source="vmware/concord-bft #50",
@@ -185,7 +202,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P8",
+        "P8",  # breaks PBFT-32
         "pbft",
         "the prepared block of a new view is picked by height before view",
         source="Castro & Liskov 1999, 4.4: the highest view number decides",
@@ -193,7 +210,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "choose", _choose_by_height),),
     ),
     mutant(
-        "I1",
+        "I1",  # breaks PBFT-39
         "pbft",
         "VIEW-CHANGEs do not carry what was prepared (no lock is carried over)",
         source="EIP-650 IBFT; Saltini, arXiv:1901.07160; Saltini & Hyland-Wood, arXiv:2002.03613",
@@ -204,7 +221,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H4",
+        "H4",  # breaks PBFT-21
         "pbft",
         "the prepared certificate is lost in the second of two view changes in a row",
         source="sei-protocol/sei-chain #3029",
@@ -215,7 +232,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H6",
+        "H6",  # breaks PBFT-34
         "pbft",
         "a second NEW-VIEW for the same view is entered too (>= instead of >): two votes for one position",
         source="EspressoSystems/HotShot #3971",
@@ -223,7 +240,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "on_new_view", _on_new_view_again),),
     ),
     mutant(
-        "I2",
+        "I2",  # breaks PBFT-33
         "pbft",
         "a replica that has prepared a block votes for no other at its height, even in later views",
         source="Saltini, arXiv:1901.07160 (revised IBFT: locks on different blocks); tendermint #1047 (T2)",
@@ -234,7 +251,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H2",
+        "H2",  # breaks PBFT-12 and PBFT-25
         "pbft",
         "the parents of proposals, and of the headers in a certificate, are not checked",
         source="relab/hotstuff #249 (found by Twins)",
@@ -245,7 +262,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P14",
+        "P14",  # breaks PBFT-55 and PBFT-56
         "pbft",
         "view timeouts double without a cap and never decrease",
         source="hyperledger/besu #7642 (a round timer of 4096 s)",
@@ -257,7 +274,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P14b",
+        "P14b",  # breaks PBFT-35
         "pbft",
         "a replica does not join the view that f+1 others have reached",
         source="Castro & Liskov 1999, 4.5.2; besu-docs #611",
@@ -265,7 +282,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "_follow_others", _stay_behind),),
     ),
     mutant(
-        "P15",
+        "P15",  # breaks PBFT-54
         "pbft",
         "the view timer runs before a block is due: an idle network keeps changing its primary",
         source="hyperledger/besu #2095, #10917",
@@ -281,7 +298,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(
             Swap(Timers, "on_new_view", lambda self, message: None),
             Swap(Timers, "on_vote", _on_backup_vote),
-            Swap(timeouts, "STALLED_MAX", 1 << 32),
+            Swap(timeouts, "STALLED_MAX", 1 << 32),  # nor do many views without a final block raise the cap
         ),
     ),
 )

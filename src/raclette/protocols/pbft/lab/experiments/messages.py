@@ -5,7 +5,7 @@ others, and every replica a commit to all others: 2 n (n - 1) in all. A replica 
 after the primary proposed. The engines are the real ones, over wires of one fixed delay; nothing overlaps, and what
 is not part of a decision (greetings, checkpoints, announcements for nodes without a vote) is not counted.
 
-Deviation: a client's request and the n replies to it do not exist in engine fidelity: transactions wait in mempools.
+Unlike in the paper, there is no client's request and no reply: only engines run, and transactions wait in mempools.
 """
 
 from math import log
@@ -21,7 +21,7 @@ from raclette.protocols.pbft.lab.costs import COSTS
 
 CASTRO_LISKOV = Paper("Castro and Liskov 1999, Practical Byzantine fault tolerance", "section 4.2")
 YIN = Paper("Yin et al. 2019, HotStuff", "table 1")
-# One decision at a time, no checkpoint, no timeout within the run: what the paper's normal case is.
+# The paper's normal case: one decision at a time, with no checkpoint and no timeout within the run.
 _PARAMETERS = {
     "pipeline": 1,
     "batch_delay_ms": 0,
@@ -30,27 +30,29 @@ _PARAMETERS = {
     **DECLARATION.no_timeouts,
 }
 DELAYS = 3
-# Decisions of a run are so far apart that one is over before the next is proposed.
+# Time between two decisions, in message delays: so long that one is over before the next is proposed.
 _PACE = 100
-# Distance of the slope from 2 that Yin et al.'s O(n^2) leaves to lower orders, for n from 4 to 100.
+# Allowed distance of the log-log slope from 2. Yin et al. state O(n^2), and the linear term raises the slope.
 _SLOPE_TOLERANCE = 0.15
+# The slope is reported only if the largest n is at least this many times the smallest.
 _SLOPE_SPAN = 8
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Return the rows for every n, and their slope."""
-    sizes = settings.wholes("n")
+    """Measure each committee size n. A `Row` of the result compares one measured value with the published one."""
+    sizes = settings.wholes("n")  # a list of integers
     rows: list[Row] = []
     for number, n in enumerate(sizes):
         progress(sum(size**2 for size in sizes[:number]) / sum(size**2 for size in sizes), f"n = {n}")
         rows += _point(settings, n)
-    counts = having(rows, "messages a decision")
+    counts = having(rows, "messages a decision")  # the rows of this quantity
     if len(counts) > 2 and max(sizes) >= _SLOPE_SPAN * min(sizes):
         rows.append(_slope_row(settings, counts))
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
 def _point(settings: Settings, n: int) -> list[Row]:
+    """Simulate n replicas, and return the rows of their messages and delays per decision."""
     from raclette.sim.engines import run_engines
     from raclette.sim.models import Lan
 
@@ -59,7 +61,7 @@ def _point(settings: Settings, n: int) -> list[Row]:
         protocol="pbft",
         nodes=n,
         blocks=settings.whole("decisions"),
-        network=Lan(latency=delay, bits_per_s=0),
+        network=Lan(latency=delay, bits_per_s=0),  # unlimited bandwidth
         parameters=_PARAMETERS,
         pace=_PACE * delay,
         seed=settings.seed,
@@ -81,7 +83,7 @@ def _point(settings: Settings, n: int) -> list[Row]:
                 quantity,
                 {"n": n},
                 value,
-                (value, value),
+                (value, value),  # the confidence interval, which has no width for an exact count
                 published=theory,
                 closed_form=theory,
                 tolerance=0.0,
@@ -95,12 +97,12 @@ def _point(settings: Settings, n: int) -> list[Row]:
 
 
 def _slope_row(settings: Settings, counts: list[Row]) -> Row:
-    found = slope([log(row.parameters["n"]) for row in counts], [log(row.simulated) for row in counts])
+    exponent = slope([log(row.parameters["n"]) for row in counts], [log(row.simulated) for row in counts])
     return bound(
         "slope of log messages over log n",
         {},
-        found,
-        (found, found),
+        exponent,
+        (exponent, exponent),
         at_least=2.0,
         at_most=2.0,
         tolerance=_SLOPE_TOLERANCE,
@@ -132,11 +134,12 @@ EXPERIMENT = Experiment(
     claim="Replicas exchange 2 n (n - 1) messages, and commit after three message delays.",
     papers=(CASTRO_LISKOV, YIN),
     parameters=(
+        # Name, meaning, default, minimum and maximum; `quick` replaces the default in quick runs.
         Parameter("n", "replicas", (4, 7, 10, 16, 31, 64, 100), 4, 400, quick=(4, 7, 16, 40), whole=True),
         Parameter("decisions", "decisions in a run", 3, 1, 100, whole=True),
         Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
     ),
     run=run,
-    departures=", ".join(f"{key} = {value:,}" for key, value in _PARAMETERS.items()),
-    follows="hybrid-fraction",
+    departures=", ".join(f"{key} = {value:,}" for key, value in _PARAMETERS.items()),  # from a new network's
+    follows="hybrid-fraction",  # the experiment after which this one is listed
 )
