@@ -1,4 +1,12 @@
-"""Hunt adapter for `senate`."""
+"""Adapter that describes `senate` to the hunt: its messages, parameters, stakes, invariants and time limits.
+
+The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
+simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
+transactions. A *place* is a replica's index, a *liar* is a Byzantine replica, and a *hop* is one message delay.
+
+For each height, `senate` draws voting *seats* by stake. Holders also announce lottery *tickets* in *entries* during a
+time *window*, and the best ticket writes the block. SENATE-n are rules of spec/senate.md.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -19,24 +27,27 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, SignedBlock, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
+# Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM_PLAN = 156
-# Stakes in twentieths, by place: unequal, and at most a quarter. A Byzantine quarter draws more than a third of 1,024
-# seats once in 3 * 10**9 heights, so a finding is a bug and not chance.
+# A Byzantine quarter of the stake draws more than a third of so many seats about once in 10**9 heights, so a violation
+# is a bug and not chance.
 SEATS = 1_024
+# Number of nodes -> their stakes in twentieths, by place. No stake exceeds a quarter.
 _SHARES: Mapping[int, tuple[int, ...]] = {
     4: (5, 5, 5, 5),
     5: (5, 5, 4, 3, 3),
     6: (5, 4, 4, 3, 2, 2),
     7: (5, 4, 3, 3, 2, 2, 1),
 }
-# Full timeouts within which a healed world is settled: the leader of a round lies one time in four.
+# Full timeouts within which a healed world must settle; up to one round in four has a Byzantine leader.
 ROUNDS_TO_SETTLE = 16
-CALM_BLOCKS = 3
-ROUND_HOPS = 12
-# From a payment to its block, without the window: six messages, and two hops to spare.
+CALM_BLOCKS = 3  # blocks that `finish` requires
+ROUND_HOPS = 12  # length of a lost round on a slow network: six votes of two hops each (SENATE-35)
+# Hops from a payment to its final block, without the window: six messages, and two to spare.
 DECISION_HOPS = 8
-# Links take ten milliseconds at most.
+# Shortest window that lets entries arrive in a fault-free run, where a hop takes at most ten milliseconds.
 CALM_WINDOW_MS = 20
+# Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "seats": (1, 2, 3, 4, 5, 6, 7, 100),
     "seat_draw": ("residual", "multinomial"),
@@ -61,6 +72,7 @@ class Senate(Adapter):
     """The hunt's adapter for `senate`."""
 
     protocol = "senate"
+    # The kinds of messages that the network may lose selectively; `phases` are those that belong to a round.
     kinds = (
         "entry",
         "candidate",
@@ -75,17 +87,19 @@ class Senate(Adapter):
     )
     phases = ("proposal", "prepare", "commit", "timeout")
     adversary = SenateAdversary
+    # Stateful Byzantine strategies, by name.
     plans: Mapping[str, MakePlan] = MappingProxyType({"silent-winner": SilentWinner})
-    duties = ("entry",)
-    convicts = ("prepare", "commit")
+    duties = ("entry",)  # messages without a block that a leader must send
+    convicts = ("prepare", "commit")  # equivocation in these must lead to an accusation with evidence
     odd_values = ODD_VALUES
+    # Counters, of `tally` or of the hunt itself, that a full hunt must raise at least once.
     expected = ("timeouts", "round-changes", "evidence", "mid-event-crashes", "ambushes")
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         timeout = random.choice((200, 400, 1_000))
         return {
             "seats": SEATS,
-            "malicious": random.choice((-1, -1, 330)),
+            "malicious": random.choice((-1, -1, 330)),  # tolerated Byzantine seats; -1 stands for f
             "round_timeout_ms": timeout,
             "round_timeout_cap_ms": timeout * random.choice((1, 4)),
             "entry_window_ms": random.choice((1, 20, timeout // 8, timeout // 2)),
@@ -95,34 +109,40 @@ class Senate(Adapter):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw short timeouts for a run of whole nodes; unless `plain`, vary further parameters too."""
         timeout = random.choice((500, 1_000))
         # So many seats that a sixth of the stake never draws a third of them.
-        given: dict[str, Any] = {"seats": 1_024, "round_timeout_ms": timeout, "round_timeout_cap_ms": timeout * 4}
-        given["entry_window_ms"] = timeout // 5
+        drawn: dict[str, Any] = {"seats": 1_024, "round_timeout_ms": timeout, "round_timeout_cap_ms": timeout * 4}
+        drawn["entry_window_ms"] = timeout // 5
         if not plain:
-            given |= {
+            drawn |= {
                 "malicious": random.choice((-1, 200)),
                 "entry_window_ms": random.choice((1, 50, timeout // 2)),
                 "idle_interval_ms": random.choice((0, 1_000)),
             }
-        return given
+        return drawn
 
     def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
-        """Return whether entries have time to arrive; otherwise leaders skip tickets that others know."""
+        """Return whether a fault-free run loses no round. With a shorter window, leaders miss better tickets."""
         return int(drawn["entry_window_ms"]) >= CALM_WINDOW_MS
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
+        """Sometimes turn the drawn schedule of faults into an attack with a split stake."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        given = dict(drawn)
-        split, count = given.pop(SPLIT_PLACE, -1), given.pop(SPLIT_IDS, 0)
+        """Return the engine's parameters, and set the validator registry (`_roll`) with each node's stake.
+
+        `plan` may have added two keys, by which one place shares its stake equally with invented node ids.
+        """
+        parameters = dict(drawn)
+        split_place, extra = parameters.pop(SPLIT_PLACE, -1), parameters.pop(SPLIT_IDS, 0)
         roll: list[Member] = []
-        for place, (first, share) in enumerate(zip(ids, shares(len(ids)), strict=True)):
-            nodes = [first, *((0xC000 + number).to_bytes(2) * 16 for number in range(count) if place == split)]
+        for place, (own_id, share) in enumerate(zip(ids, shares(len(ids)), strict=True)):
+            nodes = [own_id, *((0xC000 + number).to_bytes(2) * 16 for number in range(extra) if place == split_place)]
             roll += [Member(node, node[:20], share * 10**18 // len(nodes)) for node in nodes]
         self._roll = tuple(sorted(roll))
-        return given
+        return parameters
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return int(drawn["round_timeout_ms"])
@@ -156,23 +176,24 @@ class Senate(Adapter):
         return f"{replica.name} round {replica.engine.status()['round']} final {replica.height}"
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Use `residual` seats: with `multinomial` the offline owners' numbers of turns are not bounded."""
+        """Limit the conditions to those with a latency bound: only `residual` seats bound offline leaders' turns."""
         return replace(conditions, parameters={**conditions.parameters, "seat_draw": "residual"})
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """Return the latency limit (`steady.Paced`): two heights, as a block may already be under way.
+        """Return a payment's latency limit on a steady network: two heights, as a block may already be under way.
 
-        Each takes the window, a round, and the offline leaders' turns before that of the largest online holder
-        (SENATE-64), which on a slow network last six votes (SENATE-35). No other round may be lost once delays are
-        learnt (SENATE-37).
+        Each height takes the window, one successful round, and the rounds that offline holders lead before the largest
+        online holder (SENATE-64). The timeout doubles with each of those. No other round may be lost once the nodes
+        have measured the delays (SENATE-37).
         """
         stakes, drawn = shares(conditions.nodes), conditions.parameters
         largest = max(stake for place, stake in enumerate(stakes) if place not in conditions.offline)
-        lost = sum(-(-stakes[place] // largest) for place in conditions.offline)
-        hops = (DECISION_HOPS + lost * ROUND_HOPS) * conditions.hop_ms
-        return 2 * (hops + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << lost) - 1))
+        lost_rounds = sum(-(-stakes[place] // largest) for place in conditions.offline)
+        hops_ms = (DECISION_HOPS + lost_rounds * ROUND_HOPS) * conditions.hop_ms
+        return 2 * (hops_ms + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << lost_rounds) - 1))
 
     def patience_ms(self, world: EngineWorld) -> int:
+        """Return the time within which a healed world must settle."""
         cap: int = world.parameters["round_timeout_cap_ms"]
         return ROUNDS_TO_SETTLE * cap + 2_000
 

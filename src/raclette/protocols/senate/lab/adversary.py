@@ -2,6 +2,15 @@
 
 They include two blocks for one ticket, invented tickets, proposals out of turn or against the lock, votes for another
 block or round, TIMEOUTs with a hidden or older lock, and certificates of one signer.
+
+The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
+and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
+`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+
+A *lot* is an output of a verifiable random function (VRF) with its proof, for the input `alpha`. A *ticket* is the lot
+with which a holder competes to be the *director*, who writes a *candidate* block for the leader to propose. A *lock* is
+a quorum's PREPAREs, and a *justification* the TIMEOUTs that began a round. `core.work` is the engine's state at its
+current height, and `core.own_*` sign messages. A *claim* is a signature with its author and digest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,6 +41,7 @@ from raclette.protocols.senate.statements import Extra, read_extra
 from raclette.sim.harness.adversary import FAR, Adversary, rival_block
 
 _VOTES = ("prepare", "commit")
+# Name of each lie -> the kinds of messages that it can replace.
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("candidate", "proposal", *_VOTES),
     "both-blocks": ("candidate", "proposal", *_VOTES),
@@ -55,6 +65,7 @@ class SenateAdversary(Adversary[Core]):
 
     LIES = LIES
     RETORTS = ("echo-vote", "eager-commit", "out-of-turn", "hasty-timeout")
+    # Forgeries that fail the receiver's checks of format and signatures; those in `ACCEPTED` reach its engine.
     REFUSED = ("ticket-never-drawn", "vote-in-anothers-name")
     ACCEPTED = ("lock-of-one", "final-by-itself")
     PROPOSALS = (Candidate, Proposal)
@@ -101,17 +112,20 @@ class SenateAdversary(Adversary[Core]):
                 claim = core.sign(statements.candidate_digest(header.number, header.hash))
                 return Candidate(header, core.me, claim, statements.lots(header), message.block)
             case Proposal(round=at, header=header, justification=justification, director_signature=director):
+                # `director` is the director's signature of the block, which we can renew only for our own.
                 if director and self._directs(header):
                     director = core.sign(statements.candidate_digest(header.number, header.hash)).signature
+                # The leader's signature also covers the justification, in the form that `reason_of` gives it.
                 claim = core.sign(statements.proposal_digest(header.number, at, header.hash, reason_of(justification)))
-                made = core.codec.make_proposal(at, header, justification, director, core.me, claim.signature)
-                return made if message.block is None else made.with_block(message.block)
+                proposal = core.codec.make_proposal(at, header, justification, director, core.me, claim.signature)
+                return proposal if message.block is None else proposal.with_block(message.block)
         return message
 
     def _directs(self, header: Header) -> bool:
         return read_extra(header).director == self.core.me
 
     def _propose(self, like: Proposal, block: Block, director_signature: bytes) -> Message:
+        """Copy the proposal `like` with another block. A proposal with a lock carries no director's signature."""
         is_locked = like.justification is not None and like.justification.lock is not None
         signature = b"" if is_locked else director_signature
         return self.changed(like, header=block.header, block=block, director_signature=signature)
@@ -127,7 +141,7 @@ class SenateAdversary(Adversary[Core]):
         core = self.core
         owners = ((core.me, core.parameters.seats),)
         header = _with_extra(header, senate_root=core.statements.senate_root(owners))
-        vote = core.own_vote(Commit, header.number, 0, header.hash)
+        vote = core.own_vote(Commit, header.number, 0, header.hash)  # in round 0
         certificate = core.codec.encode_finality(0, owners, ((vote.sender, vote.claim.signature),))
         claims = core.codec.decode_finality(header, certificate).claims
         return Committed(header, certificate, claims, None if block is None else Block(header, block.transactions))
@@ -136,7 +150,7 @@ class SenateAdversary(Adversary[Core]):
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
         random = self.random
-        # Drawn for every vote, so that recorded seeds keep their runs.
+        # Drawn for every vote, even if the lie does not use it: recorded runs depend on the sequence of draws.
         step = random.choice((-1, 1)) if isinstance(message, Vote) else 0
         match name, message:
             case _, Candidate():
@@ -170,7 +184,7 @@ class SenateAdversary(Adversary[Core]):
                 return _with_extra(header, senate_root=self.random.bytes(32))
             case "false-root":
                 return replace(header, state_root=self.random.bytes(32))
-        return replace(header, beneficiary=self.random.bytes(20))
+        return replace(header, beneficiary=self.random.bytes(20))  # another valid block with the same ticket
 
     def _false_proposals(self, name: str, proposal: Proposal) -> Sequence[Message]:
         """Propose another known candidate of the height."""
@@ -189,12 +203,13 @@ class SenateAdversary(Adversary[Core]):
         return None if is_malformed else mutant
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        """Return the fields to mutate: a number moves by one, and a lock becomes one of the listed values."""
         if isinstance(message, Timeout):
             return {"round": (), "lock": (None, *self.locks.values())}
         return super().steps(message)
 
     def header_steps(self) -> Mapping[str, Sequence[Any]]:
-        """Keep the height and the parent, for which the lots were drawn."""
+        """Return the header fields to mutate. Height and parent stay, so that the header's lots remain valid."""
         return {"timestamp": (), "gas_used": (), "state_root": self.hashes()}
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
@@ -223,6 +238,7 @@ class SenateAdversary(Adversary[Core]):
         return []
 
     def forge(self, name: str) -> Message | None:
+        """Make the forgery `name`; return None if this node cannot make it now."""
         core, work, random = self.core, self.core.work, self.random
         match name:
             case "ticket-never-drawn":
@@ -234,7 +250,8 @@ class SenateAdversary(Adversary[Core]):
                 return self._locked_alone(work.height, work.round, random.bytes(32))
             case "final-by-itself" if core.stake:
                 lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
-                # Built with its final header, since peers ask the node's chain for transactions that they lack.
+                # Build the block with the false senate already in its header, so that `_final_by_one` keeps its hash:
+                # peers ask this node's chain for the block's transactions that they lack.
                 root = core.statements.senate_root(((core.me, core.parameters.seats),))
                 extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, root).encode()
                 draft = Draft(work.parent.timestamp, random.bytes(20), extra_data=extra)
@@ -252,6 +269,7 @@ class SenateAdversary(Adversary[Core]):
         return Entry(height, seed, core.me, Lot(core.me, alpha, core.signer.draw(alpha)))
 
     def junk(self) -> Message:
+        """Return a well-formed but useless message, for spam. `FAR` is a number beyond any honest one."""
         core, work, random = self.core, self.core.work, self.random
         height = random.choice((work.height, work.height + 1, random.below(FAR)))
         round_number = random.choice((work.round, work.round + 1, random.below(FAR)))
@@ -269,7 +287,7 @@ def _with_extra(header: Header, **fields: bytes) -> Header:
 
 
 def _best_lot(lot: bytes) -> bytes:
-    """Return the lot with an output that beats every other."""
+    """Replace the lot's output, its last 64 bytes, by one that beats every other. Its proof no longer fits."""
     return lot[:-64] + b"\xff" * 64
 
 

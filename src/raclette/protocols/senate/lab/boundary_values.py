@@ -1,6 +1,12 @@
 """Boundary-value tests of `senate`: seats drawn by stake, quorums, leaders, round changes and ticket order.
 
-Source: spec/senate.md. Stakes change between blocks, which reveals the height from which they are read.
+The randomised tests call `ask` with a `Case`, which is one committee with its parameters. `case.read` has the parsed
+parameters, and `case.roll(n)` the stakes after block n; they change, which reveals the height from which the engine
+reads them. `expect(what, actual, expected)` compares the engine with the specification, which the `true_*` functions
+implement.
+
+`seats` lists the owner of each voting seat. A *lot* is a verifiable random output, and a *ticket* the lot by which a
+holder competes to be the block's writer (*director*). T seats may be malicious. SENATE-n are rules of spec/senate.md.
 """
 
 from collections.abc import Sequence
@@ -35,23 +41,26 @@ from raclette.protocols.senate.messages import Candidate, Inquiry, Timeout
 from raclette.protocols.senate.statements import Extra, read_extra
 from raclette.sim.harness.world import EngineWorld
 
+# Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM = 124
+# Up to this many holders, all subsets of signers are tested, and a whole network may be simulated.
 OWNERS_MAX = 6
+# Numbers of round changes, pairs of tickets and inquiries that each case tests.
 ROUNDS = 6
 TICKETS = 20
 INQUIRIES = 6
-# SENATE-53
+# SENATE-53: the most messages with a block that a node buffers for the next height.
 EARLY_BLOCKS = 16
-# A world of its own decides a few blocks, at this pace.
+# Timeouts and length of the simulation in `_ask_heights`.
 TIMING = {"round_timeout_ms": 400, "round_timeout_cap_ms": 800, "entry_window_ms": 60, "idle_interval_ms": 0}
 BLOCKS = 4
 
 
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
-    random, given = Random(case.seed, _STREAM), case.read
-    engine, chain = case.engine(random.below(case.nodes + 1))
-    seats = true_seats(case.roll(), true_seed(chain, GENESIS), given.seats, given.seat_draw)
+    random, parameters = Random(case.seed, _STREAM), case.read
+    engine, chain = case.engine(random.below(case.nodes + 1))  # the highest number gives an observer
+    seats = true_seats(case.roll(), true_seed(chain, GENESIS), parameters.seats, parameters.seat_draw)
     _ask_numbers(case, engine, chain, seats)
     _ask_tickets(random)
     _ask_headers(case, engine, chain, random)
@@ -67,18 +76,21 @@ def ask(case: Case) -> None:
 
 def _leader(case: Case, chain: Any, seats: Sequence[bytes], round_number: int) -> str:
     """Return the leader of a round of the first height, as a status shows it."""
-    given = case.read
-    return "0x" + true_leader(seats, true_seed(chain, GENESIS), round_number, given.seat_draw, given.leader_order).hex()
+    parsed = case.read
+    return (
+        "0x" + true_leader(seats, true_seed(chain, GENESIS), round_number, parsed.seat_draw, parsed.leader_order).hex()
+    )
 
 
 def _ask_numbers(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) -> None:
-    given, status = case.read, engine.status()
-    faults = (given.seats - 1) // 3
+    """Check the validators, seats, thresholds and first leader that a new engine reports."""
+    parsed, status = case.read, engine.status()
+    faults = (parsed.seats - 1) // 3
     expect("validators", list(engine.validators()), sorted(member.node_id for member in case.roll() if member.stake))
     owners = {"0x" + node.hex(): seats.count(node) for node in sorted(set(seats))}
     expect("seats", status["seats"], owners)
-    expect("seats of a quorum", status["quorum"], given.seats - faults)
-    expect("seats that may be malicious", status["faults"], faults if given.malicious < 0 else given.malicious)
+    expect("seats of a quorum", status["quorum"], parsed.seats - faults)
+    expect("seats that may be malicious", status["faults"], faults if parsed.malicious < 0 else parsed.malicious)
     expect("who leads round 0", status["leader"], _leader(case, chain, seats, 0) if seats else None)
     expect("rewards and weight", (engine.reward(0), engine.reward(1), engine.weight(GENESIS)), (0, 0, 1))
 
@@ -86,16 +98,18 @@ def _ask_numbers(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) ->
 def _ask_tickets(random: Random) -> None:
     """Check that the ticket with the lower -log(u) / stake wins (SENATE-15)."""
     for _ in range(TICKETS):
+        # Two tickets as (random output, stake).
         pair = [(random.bytes(64), random.choice((1, 2, 3, 10**18, 10**18 + 1))) for _ in range(2)]
         (first, second), tickets = (
             [-log((int.from_bytes(output[:32], "big") + 1) / 2**256) / stake for output, stake in pair],
-            [make_ticket(bytes((place,)) * 32, stake, output) for place, (output, stake) in enumerate(pair)],
+            [make_ticket(bytes((index,)) * 32, stake, output) for index, (output, stake) in enumerate(pair)],
         )
-        if abs(first - second) > 1e-9 * max(first, second):
+        if abs(first - second) > 1e-9 * max(first, second):  # floats cannot decide a near tie
             expect(f"does a ticket of {first} beat one of {second}", tickets[0].beats(tickets[1]), first < second)
 
 
 def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], director: bytes) -> Header:
+    """Make a child of `parent` with the true seed, the hash of these seats, and dummy lots."""
     weights = sorted((node, seats.count(node)) for node in set(seats))
     root = digest_of("raclette/senate/root", CHAIN_ID, *(part for owner in weights for part in owner))
     extra = Extra(director, true_seed(chain, parent), bytes(LOT_BYTES), b"\1" * LOT_BYTES, root)
@@ -104,58 +118,62 @@ def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], direc
 
 def _ask_headers(case: Case, engine: Any, chain: Any, random: Random) -> None:
     """Check the timestamps of headers (SENATE-19)."""
-    drift, at = case.read.clock_drift_s, GENESIS.timestamp
-    now = at + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
-    for time in {at - 1, at, at + 1, now + drift, now + drift + 1}:
-        wanted = REFUSED if time < at else TAKEN if time == at or time <= now + drift else EARLY
+    drift, parent_time = case.read.clock_drift_s, GENESIS.timestamp
+    now = parent_time + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
+    for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
+        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
         header = _header(chain, GENESIS, time, (), case.ids[0])
-        says = f"a block {time - at} s after its parent, {time - now} s from now"
-        expect(says, verdict(engine, header, GENESIS, chain.header, now * SECOND), wanted)
+        description = f"a block {time - parent_time} s after its parent, {time - now} s from now"
+        expect(description, verdict(engine, header, GENESIS, chain.header, now * SECOND), expected)
 
 
 def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that certificates need a quorum of seats, whatever the number of signers (SENATE-41)."""
     owners = sorted(set(seats))
     header = _header(chain, GENESIS, EPOCH_S, seats, owners[0])
-    named = tuple((node, seats.count(node)) for node in owners)
+    weights = tuple((node, seats.count(node)) for node in owners)
     quorum = len(seats) - (len(seats) - 1) // 3
     subsets = [chosen for count in range(1, len(owners) + 1) for chosen in combinations(owners, count)]
     for signers in random.sample(subsets, min(len(subsets), 2**OWNERS_MAX)):
         votes = tuple((node, bytes(SIGNATURE_BYTES)) for node in signers)
-        certificate = engine.core.codec.encode_finality(random.below(3), named, votes)
+        certificate = engine.core.codec.encode_finality(random.below(3), weights, votes)  # of any round
         try:
+            # The engine returns what the node must verify: the director's two lots, then the COMMITs.
             proved = [claim.author for claim in engine.check_certificate(header, certificate)][2:]
         except InvalidCertificate:
             proved = []
         weight = sum(seats.count(node) for node in signers)
-        wanted = list(signers) if weight >= quorum else []
-        expect(f"a certificate by {weight} of {len(seats)} seats", proved, wanted)
+        expected = list(signers) if weight >= quorum else []
+        expect(f"a certificate by {weight} of {len(seats)} seats", proved, expected)
 
 
 def _ask_rounds(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that a node joins more than T seats of TIMEOUTs and a quorum ends a round (SENATE-33 to SENATE-35)."""
-    given, core = case.read, engine.core
-    faults = (given.seats - 1) // 3 if given.malicious < 0 else given.malicious
-    quorum, now, round_number = given.seats - (given.seats - 1) // 3, EPOCH_S * SECOND, 0
+    parameters, core = case.read, engine.core
+    faults = (parameters.seats - 1) // 3 if parameters.malicious < 0 else parameters.malicious
+    quorum, now, round_number = parameters.seats - (parameters.seats - 1) // 3, EPOCH_S * SECOND, 0
     engine.handle(Started(now))
     others = [node for node in sorted(set(seats)) if node != core.me]
     while round_number < ROUNDS:
-        heard, said, spoke = 0, 0, False
+        peer_seats, own_seats, joined = 0, 0, False
         for sender in random.sample(others, len(others)):
+            # A TIMEOUT for height 1, without a lock.
             timeout = core.codec.make_timeout(1, round_number, None, sender, bytes(SIGNATURE_BYTES))
             effects = engine.handle(Received(now, sender, timeout))
-            heard += seats.count(sender)
-            said = seats.count(core.me) if heard > faults else said
-            spoke = spoke or any(_is_timeout(effect, core.me, round_number) for effect in effects)
-            expect(f"does {heard} of {len(seats)} seats, T = {faults}, take a senator along", spoke, said > 0)
-            ended = heard + said >= quorum
+            peer_seats += seats.count(sender)
+            own_seats = seats.count(core.me) if peer_seats > faults else own_seats
+            joined = joined or any(_is_timeout(effect, core.me, round_number) for effect in effects)
+            expect(
+                f"does {peer_seats} of {len(seats)} seats, T = {faults}, take a senator along", joined, own_seats > 0
+            )
+            ended = peer_seats + own_seats >= quorum
             expected = round_number + ended
-            what = f"the round after TIMEOUTs of {heard} of {len(seats)} seats, T = {faults}"
+            what = f"the round after TIMEOUTs of {peer_seats} of {len(seats)} seats, T = {faults}"
             expect(what, engine.status()["round"], expected)
             if ended:
                 waits = [e.delay // MILLISECOND for e in effects if isinstance(e, SetTimer) and e.name == "round"]
-                patience = min(given.round_timeout_cap_ms, given.round_timeout_ms * 2**expected)
-                expect(f"how long round {expected} lasts", waits[-1:], [patience])
+                timeout_ms = min(parameters.round_timeout_cap_ms, parameters.round_timeout_ms * 2**expected)
+                expect(f"how long round {expected} lasts", waits[-1:], [timeout_ms])
                 break
         else:
             return  # the others are no quorum, and too few to make this node join
@@ -169,6 +187,7 @@ def _ask_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None:
     me, now = random.choice(seats), EPOCH_S * SECOND
     engine, chain = case.engine(case.ids.index(me))
     engine.handle(Started(now))
+    # The timer "doubt" fires when no block has become final for a round's timeout.
     effects = [effect for _ in range(INQUIRIES) for effect in engine.handle(TimerFired(now, "doubt"))]
     asked = [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Inquiry)]
     turns = [node for node in true_turns(seats, true_seed(chain, GENESIS)) if node != me]
@@ -180,13 +199,13 @@ def _ask_buffer(case: Case, random: Random) -> None:
     """Check that of too many candidates for the next height, those of the largest holders are kept (SENATE-53)."""
     stakes = tuple(random.between(1, 9) for _ in range(EARLY_BLOCKS + random.between(1, 4)))
     case, now = replace(case, nodes=len(stakes), parameters={}, stakes=stakes, moved=()), EPOCH_S * SECOND
-    engine, _ = case.engine(case.nodes)
+    engine, _ = case.engine(case.nodes)  # an observer at height 1, for which candidates of height 2 are early
     engine.handle(Started(now))
     for sender in case.ids:
         claim, lot = Claim(sender, bytes(32), bytes(SIGNATURE_BYTES)), Lot(sender, b"", bytes(LOT_BYTES))
         engine.handle(Received(now, sender, Candidate(Header(bytes(32), 2, EPOCH_S), sender, claim, (lot, lot))))
-    kept = sorted(stakes[case.ids.index(sender)] for _, sender in engine._early)
-    expect("the stakes behind the buffered candidates", kept, sorted(stakes)[-EARLY_BLOCKS:])
+    buffered = sorted(stakes[case.ids.index(sender)] for _, sender in engine._early)  # keyed by (kind, sender)
+    expect("the stakes behind the buffered candidates", buffered, sorted(stakes)[-EARLY_BLOCKS:])
 
 
 def _is_timeout(effect: Effect, sender: bytes, round_number: int) -> bool:
@@ -195,6 +214,7 @@ def _is_timeout(effect: Effect, sender: bytes, round_number: int) -> bool:
 
 
 def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
+    """Return the node id of the holder with the best ticket for this height."""
     alpha = digest_of("raclette/senate/ticket", CHAIN_ID, height, seed)
 
     def score(member: Member) -> float:
@@ -210,7 +230,7 @@ def _ask_heights(case: Case) -> None:
     Without faults, the lowest ticket by those stakes must write the block (SENATE-15, SENATE-17).
     """
     world = EngineWorld(case.factory(), {**case.complete, **TIMING}, case.ids, seed=case.seed)
-    world.wire = False
+    world.wire = False  # the simulated network passes messages without encoding them
     world.start()
     age, replica = case.read.stake_age, world[0]
     for number in range(1, BLOCKS + 1):
@@ -219,7 +239,7 @@ def _ask_heights(case: Case) -> None:
             return  # another checker reports liveness
         final = replica.chain.finalized
         proof = replica.engine.core.codec.decode_finality(final, replica.chain.certificate(final.hash))
-        if not proof.round and final.number == number:
+        if not proof.round and final.number == number:  # later rounds admit worse tickets
             winner = _winner(case.roll(max(0, number - 1 - age)), read_extra(final).seed, number)
             expect(f"who writes block {number}", read_extra(final).director.hex(), winner.hex())
         members = case.roll(max(0, final.number - age))

@@ -1,4 +1,14 @@
-"""Planted bugs of `senate`: grindable seeds, unverified lots, votes counted without seats, forgotten locks."""
+"""Planted bugs of `senate`: grindable seeds, unverified lots, votes counted without seats, forgotten locks.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. SENATE-n are rules of spec/senate.md.
+
+A *senator* owns voting *seats*, of which T may be malicious. A *lot*, such as a *ticket*, is a verifiable random
+output; the best ticket's holder, the *director*, writes the block. A *lock* is a quorum's PREPAREs, and a
+*justification* the TIMEOUTs that began a round. `work` is the state of the current height, and `word` the node's voting
+record.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -22,6 +32,7 @@ from raclette.protocols.senate.timers import Timers
 from raclette.protocols.senate.voting import Voting
 
 FAIRNESS = ("seed", "lots", *SAFETY)
+# The original functions, saved before any patch so that their replacements can call them.
 _candidate, _proposal, _decided = Candidate.claims, Proposal.claims, Decided.claims
 _quorum, _say_timeout, _is_right = Voting.quorum, Rounds.say_timeout, Voting._is_right
 _advance, _is_valid = Rounds.advance, Rounds.is_valid
@@ -34,10 +45,12 @@ def _seed_of_the_block(self: Statements, header: Header) -> bytes:
 
 
 def _without_lots(claims: tuple[Claim, ...]) -> tuple[Claim, ...]:
+    """Remove the lots from the signatures and proofs (claims) that a message gives the node to verify."""
     return tuple(claim for claim in claims if not isinstance(claim, Lot))
 
 
 def _heads(weights: Mapping[bytes, int], nodes: list[bytes]) -> bool:
+    """Return whether the nodes are more than two thirds of the senators, by head count."""
     return 3 * len(nodes) > 2 * len(weights)
 
 
@@ -64,20 +77,21 @@ def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: i
 
 def _timeout_without_lock(self: Rounds) -> None:
     word = self.core.work.word
-    honest, word.lock = word.lock, None
+    real_lock, word.lock = word.lock, None
     try:
         _say_timeout(self)
     finally:
-        word.lock = honest
+        word.lock = real_lock
 
 
 def _with_small_quorum(self: Rounds, action: Any) -> Any:
+    """Return the result of `action`, run with a quorum of only T+1 seats."""
     senate = self.core.work.senate
-    honest, senate.quorum = senate.quorum, self.core.parameters.faults + 1
+    real_quorum, senate.quorum = senate.quorum, self.core.parameters.faults + 1
     try:
         return action()
     finally:
-        senate.quorum = honest
+        senate.quorum = real_quorum
 
 
 def _advance_at_t_and_1(self: Rounds) -> bool:
@@ -101,12 +115,14 @@ def _propose_freely(self: Voting) -> Proposal | None:
     claim = core.sign(
         core.statements.proposal_digest(work.height, work.round, block.hash, reason_of(work.justification))
     )
+    # A proposal whose justification has a lock carries no director's signature.
     signature = b"" if work.justification.lock is not None else candidate.claim.signature
     free = core.codec.make_proposal(work.round, block.header, work.justification, signature, core.me, claim.signature)
     return free.with_block(block)
 
 
 def _right_without_lock(self: Voting, proposal: Proposal) -> bool:
+    """Validate the proposal as if its justification's lock were on the proposed block."""
     justification = proposal.justification
     if justification is None or justification.lock is None:
         return _is_right(self, proposal)
@@ -128,6 +144,7 @@ def _each_owner_once(self: Senate, round_number: int) -> bytes:
 
 
 def _room_if_free(self: SenateEngine, kind: str, author: bytes) -> bool:
+    """Admit a message to the buffer for the next height (`_early`) only while it has room; evict none."""
     blocks = sum(other in WITH_BLOCK for other, _ in self._early) if kind in WITH_BLOCK else 0
     return len(self._early) < EARLY_MAX and blocks < EARLY_BLOCKS_MAX
 
@@ -137,13 +154,15 @@ def _by_node_id(self: Senate, node: bytes) -> list[bytes]:
 
 
 def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[bytes, ...]:
+    """Draw each seat independently, even where genesis asks for the `residual` draw."""
     return walk_seats(members, draw_points(seed, sum(member.stake for member in members), count))
 
 
+# Planted bugs outside the protocols that need stakes are also tested under `senate`.
 HOSTS = (ON_STAKE,)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "S3",
+        "S3",  # breaks SENATE-13
         "senate",
         "the next seed is the hash of the last block, which its director can grind",
         source="TrueChain (seed of snail hashes)",
@@ -151,7 +170,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Statements, "seed_after", _seed_of_the_block),),
     ),
     mutant(
-        "S4",
+        "S4",  # breaks SENATE-14 and SENATE-41
         "senate",
         "the proof of a ticket is not verified",
         source="Gilad et al., SOSP 2017 (Algorand): what VerifySort is for",
@@ -164,7 +183,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "S4b",
+        "S4b",  # breaks SENATE-2
         "senate",
         "a senator's vote is not multiplied by its seats",
         source="Gilad et al., SOSP 2017 (Algorand): sub-users",
@@ -172,7 +191,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "quorum", _quorum_of_owners),),
     ),
     mutant(
-        "P4",
+        "P4",  # breaks SENATE-1 and SENATE-2
         "senate",
         "senators are counted instead of seats",
         source="weighted BFT implementations",
@@ -180,7 +199,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "quorum", _quorum_of_heads), Swap(Codec, "_require_quorum", _require_heads)),
     ),
     mutant(
-        "I1",
+        "I1",  # breaks SENATE-32
         "senate",
         "a TIMEOUT carries no lock",
         source="Saltini & Hyland-Wood, arXiv:1901.07160 (IBFT, EIP-650: no lock carried over)",
@@ -188,7 +207,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Rounds, "say_timeout", _timeout_without_lock),),
     ),
     mutant(
-        "P5",
+        "P5",  # breaks SENATE-27
         "senate",
         "a later leader ignores the lock, and senators accept its proposal",
         source="johnhenry/raijin #8 (view change drops prepared certificates)",
@@ -199,7 +218,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P6",
+        "P6",  # breaks SENATE-34
         "senate",
         "TIMEOUTs of T+1 seats justify a round",
         source="Castro & Liskov 1999, 4.4: a new view needs a quorum of VIEW-CHANGEs",
@@ -210,7 +229,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "T4",
+        "T4",  # breaks SENATE-31
         "senate",
         "amnesia: a restarted senator forgets its votes and its lock",
         source="CometBFT evidence specification (amnesia)",
@@ -218,7 +237,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(SenateEngine, "_restore_word", lambda self: None),),
     ),
     mutant(
-        "R3",
+        "R3",  # breaks SENATE-37
         "senate",
         "the entry window does not adapt to network delay",
         source="Dwork, Lynch & Stockmeyer, JACM 1988: delays are bounded, but by nothing that is known in advance",
@@ -226,7 +245,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Timers, "learn", lambda self: None),),
     ),
     mutant(
-        "R4",
+        "R4",  # breaks SENATE-63 and SENATE-64
         "senate",
         "an owner of several seats leads several rounds in a row",
         source="Castro & Liskov 1999, 4.4: f faulty replicas lead at most f views in a row",
@@ -234,7 +253,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Senate, "leader", _leader_by_seat),),
     ),
     mutant(
-        "R5",
+        "R5",  # breaks SENATE-62
         "senate",
         "seats are drawn independently, so a holder of a quarter of the stake may own more than a third of them",
         source="Liu & Chen, JASA 1998: residual resampling has the smaller variance",

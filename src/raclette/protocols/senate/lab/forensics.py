@@ -11,6 +11,11 @@ header commits to; offences at other heights do not count.
 
 Limit: a PREPARE against its justification (SENATE-27) is no evidence, since the two are not signed together. Forking
 the chain by that alone takes a quorum of seats.
+
+The simulator's checker `accountability` passes a run's messages to `hear` and its finality certificates to `certified`.
+After a fork it asks whether the culprits own enough *seats* (units of voting weight). A height's *senate* is the owners
+of its seats, and a *director* writes a *candidate* block. A *lock* is a quorum's PREPAREs. A *justification* holds the
+TIMEOUTs that began a round, each in a short form called an *excuse*.
 """
 
 from typing import Any
@@ -53,13 +58,14 @@ class SenateForensics:
         self._codec = Codec(self._statements, parameters.seats)
         # Computed independently of the engine under test.
         self.faults = (parameters.seats - 1) // 3
-        # (height, kind, round, author) -> the blocks it spoke for there.
+        # (height, kind, round, author) -> the block hashes that it signed. Candidates have no round and use 0.
         self._said: dict[tuple[int, str, int, bytes], set[bytes]] = {}
-        # (height, author) -> (round, rank and hash of the lock shown) of its TIMEOUTs; rank is the lock's round plus 1.
+        # (height, author) -> (round, lock's rank, lock's block hash) of each TIMEOUT. The rank is the lock's round plus
+        # 1, or 0 without a lock.
         self._timeouts: dict[tuple[int, bytes], set[tuple[int, int, bytes]]] = {}
-        # height -> seats by owner, one senate for each certificate that names another.
+        # Height -> ordered set of the senates that its certificates name, each as (owner, seats) pairs.
         self._senates: dict[int, dict[tuple[tuple[bytes, int], ...], None]] = {}
-        # Certificates that have been read, by block: every node shows them to every other.
+        # (block hash, certificate) of those already recorded, since every node shows them to every other.
         self._read: set[tuple[bytes, bytes]] = set()
 
     def hear(self, content: Any) -> None:
@@ -97,11 +103,11 @@ class SenateForensics:
             self._note(header.number, COMMIT, proof.round, sender, header.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify evidence by the protocol's rules."""
+        """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
         return (check_evidence(self._statements, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """Return the authors convicted by the module's two rules."""
+        """Return a description of each convicted author's offence, by node id."""
         guilty = {author: crime for (_, author), crime in self._crimes().items()}
         return {author: guilty[author] for author in sorted(guilty)}
 
@@ -109,23 +115,24 @@ class SenateForensics:
         """Describe the shortfall unless culprits own more than f seats at the fork's height."""
         guilty = [author for height, author in self._crimes() if height == fork.height]
         senates = self._senates.get(fork.height, {})
+        # If certificates name different senates, the culprits must own enough seats in each.
         proved = min((sum(dict(owners).get(author, 0) for author in guilty) for owners in senates), default=0)
         return "" if proved > self.faults else f"against the owners of {self.faults + 1} seats"
 
     def _crimes(self) -> dict[tuple[int, bytes], str]:
         """Return the offences by height and author."""
-        found: dict[tuple[int, bytes], str] = {}
+        offences: dict[tuple[int, bytes], str] = {}
         commits: dict[tuple[int, bytes], list[tuple[int, bytes]]] = {}
         for (height, kind, round_number, author), hashes in self._said.items():
             if len(hashes) > 1:
-                found.setdefault((height, author), f"two {kind}s at height {height}, round {round_number}")
+                offences.setdefault((height, author), f"two {kind}s at height {height}, round {round_number}")
             if kind == COMMIT:
                 commits.setdefault((height, author), []).extend((round_number, each) for each in sorted(hashes))
-        for place, shown in self._timeouts.items():
-            for committed, block_hash in commits.get(place, ()):
-                if any(_hides(committed, block_hash, *timeout) for timeout in sorted(shown)):
-                    found.setdefault(place, f"committed at height {place[0]}, round {committed}, and hid it")
-        return found
+        for key, timeouts in self._timeouts.items():
+            for committed, block_hash in commits.get(key, ()):
+                if any(_hides(committed, block_hash, *timeout) for timeout in sorted(timeouts)):
+                    offences.setdefault(key, f"committed at height {key[0]}, round {committed}, and hid it")
+        return offences
 
     def _note(self, height: int, kind: str, round_number: int, author: bytes, block_hash: bytes) -> None:
         self._said.setdefault((height, kind, round_number, author), set()).add(block_hash)
@@ -137,6 +144,7 @@ class SenateForensics:
         header = message.header
         self._note(header.number, PROPOSAL, message.round, message.sender, header.hash)
         if message.director_signature:
+            # The author of the header's first lot, its lottery ticket, is the director.
             self._note(header.number, CANDIDATE, 0, self._statements.lots(header)[0].author, header.hash)
         self._justification(header.number, message.justification)
 
@@ -152,11 +160,12 @@ class SenateForensics:
                 self._note(height, PREPARE, lock.round, sender, lock.block_hash)
 
 
-def _hides(committed: int, block_hash: bytes, round_number: int, rank: int, shown: bytes) -> bool:
+def _hides(committed: int, block_hash: bytes, round_number: int, lock_rank: int, lock_hash: bytes) -> bool:
     """Return whether a TIMEOUT of `round_number` hides a COMMIT of round `committed` (rule 2)."""
     if round_number < committed:
         return False
-    return rank < committed + 1 or (rank == committed + 1 and shown != block_hash)
+    return lock_rank < committed + 1 or (lock_rank == committed + 1 and lock_hash != block_hash)
 
 
+# The simulator looks up this name to create the protocol's forensics.
 make_judge = SenateForensics

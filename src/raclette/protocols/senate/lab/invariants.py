@@ -1,6 +1,13 @@
-"""Invariants of `senate` engines, recomputed from headers and stakes.
+"""Invariants of simulated `senate` engines, and a reference implementation (`true_*`) of seeds, seats and leaders.
 
-Seeds, seats, quorums and leaders follow spec/senate.md and do not use the engine under test.
+The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
+replica. A `Violation` takes the name of the broken invariant first. A replica's `place` is its index in the simulated
+network (`world`), and its `number` the index of its key.
+
+Voting *seats* are drawn by stake for each height. A *lot* is a verifiable random output for an input `alpha`. Holders
+announce lots (*tickets*) in *entries* during a time *window*, and the winner, the *director*, writes the block. A
+*lock* is a quorum's PREPAREs; its *rank* is its round plus 1, or 0 for none. A *justification* holds the TIMEOUTs that
+began a round, as *excuses*. `core.work` is the engine's state at its height. SENATE-n are rules of spec/senate.md.
 """
 
 from collections import Counter
@@ -31,7 +38,7 @@ from raclette.sim.harness.quorum_rules import require_weight
 from raclette.sim.harness.seats import faults_of, weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-# SENATE-60
+# SENATE-60: the values of parameters that genesis omits.
 _DEFAULTS: Mapping[str, Any] = {"seats": 100, "seat_draw": "multinomial", "leader_order": "draw", "stake_age": 8}
 
 
@@ -44,7 +51,7 @@ def true_seed(chain: LightChain, parent: Header) -> bytes:
     """Return the seed of the height above `parent`."""
     if parent.number == 0:
         return digest_of("raclette/senate/first-seed", chain.chain_id, chain.genesis.hash)
-    return sha256(Lot(b"", b"", _extra_of(parent).next_lot).output)
+    return sha256(Lot(b"", b"", _extra_of(parent).next_lot).output)  # the output depends on no other field of a `Lot`
 
 
 # The replicas of a world are judged by the same few senates.
@@ -61,14 +68,14 @@ def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes,
     if not total:
         return ()
     owners = [node for node in sorted(stakes) for _ in range(seats * stakes[node] // total)]
-    rests = {node: seats * stakes[node] % total for node in sorted(stakes)}
-    left = seats - len(owners)
-    stream = shake_256(b"rest" + seed).digest(64 * left)
-    for place in range(left):
-        point = int.from_bytes(stream[64 * place : 64 * place + 64], "big") % sum(rests.values())
-        owners.append(_standing(rests, point))
+    remainders = {node: seats * stakes[node] % total for node in sorted(stakes)}
+    open_seats = seats - len(owners)
+    stream = shake_256(b"rest" + seed).digest(64 * open_seats)
+    for index in range(open_seats):
+        point = int.from_bytes(stream[64 * index : 64 * index + 64], "big") % sum(remainders.values())
+        owners.append(_standing(remainders, point))
     keys = shake_256(b"order" + seed).digest(32 * seats)
-    return tuple(owners[place] for _, place in sorted((keys[32 * i : 32 * i + 32], i) for i in range(seats)))
+    return tuple(owners[index] for _, index in sorted((keys[32 * i : 32 * i + 32], i) for i in range(seats)))
 
 
 def _standing(lengths: dict[bytes, int], point: int) -> bytes:
@@ -86,7 +93,7 @@ def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[byt
     while total and len(owners) < seats:
         q = sha256(q)
         number = int.from_bytes(q, "big")
-        if number >= (1 << 256) // total * total:
+        if number >= (1 << 256) // total * total:  # avoid modulo bias
             continue
         owners.append(_standing(stakes, number % total))
     return tuple(owners)
@@ -109,6 +116,7 @@ def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
     """Return the owner of each turn, one for each seat (SENATE-64)."""
 
     def turns(node: bytes, count: int) -> Iterator[tuple[int, bytes]]:
+        """Yield (position, node) of the owner's evenly spaced turns, in ascending order."""
         phase = int.from_bytes(sha256(b"turn" + seed + node)[:8], "big")
         return (((turn * 2**64 + phase) // count, node) for turn in range(count))
 
@@ -116,6 +124,7 @@ def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
 
 
 def _given(replica: Replica) -> Mapping[str, Any]:
+    """Return the protocol's parameters, completed by the defaults."""
     return {**_DEFAULTS, **replica.world.parameters}
 
 
@@ -144,6 +153,7 @@ class Certificates(invariants.Certificates):
         self.check(replica, block.header, certificate)
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        """Check the seed, the lots and the signers' seats. Return False if the state with the stakes is pruned."""
         if header.hash != self._block or self._weights is None:
             parent = replica.chain.header(header.parent_hash)
             if parent is None:
@@ -179,8 +189,9 @@ class Honesty(Checker):
     """
 
     def __init__(self) -> None:
+        # (kind, height, round, node number) -> the first hash that it signed. Candidates use round 0.
         self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
-        # (node, height) -> (round, rank of the lock) of its last TIMEOUT.
+        # (node number, height) -> (highest round that it timed out or -1, highest lock rank of a TIMEOUT or COMMIT).
         self.over: dict[tuple[int, int], tuple[int, int]] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -191,24 +202,25 @@ class Honesty(Checker):
         elif isinstance(message, Candidate):
             self._say(replica, message.kind, message.header.number, 0, message.header.hash)
         elif isinstance(message, Timeout):
-            place = (replica.number, message.height)
-            round_number, rank = self.over.get(place, (-1, 0))
+            key = (replica.number, message.height)
+            round_number, rank = self.over.get(key, (-1, 0))
             if message.excuse.lock_rank < rank:
                 raise Violation("equivocation", f"{replica.name} forgot its lock of round {rank - 1}")
-            self.over[place] = (max(round_number, message.round), message.excuse.lock_rank)
+            self.over[key] = (max(round_number, message.round), message.excuse.lock_rank)
 
     def _vote(self, replica: Replica, vote: Vote) -> None:
-        place = (replica.number, vote.height)
-        last, rank = self.over.get(place, (-1, 0))
-        # A COMMIT is repeated for as long as its lock is the highest.
+        key = (replica.number, vote.height)
+        timed_out, rank = self.over.get(key, (-1, 0))
+        # A node repeats its COMMIT while that lock is its highest, even after a TIMEOUT; that is no new vote.
         is_new = vote.kind == "prepare" or (vote.kind, vote.height, vote.round, replica.number) not in self.said_hash
-        if is_new and vote.round <= last:
+        if is_new and vote.round <= timed_out:
             raise Violation("equivocation", f"{replica.name} voted in round {vote.round} after its end")
         self._say(replica, vote.kind, vote.height, vote.round, vote.block_hash)
         if vote.kind == "commit":
-            self.over[place] = (last, max(rank, vote.round + 1))
+            self.over[key] = (timed_out, max(rank, vote.round + 1))
 
     def _say(self, replica: Replica, kind: str, height: int, round_number: int, block_hash: bytes) -> None:
+        """Record a signed block hash, and raise Violation if it is an equivocation."""
         first = self.said_hash.setdefault((kind, height, round_number, replica.number), block_hash)
         if first != block_hash:
             detail = f"{replica.name} signed two {kind}s for height {height}, round {round_number}"
@@ -251,7 +263,7 @@ class Rounds(Checker):
                 self._gathering.add(replica.place)
             elif isinstance(effect, Send) and isinstance(vote := effect.message, Prepare):
                 key = replica.place, vote.height, vote.round, vote.block_hash
-                # A crash may have hidden the event that brought the proposal of a restored vote.
+                # Skip votes that a restart repeats: the crash may have hidden their proposal from this checker.
                 if key not in self._prepared and not isinstance(event, Started):
                     proposals = self._known.pop(key, [])
                     self._check(replica, proposals)
@@ -281,6 +293,7 @@ class Rounds(Checker):
             raise Violation("rules", f"{replica.name} prepared a new block during its entry window", replica.number)
 
     def _fault_of(self, replica: Replica, proposal: Proposal) -> Violation | None:
+        """Return the violation in supporting this proposal; None if it is valid or its seats are unknown."""
         header, proof, given = proposal.header, proposal.justification, _given(replica)
         parent = replica.chain.header(header.parent_hash)
         seats = _seats_above(replica, parent) if parent is not None else None
@@ -300,6 +313,7 @@ class Rounds(Checker):
         return self._lacks_quorum(replica, parent, proof)
 
     def _lacks_quorum(self, replica: Replica, parent: Header, proof: Justification) -> Violation | None:
+        """Return a violation if the justification has too few seats. It passes if the stakes are pruned."""
         drawn, seats = _seats_above(replica, parent), _given(replica)["seats"]
         weight = seats if drawn is None else weigh(Counter(drawn), (excuse.sender for excuse in proof.excuses))
         if weight >= seats - faults_of(seats):
@@ -314,10 +328,12 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
+        # The validator registry (`roll`) may list more holders than the world has replicas.
         work, size = replica.engine.core.work, max(len(replica.world.ids), len(getattr(replica.chain, "roll", ())))
-        kept = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
-        if any(len(book) > size for book in kept) or len(replica.engine.core.bodies) > 4 * size:
+        tables = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
+        if any(len(table) > size for table in tables) or len(replica.engine.core.bodies) > 4 * size:
             raise Violation("memory", f"{replica.name} keeps too many messages or blocks per stakeholder")
 
 
+# The checks that simulations of whole nodes, and not only of engines, apply by default.
 ON_NODES = invariants.OnNodes(certificates=Certificates)

@@ -1,4 +1,10 @@
-"""What a senate node must still know after a crash (SENATE-30, SENATE-31)."""
+"""What a senate node must still know after a crash (SENATE-30, SENATE-31).
+
+The conformance tests (`exams.engine`) restart an engine from its stored records and then call `remembers`. The rules
+are in spec/senate.md. `word` is the restored voting record: `wrote`, `proposed` and `prepared` are the block hashes of
+the node's own candidate, proposal and PREPARE, and `is_over` says that it has sent TIMEOUT for `round`. A message needs
+no record once the node has passed its height.
+"""
 
 from raclette.engine.message import Message
 from raclette.protocols.senate.engine import SenateEngine
@@ -17,6 +23,7 @@ def remembers(engine: SenateEngine, message: Message) -> bool:
         return True
     if isinstance(message, Timeout):
         return (word.round, word.is_over) >= (message.round, True) and word.lock == message.lock
+    # A PREPARE or COMMIT needs its block and its round to have survived.
     if chain.block(message.block_hash) is None or word.round < message.round:
         return False
     if isinstance(message, Commit):

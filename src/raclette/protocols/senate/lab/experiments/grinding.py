@@ -7,6 +7,11 @@ The attacker splits its stake over several names, tries `tries` versions of each
 - *block hash*: the seed is the last block's hash (mutant S3);
 - *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
 The random functions are ideal; all else is the protocol's code.
+
+At each height a *seed* determines the voting *seats* and each holder's lottery *ticket*. The best ticket's holder, the
+*director*, writes the block and draws the next seed. A *lot* is a verifiable random output for an input `alpha`. A
+*name* is a node id. Each `Row` of the result compares a measured share with a prediction (`compare`) or a limit
+(`bound`).
 """
 
 from collections.abc import Callable
@@ -29,22 +34,26 @@ HASHED = Paper("TrueChain, election seeded by block hashes", "mutant S3 of the c
 HONEST_NAMES = 12
 # Total stake, divisible by every number of names up to 12.
 TOTAL = 12 * 27_720 * 1_000
-_REPORTS = 40
+_REPORTS = 40  # progress reports for each way to grind
 
 
 class Race:
-    """One way to grind, height by height. `names` of the members are the attacker's, the first of the roll."""
+    """A chain under one way to grind. The methods in `WAYS` return whether the attacker wrote that height's block.
+
+    A node id repeats its member's index, and the attacker owns the first `names` members. So `node[0] < self.names`
+    tests whether a node is the attacker's.
+    """
 
     def __init__(self, settings: Settings, salt: bytes) -> None:
         share, self.names = settings.number("share"), settings.whole("names")
         self.seats, self.tries = settings.whole("seats"), settings.whole("tries")
-        self.world = IdealSignatures(b"grinding %d" % settings.seed + salt)
-        self.statements = Statements(1, bytes(32))
-        theirs = int(TOTAL * share) // self.names
-        others = (TOTAL - theirs * self.names) // HONEST_NAMES
-        stakes = [theirs] * self.names + [others] * HONEST_NAMES
+        self.world = IdealSignatures(b"grinding %d" % settings.seed + salt)  # simulated keys of all members
+        self.statements = Statements(chain_id=1, genesis_hash=bytes(32))
+        attacker_stake = int(TOTAL * share) // self.names
+        honest_stake = (TOTAL - attacker_stake * self.names) // HONEST_NAMES
+        stakes = [attacker_stake] * self.names + [honest_stake] * HONEST_NAMES
         self.members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
-        self.share = theirs * self.names / sum(stakes)
+        self.share = attacker_stake * self.names / sum(stakes)
         self.seed = sha256(b"first seed" + salt)
         self.parent = sha256(b"genesis" + salt)
         self.height = 1
@@ -58,14 +67,14 @@ class Race:
         ordered: list[Ticket] = []
         for node, _, stake in members:
             ticket = make_ticket(node, stake, Lot(node, alpha, self.world.lot(node, alpha)).output)
-            place = next((i for i, other in enumerate(ordered) if ticket.beats(other)), len(ordered))
-            ordered.insert(place, ticket)
+            rank = next((i for i, other in enumerate(ordered) if ticket.beats(other)), len(ordered))
+            ordered.insert(rank, ticket)
         return ordered
 
     def seed_by(self, director: bytes, version: bytes | None = None) -> bytes:
         """Return the protocol's next seed if `director` writes the block, with these contents."""
         lot = self.world.lot(director, self.statements.seed_alpha(self.height, self.seed))
-        extra = Extra(director, self.seed, lot, lot, bytes(32)).encode()
+        extra = Extra(director, self.seed, ticket=lot, next_lot=lot, senate_root=bytes(32)).encode()
         contents = version or bytes(32)
         header = Header(
             parent_hash=self.parent, number=self.height, timestamp=0, extra_data=extra, transactions_root=contents
@@ -86,27 +95,28 @@ class Race:
 
     def abstain(self) -> bool:
         """Advance one height; of the attacker's leading tickets the one with the best seed writes, or none."""
-        order = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
-        ours = 0
-        while order[ours].director[0] < self.names:
-            ours += 1
-        seeds = [self.seed_by(ticket.director) for ticket in order[:ours]]
+        ranking = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
+        first_honest = 0
+        while ranking[first_honest].director[0] < self.names:
+            first_honest += 1
+        seeds = [self.seed_by(ticket.director) for ticket in ranking[:first_honest]]
         chosen = max(seeds, key=self.seats_of, default=b"")
+        # The honest director's seed is unknown to the attacker, so it keeps any own seed that is at least average.
         if chosen and self.seats_of(chosen) >= self.share * self.seats:
             self.seed = chosen
             return True
-        self.seed = self.seed_by(order[ours].director)
+        self.seed = self.seed_by(ranking[first_honest].director)
         return False
 
     def lead(self) -> bool:
         """Advance one height like `abstain`; the leader of rounds 0 to r chooses among the r + 1 best blocks."""
-        order = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
-        ours = next(place for place, ticket in enumerate(order) if ticket.director[0] >= self.names)
+        ranking = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
+        first_honest = next(index for index, ticket in enumerate(ranking) if ticket.director[0] >= self.names)
         seats = Senate(self.members, self.seed, self.seats).seats
-        rounds = next((place for place, owner in enumerate(seats) if owner[0] >= self.names), len(seats))
-        if not rounds:
+        rounds_led = next((index for index, owner in enumerate(seats) if owner[0] >= self.names), len(seats))
+        if not rounds_led:
             return self.abstain()
-        choices = [(ticket.director, self.seed_by(ticket.director)) for ticket in order[: ours + rounds]]
+        choices = [(ticket.director, self.seed_by(ticket.director)) for ticket in ranking[: first_honest + rounds_led]]
         director, self.seed = max(choices, key=lambda choice: self.seats_of(choice[1]))
         return director[0] < self.names
 
@@ -127,12 +137,12 @@ class Race:
 
         best = self.tickets(alpha(self.parent, self.height), self.members)[0]
         is_ours = best.director[0] < self.names
-        kept: tuple[Ticket, bytes] | None = None
+        chosen: tuple[Ticket, bytes] | None = None  # the best own next ticket, and the version that gives it
         for version in self.versions() if is_ours else self.versions()[:1]:
             own = self.tickets(alpha(version, self.height + 1), self.members[: self.names])[0]
-            if kept is None or own.beats(kept[0]):
-                kept = (own, version)
-        self.parent = kept[1] if kept is not None else self.parent
+            if chosen is None or own.beats(chosen[0]):
+                chosen = (own, version)
+        self.parent = chosen[1] if chosen is not None else self.parent
         self.seed = self.seed_by(best.director)
         return is_ours
 
@@ -164,61 +174,63 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
-    heights, each = len(seats), settings.whole("seats")
-    found = {}
-    for quantity, values, trials in (("seats", seats, each), ("blocks", blocks, 1)):
-        # The choice of a seed at one height affects the next height.
+    """Judge the attacker's shares of seats and blocks, given by height: no gain, a bounded one, or a clear one."""
+    heights, senate_size = len(seats), settings.whole("seats")
+    rows = {}
+    for quantity, values, trials in (("seats", seats, senate_size), ("blocks", blocks, 1)):
+        # The choice of a seed at one height affects the next height, so the interval comes from batch means.
         estimate = batched_share([[round(value * trials) for value in values]], trials)
         mean, interval, sigma = estimate.value, ends(estimate), sqrt(share * (1 - share) / (heights * trials))
-        name, at = f"share of {quantity}, {way}", {"share": share, "names": settings.whole("names")}
-        luck = SIGMAS * sigma
+        name, point = f"share of {quantity}, {way}", {"share": share, "names": settings.whole("names")}
+        noise = SIGMAS * sigma
         if way == "contents" or (way, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
-            found[quantity] = compare(
+            rows[quantity] = compare(
                 name,
-                at,
+                point,
                 mean,
                 interval,
                 published=share,
-                tolerance=luck,
+                tolerance=noise,
                 grounds="4 sigma of the draws",
                 source=str(DESIGN),
                 trials=heights,
                 seed=settings.seed,
             )
         elif way in ("abstain", "lead"):
-            gain, grounds = (abstaining if way == "abstain" else leading)(share, each)[quantity]
-            found[quantity] = bound(
+            gain, grounds = (abstaining if way == "abstain" else leading)(share, senate_size)[quantity]
+            rows[quantity] = bound(
                 name,
-                at,
+                point,
                 mean,
                 interval,
                 at_most=share + gain,
-                tolerance=luck,
+                tolerance=noise,
                 grounds=grounds,
                 trials=heights,
                 seed=settings.seed,
             )
         else:
             grounds = "what the rule is for: without it the gain is beyond 4 sigma"
-            found[quantity] = bound(
+            rows[quantity] = bound(
                 name,
-                at,
+                point,
                 mean,
                 interval,
-                at_least=share + luck,
+                at_least=share + noise,
                 tolerance=0.0,
                 grounds=grounds,
                 source=str(HASHED),
                 trials=heights,
                 seed=settings.seed,
             )
-    return list(found.values())
+    return list(rows.values())
 
 
 def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:
     """Return upper bounds on the gain from `abstain`, with their reasons.
 
-    With g own tickets in front (geometric), the best of g + 1 draws is at most sqrt(2 ln(g + 1)) deviations high.
+    The number g of own tickets that beat all honest ones is geometric. The attacker then has g + 1 seeds, and the best
+    is on average at most sqrt(2 ln(g + 1)) standard deviations above the mean.
     """
     deviation = sqrt(share * (1 - share) / seats)
     terms = (share**g * (1 - share) * sqrt(2 * log(g + 1)) for g in range(1, 200))
@@ -231,9 +243,10 @@ def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:
 def leading(share: float, seats: int) -> dict[str, tuple[float, str]]:
     """Return upper bounds on the gain from `lead`, with their reasons.
 
-    With g own tickets and l own seats in front there are c = g + max(1, l) seeds to choose from. The seed that decides
-    l was itself the best of c, so P(l or more) <= E c share^l, and E c <= 1 + share / (1 - share) + E c share^2 / (1 -
-    share). By concavity, E sqrt(2 ln c) <= sqrt(2 ln E c). An extra block needs two own seats in front.
+    If the attacker has the g best tickets and leads the first l rounds, it chooses among c = g + max(1, l) seeds. The
+    seed that decides l was itself the best of c, so P(l or more) <= E[c] share^l. Hence E[c] <= 1 + share / (1 - share)
+    + E[c] share^2 / (1 - share), whose solution is `choices`. By concavity, E[sqrt(2 ln c)] <= sqrt(2 ln E[c]). To take
+    a block from an honest winner, the attacker must lead the first two rounds.
     """
     choices = 1 / (1 - share - share**2)
     return {
@@ -265,6 +278,7 @@ EXPERIMENT = Experiment(
     claim="A director gains nothing by varying its block; it would if seeds or tickets came from block hashes.",
     papers=(DESIGN, HASHED),
     parameters=(
+        # Name, meaning, default, minimum and maximum; `quick` replaces the default in quick runs.
         Parameter("share", "attacker's share of the stake", 0.3, 0.01, 0.6),
         Parameter("names", "identities that hold its stake", 4, 1, 12, whole=True),
         Parameter("seats", "seats of a senate", 21, 1, 1_024, whole=True),
@@ -272,6 +286,6 @@ EXPERIMENT = Experiment(
         Parameter("heights", "heights", 3_000, 50, 10_000_000, quick=400, whole=True),
     ),
     run=run,
-    follows="senate-seats",
+    follows="senate-seats",  # the experiment after which this one is listed
     departures="the given number of seats instead of 1,024, a multinomial draw, and leaders in the order of seats",
 )

@@ -1,6 +1,8 @@
 """Experiment: the senate's seats and blocks are proportional to stake, per holder and by Pearson's chi-square.
 
-Seeds, tickets and seats use the protocol's code; only the keys are ideal (`IdealSignatures`).
+At each height a *seed* determines the voting *seats* and each holder's lottery *ticket*. The best ticket's holder, the
+*director*, writes the block and draws the next seed. A *lot* is a verifiable random output for an input `alpha`. The
+draws use the protocol's code; only the keys are simulated (`IdealSignatures`).
 """
 
 from math import sqrt
@@ -18,15 +20,15 @@ from raclette.protocols.senate.statements import Statements
 
 DESIGN = Paper("Leader selection in proof of stake (design D)", "seats and lottery in proportion to stake")
 CHI_SQUARE = Paper("Pearson 1900; quantile by Wilson and Hilferty 1931", "PNAS 17")
-# Standard normal point of which a thousandth lies beyond.
+# The 99.9 % quantile of the standard normal distribution.
 _Z_THOUSANDTH = 3.0902
-_REPORTS = 50
+_REPORTS = 50  # progress reports in a run
 
 
 def chi_square_point(degrees: int) -> float:
-    """Return the 99.9 % quantile of chi-square."""
-    part = 2 / (9 * degrees)
-    return float(degrees * (1 - part + _Z_THOUSANDTH * sqrt(part)) ** 3)
+    """Return the 99.9 % quantile of chi-square, by Wilson and Hilferty's approximation."""
+    variance = 2 / (9 * degrees)
+    return float(degrees * (1 - variance + _Z_THOUSANDTH * sqrt(variance)) ** 3)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -45,27 +47,29 @@ def count(
     stakes: tuple[int, ...], seats: int, heights: int, seed: int, progress: Progress
 ) -> tuple[list[int], list[int]]:
     """Count each holder's seats and blocks over `heights` heights."""
-    world, statements = IdealSignatures(b"senate %d" % seed), Statements(1, bytes(32))
+    keys, statements = IdealSignatures(b"senate %d" % seed), Statements(chain_id=1, genesis_hash=bytes(32))
+    # A node id repeats its holder's index, so `node[0]` is that index.
     members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
-    current, held, written = sha256(b"first seed"), [0] * len(stakes), [0] * len(stakes)
+    height_seed, held, written = sha256(b"first seed"), [0] * len(stakes), [0] * len(stakes)
     for height in range(1, heights + 1):
         if height % max(1, heights // _REPORTS) == 0:
             progress(height / heights, f"height {height}")
-        for node in Senate(members, current, seats).seats:
+        for node in Senate(members, height_seed, seats).seats:
             held[node[0]] += 1
-        alpha = statements.ticket_alpha(height, current)
+        alpha = statements.ticket_alpha(height, height_seed)
         best = None
         for node, _, stake in members:
-            ticket = make_ticket(node, stake, Lot(node, alpha, world.lot(node, alpha)).output)
+            ticket = make_ticket(node, stake, Lot(node, alpha, keys.lot(node, alpha)).output)
             best = ticket if best is None or ticket.beats(best) else best
         if best is not None:
             written[best.director[0]] += 1
-            alpha = statements.seed_alpha(height, current)
-            current = sha256(Lot(best.director, alpha, world.lot(best.director, alpha)).output)
+            alpha = statements.seed_alpha(height, height_seed)
+            height_seed = sha256(Lot(best.director, alpha, keys.lot(best.director, alpha)).output)
     return held, written
 
 
 def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: list[int], trials: int) -> list[Row]:
+    """Compare each holder's measured share with its share of the stake, and then all of them by chi-square."""
     total, rows = sum(stakes), []
     for holder, (stake, hits) in enumerate(zip(stakes, counts, strict=True)):
         share = stake / total
@@ -74,7 +78,7 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
                 f"share of {quantity}",
                 {"holder": holder, "stake": stake},
                 hits / trials,
-                wilson(hits, trials),
+                wilson(hits, trials),  # the confidence interval
                 published=share,
                 tolerance=binomial_tolerance(share, trials),
                 grounds=f"4 sigma of the {quantity}",
@@ -130,11 +134,12 @@ EXPERIMENT = Experiment(
     claim="Seats and blocks fall to each holder in proportion to its stake.",
     papers=(DESIGN, CHI_SQUARE),
     parameters=(
+        # Name, meaning, default, minimum and maximum; `quick` replaces the default in quick runs.
         Parameter("stakes", "stake of each holder", (1, 2, 3, 5, 8, 13, 21, 47), 1, 10**18, whole=True),
         Parameter("seats", "seats of a senate", 21, 1, 1_024, whole=True),
         Parameter("heights", "heights", 5_000, 10, 10_000_000, quick=500, whole=True),
     ),
     run=run,
-    follows="committee",
+    follows="committee",  # the experiment after which this one is listed
     departures="the given number of seats instead of 1,024, and a multinomial draw of them",
 )
