@@ -1,4 +1,10 @@
-"""Hunt adapter for Simplex."""
+"""Adapter that describes Simplex to the hunt: its messages, parameters, invariants and time limits.
+
+The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
+simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
+transactions. *Delta* is the assumed bound on message delays. An iteration times out after `PATIENCE` Deltas, or one
+more if no transaction waited when it began.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -15,9 +21,10 @@ from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, M
 from raclette.sim.harness.quorum_rules import faults_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
-# A healed world is settled within this many full iterations: one for each bad leader in a row, one under way when it
-# healed, one for timers that run apart, and one to fetch and order what was left.
+# Full iterations that a healed world gets to settle, besides one for each of f faulty leaders. They cover the iteration
+# that was under way, timers that are out of step, and fetching and ordering the remaining transactions.
 ROUNDS_TO_SETTLE = 4
+# Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
     "delta_ms": (70, 111, 333),
@@ -30,13 +37,15 @@ class Simplex(LeaderTurns):
     """The hunt's adapter for Simplex."""
 
     protocol = "simplex"
+    # The kinds of messages that the network may lose selectively; `phases` are those that belong to an iteration.
     kinds = ("proposal", "vote", "dummy", "finalize", "notarization", "finalized", "status", "sync")
     phases = ("proposal", "vote", "dummy", "finalize")
     adversary = SimplexAdversary
-    convicts = ("vote", "finalize")
+    convicts = ("vote", "finalize")  # equivocation in these must lead to an accusation with evidence
     odd_values = ODD_VALUES
+    # Counters, of `tally` or of the hunt itself, that a full hunt must raise at least once.
     expected = ("dummy-votes", "evidence", "mid-event-crashes", "state-transfers", "round-partitions", "liar:twins")
-    timeout = "delta_ms"
+    timeout = "delta_ms"  # the parameter with the base timeout
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         delta = random.choice((40, 100, 100, 300))
@@ -47,11 +56,12 @@ class Simplex(LeaderTurns):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw short timeouts for a run of whole nodes; unless `plain`, vary further parameters too."""
         delta = random.choice((70, 170, 330))
-        given: dict[str, Any] = {"delta_ms": delta, "delta_cap_ms": delta * 8}
+        parameters: dict[str, Any] = {"delta_ms": delta, "delta_cap_ms": delta * 8}
         if not plain:
-            given["window"] = random.choice((4, 16, 64))
-        return given
+            parameters["window"] = random.choice((4, 16, 64))
+        return parameters
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return PATIENCE * int(drawn["delta_ms"])
@@ -73,6 +83,7 @@ class Simplex(LeaderTurns):
         return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * (PATIENCE + 1) * cap + 2_000
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
+        """Count what happened in the run, for the hunt's coverage."""
         reasons = [effect.reason for _, effect in world.accusations]
         return super().tally(world) | {
             "iterations": max((replica.engine.core.iteration for replica in world.replicas), default=0),

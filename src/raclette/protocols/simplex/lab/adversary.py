@@ -3,6 +3,13 @@
 They are the cases that the proof in Chan & Pass 2023, section 3 must cover: two blocks in one iteration, votes for all
 of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other iterations; also
 false certificates, and small changes of single fields (Winter et al., OOPSLA 2023).
+
+The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
+and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
+`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+
+`core` is the engine's state. A vote's phase is `NOTARIZED` for a block, `DUMMY` after a timeout, or `FINALIZED`; a
+*notarization* is a quorum of either of the first two. A *claim* is a signature with its author and digest.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,6 +26,7 @@ from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase
 from raclette.sim.harness.adversary import FAR, CommitteeAdversary, Position, below
 
 _VOTES = ("vote", "finalize")
+# Name of each lie -> the kinds of messages that it can replace.
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("proposal", *_VOTES),
     "both-blocks": ("proposal", *_VOTES),
@@ -45,6 +53,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
 
     LIES = LIES
     RETORTS = ("echo-vote", "eager-finalize", "eager-dummy")
+    # Forgeries that fail the receiver's checks of format and signatures; those in `ACCEPTED` reach its engine.
     REFUSED = (
         "own-signature-alone",
         "foreign-signer",
@@ -55,12 +64,12 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     )
     ACCEPTED = ("stale-certificate", "finalizes-too-early", "gives-up", "boast", "vote-of-a-far-iteration")
     PROPOSALS = (Proposal,)
-    UNKNOWN_HASH = b"\x01" * 32
+    UNKNOWN_HASH = b"\x01" * 32  # for false votes if no other block is known; zeros would name the dummy block
     votes = ("vote", "dummy", "finalize")
 
     def prepare(self) -> None:
         super().prepare()
-        self.certificates: dict[Certificate, None] = {}
+        self.certificates: dict[Certificate, None] = {}  # ordered set of the notarizations seen, oldest first
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Proposal):
@@ -73,8 +82,8 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             self.remember(self.certificates, message.certificate, None)
 
     def position_of(self, message: Any) -> Position:
-        """Use the iteration as the height."""
-        return Position(message.kind, 0, getattr(message, "iteration", 0))
+        """Use the iteration as the height, so that `hashes(iteration)` returns that iteration's blocks."""
+        return Position(message.kind, view=0, height=getattr(message, "iteration", 0))
 
     # --- signing ------------------------------------------------------------------------------------------------------
 
@@ -90,8 +99,8 @@ class SimplexAdversary(CommitteeAdversary[Core]):
 
     def _proposal(self, header: Header, block: Block | None, certificates: tuple[Certificate, ...]) -> Message:
         vote = self._vote(Phase.NOTARIZED, iteration_of(header), header.hash)
-        made = self.core.codec.make_proposal(header, vote.claim.signature, certificates)
-        return made if block is None else made.with_block(block)
+        proposal = self.core.codec.make_proposal(header, vote.claim.signature, certificates)
+        return proposal if block is None else proposal.with_block(block)
 
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
@@ -111,7 +120,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
                 return [message, *(self._vote(Phase.FINALIZED, iteration, known) for known in self.hashes(iteration))]
             case "old-notarization", Notarized():
                 return [codec.make_notarized(random.choice([*self.certificates, message.certificate]))]
-            case _, Finalized(header=header):
+            case _, Finalized(header=header):  # "thin-certificate": only this replica's signature
                 claim = self._vote(Phase.FINALIZED, iteration_of(header), header.hash).claim
                 certificate = codec.encode_finality(((self.me, claim.signature),), ())
                 return [Finalized(header, certificate, (claim,), message.block)]
@@ -128,9 +137,10 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return super().false_header(name, header)
 
     def _on_other_parent(self, proposal: Proposal, block: Block, *, sideways: bool) -> Message:
-        """Move the proposal onto a known rival of its parent, or onto an ancestor (not below the final one).
+        """Move the proposal onto another parent, and attach the last eight notarizations seen.
 
-        If no ancestor is still open, it uses one up to three blocks below.
+        With `sideways` that is any known block of an earlier iteration. Otherwise it is an ancestor of the parent, not
+        below the final block; or, if there is none, one up to three blocks below the parent.
         """
         chain = self.core.chain
         parent = chain.header(proposal.header.parent_hash)
@@ -149,14 +159,15 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return self.with_header(shown, moved(proposal.header, parent, block.transactions))
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        """Return the fields to mutate: a number moves by one, a tuple loses or repeats an entry, a hash is swapped."""
         hashes = () if message.kind == "dummy" else self.hashes()
         return {"iteration": (), "final": (), "gap": (), "certificates": (), "block_hash": hashes}
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
-        """Answer a dummy vote with FINALIZE for a block of its iteration; other messages as usual."""
+        """Return a message that conflicts with an own one; for a dummy vote, FINALIZE of a block of its iteration."""
         if message.kind != "dummy" or not self.is_own(message):
             return super().rival(message, rivals)
-        slot = self.core.slots.get(message.iteration)
+        slot = self.core.slots.get(message.iteration)  # the votes received in that iteration
         voted = list(slot.votes[Phase.NOTARIZED].values()) if slot is not None else []
         return self._vote(Phase.FINALIZED, message.iteration, voted[0].block_hash) if voted else None
 
@@ -179,21 +190,23 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return [] if vote.phase is Phase.DUMMY else [self._vote(phase, vote.iteration, vote.block_hash)]
 
     def forge(self, name: str) -> Message | None:
+        """Make the forgery `name`; return None if the material for it has not been seen yet."""
         core, random = self.core, self.random
         iteration = core.iteration
         match name:
             case "own-signature-alone" | "foreign-signer" | "self-signed-certificate":
                 vote = self._vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
+                # `name` selects the alleged signers, which all get this replica's signature.
                 votes = self.false_votes(name, vote.claim.signature)
-                return Notarized(Certificate(vote.phase, iteration, vote.block_hash, votes), ())
+                return Notarized(Certificate(vote.phase, iteration, vote.block_hash, votes), proof=())
             case "relabelled-certificate" if old := [one for one in self.certificates if one.phase is Phase.NOTARIZED]:
                 true = random.choice(old)
                 false = (true._replace(iteration=true.iteration + 1), true._replace(phase=Phase.FINALIZED))
-                return Notarized(random.choice(false), ())
+                return Notarized(random.choice(false), proof=())
             case "vote-in-anothers-name":
                 return core.own_vote(Phase.FINALIZED, iteration, random.bytes(32), self.draw_other_member())
-            case "certificate-of-another-height" if shown := core.chain.certificate(core.final.parent_hash):
-                return Finalized(core.final, shown, ())
+            case "certificate-of-another-height" if certificate := core.chain.certificate(core.final.parent_hash):
+                return Finalized(core.final, certificate, ())
             case "stale-certificate" if self.certificates:
                 return core.codec.make_notarized(random.choice(tuple(self.certificates)))
             case "finalizes-too-early" if hashes := self.hashes():
@@ -201,7 +214,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             case "gives-up":
                 recent = max(core.final_iteration + 1, iteration - random.below(3))
                 return self._vote(Phase.DUMMY, recent + random.choice((0, 0, 1)))
-            case "boast":
+            case "boast":  # a STATUS that overstates this replica's progress
                 far = random.choice((1, 10, FAR))
                 return Status(iteration + far, core.final_iteration + far, iteration + far)
             case "vote-of-a-far-iteration":
@@ -209,11 +222,13 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return None
 
     def junk(self) -> Message:
+        """Return a well-formed but useless message, for spam. `FAR` is a number beyond any honest one."""
         core, random = self.core, self.random
         iteration = random.choice((core.iteration, core.iteration + 1 + random.below(100), 1 + random.below(FAR)))
         if not self.has_vote or random.chance(1, 5):
             return Status(iteration, iteration, iteration)
         if random.chance(1, 4):
+            # A nearby iteration above 0, which this replica leads if each replica has one seat.
             led = iteration - iteration % core.committee.size + self.me or core.committee.size
             extra = extra_data(core.node_id, led)
             header = Header(random.bytes(32), core.final.number + 1, core.final.timestamp, extra_data=extra)

@@ -1,4 +1,9 @@
-"""Boundary values of Simplex's rules: Chan & Pass 2023, section 2; spec/simplex.md for seats and clocks."""
+"""Boundary-value tests of Simplex's quorums, leaders, timeouts and headers.
+
+The randomised tests call `ask` with a `Case`, which is one committee with its parameters. The tests themselves are in
+`committees`; a *dialect* builds this protocol's messages for them. A *turn* is an iteration. Sources: Chan & Pass 2023,
+section 2, and spec/simplex.md (rules SIM-n).
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -20,37 +25,44 @@ class SimplexDialect(Dialect):
 
     first_round = 1
     timing = {"delta_ms": TIMEOUT_MS // 2, "delta_cap_ms": TIMEOUT_MS}  # noqa: RUF012  # read only
-    lost = ("proposal",)
-    patience = Patience
+    lost = ("proposal",)  # dropping these makes every leader fail
+    patience = Patience  # the checker of the timeout's back-off
 
     def header(self, header: Header, leader: bytes, turn: int) -> Header:
         return replace(header, extra_data=extra_data(leader, turn))
 
     def proposal(self, header: Header, turn: int) -> Message:
-        return Proposal(header, 0, UNSIGNED, (), ())
+        return Proposal(header, sender=0, claim=UNSIGNED, certificates=(), proof=())
 
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        made: bytes = engine.core.codec.encode_finality(tuple(votes), tuple(above))
-        return made
+        """Encode a finality certificate from (replica, signature) pairs and the headers `above` its block."""
+        encoded: bytes = engine.core.codec.encode_finality(tuple(votes), tuple(above))
+        return encoded
 
     def longest(self, parameters: Any) -> int:
+        """Return how many headers a certificate may hold (SIM-25)."""
         return 256
 
     def gives_up(self, engine: Any, sender: int) -> Message:
-        said: Message = engine.core.own_vote(Phase.DUMMY, 1, bytes(32), sender)
-        return said
+        """Make the sender's vote for the dummy block of iteration 1, by which it reports a timeout."""
+        vote: Message = engine.core.own_vote(Phase.DUMMY, 1, bytes(32), sender)
+        return vote
 
     def follows(self, status: Mapping[str, Any]) -> bool:
-        """Return whether the timer runs (SIM-54), or a quorum has ended the iteration."""
+        """Return whether an idle replica has reacted to those votes: its timer runs (SIM-54), or it has moved on."""
         return bool(status["timer"]) or status["iteration"] > 1
 
     def invalid_headers(
         self, good: Header, turn: int, begun: int, case: Case, turns: Sequence[int]
     ) -> dict[str, Header]:
-        leader, before = (case.ids[turns[one % len(turns)]] for one in (turn, begun))
+        """Return invalid variants of the header `good`, by description.
+
+        `good` is of iteration `turn`, and its parent of `begun`. `turns` lists the leaders of one rotation.
+        """
+        leader, parent_leader = (case.ids[turns[iteration % len(turns)]] for iteration in (turn, begun))
         other = next((node for node in case.ids if node != leader), b"\x0b" * 32)
         return {
-            "of its parent's iteration": self.header(good, before, begun),
+            "of its parent's iteration": self.header(good, parent_leader, begun),
             "by another than the leader": self.header(good, other, turn),
         }
 

@@ -2,6 +2,13 @@
 
 The conditions: no honest replica both votes for the dummy block and finalizes in one iteration, quorums share an honest
 replica, and a proposal accounts for every earlier iteration.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. SIM-n are rules of spec/simplex.md.
+
+A replica votes for the *dummy block* when it times out. A block with a quorum of votes is *notarized*. `core` is the
+engine's state: `slot(iteration)` has the received votes, and `promises` is the stored record of its own.
 """
 
 from typing import Any
@@ -20,6 +27,7 @@ from raclette.protocols.simplex.recovery import Recovery
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase
 from raclette.protocols.simplex.voting import Voting
 
+# The original functions, saved before any patch so that their replacements can call them.
 _init = Committee.__init__
 _handle = SimplexEngine.handle
 _restore = Recovery.restore
@@ -38,7 +46,7 @@ def _leave_and_give_up(self: Voting, certificate: Certificate, me: int) -> None:
     _leave(self, certificate, me)
     if finalizes and self.core.in_window(certificate.iteration):
         vote = self.core.own_vote(Phase.DUMMY, certificate.iteration, DUMMY_HASH, me)
-        self.core.file_own(vote)
+        self.core.file_own(vote)  # count the vote locally
         self.core.broadcast(vote)
 
 
@@ -48,6 +56,7 @@ def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = 
 
 
 def _any_signatures(votes: dict[int, Vote], block_hash: bytes) -> Votes:
+    """Collect (sender, signature) of all votes, whichever block they name."""
     return tuple(sorted((number, vote.claim.signature) for number, vote in votes.items()))
 
 
@@ -57,11 +66,12 @@ def _on_vote_of_any_iteration(self: Voting, vote: Vote) -> None:
     if vote.sender != core.me and vote.phase is Phase.DUMMY and vote.iteration < core.iteration:
         votes = core.slot(core.iteration).votes[Phase.DUMMY]
         votes.setdefault(vote.sender, vote)
-        core.touched[core.iteration, Phase.DUMMY] = None
+        core.touched[core.iteration, Phase.DUMMY] = None  # makes the engine count these votes again
     _on_vote(self, vote)
 
 
 def _extends_anything(self: Voting, parent: Header, iteration: int) -> bool:
+    """Accept as parent the last final block or any descendant of it, notarized or not."""
     return self.core.path_from_final(parent) is not None
 
 
@@ -76,6 +86,7 @@ def _take_second_proposal(self: Voting, message: Proposal) -> None:
     """Vote for the leader's latest proposal, even after a first vote."""
     core = self.core
     if message.iteration == core.iteration and core.promises.voted not in (b"", message.header.hash):
+        # Forget the own vote, and the leader's first proposal, which is logged as the leader's vote.
         core.promises.voted = b""
         core.slot(message.iteration).votes[Phase.NOTARIZED].pop(message.sender, None)
     _on_proposal(self, message)
@@ -94,7 +105,7 @@ def _restore_without_promises(self: Recovery, state: Restored) -> None:
 # A replica that breaks the first condition is convicted and banned, so X1 and X2 may break progress first.
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "X1",
+        "X1",  # breaks SIM-22
         "simplex",
         "a notarized block is finalized although the timer had expired and the dummy block was voted for",
         source="Chan & Pass 2023, section 2: finalize only if the timer did not fire",
@@ -102,7 +113,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "may_finalize", _finalize_every_block),),
     ),
     mutant(
-        "X2",
+        "X2",  # breaks SIM-22 and SIM-30
         "simplex",
         "the timer of a finalized iteration is not cancelled: the dummy block is voted for afterwards",
         source="Chan & Pass 2023, section 2: the timer is cancelled, and never fires",
@@ -110,7 +121,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "_leave", _leave_and_give_up),),
     ),
     mutant(
-        "X3",
+        "X3",  # breaks SIM-1
         "simplex",
         "a quorum is f+1 replicas",
         source="Bano et al., Twins, arXiv:2004.10617 (planted there)",
@@ -118,7 +129,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Committee, "__init__", _quorum_of_f_and_1),),
     ),
     mutant(
-        "X4",
+        "X4",  # breaks SIM-6
         "simplex",
         "votes for different blocks of an iteration are added together",
         source="Chan & Pass 2023, section 2: a notarization is for one block",
@@ -126,7 +137,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(voting, "signatures_for", _any_signatures),),
     ),
     mutant(
-        "X5",
+        "X5",  # breaks SIM-6
         "simplex",
         "votes for the dummy blocks of different iterations are added together",
         source="Chan & Pass 2023, section 2: votes are for an iteration",
@@ -134,7 +145,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "on_vote", _on_vote_of_any_iteration),),
     ),
     mutant(
-        "X6",
+        "X6",  # breaks SIM-12
         "simplex",
         "the notarizations of a proposal's parent and skipped iterations are not checked",
         source="Chan & Pass 2023, section 2: the parent chain is notarized",
@@ -142,7 +153,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "extends_notarized", _extends_anything),),
     ),
     mutant(
-        "X7",
+        "X7",  # breaks SIM-12
         "simplex",
         "a proposal may skip iterations whose dummy blocks are not notarized",
         source="Chan & Pass 2023, section 2: a notarized chain has a block, dummy or not, for every iteration",
@@ -150,7 +161,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "extends_notarized", _parent_notarized_only),),
     ),
     mutant(
-        "X8",
+        "X8",  # breaks SIM-10 and SIM-11
         "simplex",
         "a leader's second proposal is voted for too",
         source="Chan & Pass 2023, section 2: the first proposal seen",
@@ -158,7 +169,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "on_proposal", _take_second_proposal),),
     ),
     mutant(
-        "X9",
+        "X9",  # breaks SIM-40
         "simplex",
         "a replica restarts without its consensus state",
         source="onflow/flow-go #105 (a node that lost its state proposed twice)",
@@ -166,7 +177,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(SimplexEngine, "handle", _handle_without_records),),
     ),
     mutant(
-        "X10",
+        "X10",  # breaks SIM-43
         "simplex",
         "amnesia: a restarted replica forgets what it has voted for in its iteration",
         source="CometBFT evidence specification (amnesia)",

@@ -8,6 +8,10 @@ finalised in iteration h and C, which is not above B, in an iteration g >= h. Am
 of an iteration p >= h that is not B or above it; its voters held the notarization of its parent and of every dummy
 block between. If p = h, two quorums of VOTEs for different blocks share f+1 seats (1). Else the parent is of an
 iteration below h, so the dummy block of h was notarized, by a quorum that shares f+1 seats with B's finalisers (2).
+
+DUMMY is the vote of a replica that has timed out, and a *notarization* is a quorum of VOTEs or DUMMYs. The simulator's
+checker `accountability` passes a run's messages to `hear` and its finality certificates to `certified`. After a fork it
+asks whether the culprits own enough *seats* (units of voting weight).
 """
 
 from typing import Any
@@ -33,9 +37,9 @@ class SimplexForensics:
     def __init__(self, committee: Committee) -> None:
         self.committee = committee
         self._codec = Codec(committee)
-        # (iteration, replica) -> what it said there.
+        # (iteration, replica number) -> ordered set of the (phase, block hash) that it signed.
         self._said: dict[tuple[int, int], dict[tuple[Phase, bytes], None]] = {}
-        self._read: set[Certificate] = set()
+        self._read: set[Certificate] = set()  # certificates whose votes are already recorded
 
     @classmethod
     def of(cls, genesis: Genesis) -> "SimplexForensics":
@@ -69,19 +73,19 @@ class SimplexForensics:
             return  # another checker reports invalid certificates
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify evidence by the protocol's rules."""
+        """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
         return (check_evidence(self.committee, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """Return the replicas convicted by the module's two rules."""
+        """Return a description of each convicted replica's offence, by node id."""
         guilty: dict[int, str] = {}
-        for (iteration, sender), said in self._said.items():
-            statements = list(said)
-            for place, first in enumerate(statements):
-                for second in statements[place + 1 :]:
+        for (iteration, sender), signed in self._said.items():
+            statements = list(signed)
+            for index, first in enumerate(statements):
+                for second in statements[index + 1 :]:
                     if contradicts(*first, *second):
-                        crime = f"{first[0].name} and {second[0].name} in iteration {iteration}"
-                        guilty.setdefault(sender, crime)
+                        offence = f"{first[0].name} and {second[0].name} in iteration {iteration}"
+                        guilty.setdefault(sender, offence)
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
@@ -98,6 +102,7 @@ class SimplexForensics:
         self._said.setdefault((iteration, sender), {})[phase, block_hash] = None
 
 
+# The simulator looks up this name to create the protocol's forensics.
 make_judge = SimplexForensics.of
 
 

@@ -1,6 +1,11 @@
-"""Invariants of Simplex engines, computed from the committee's size without the engine under test.
+"""Invariants of simulated Simplex engines. Quorums and leaders are recomputed without the code under test.
 
-Source: Chan & Pass 2023 (protocol: section 2; consistency: section 3).
+The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
+replica. A `Violation` takes the name of the broken invariant first.
+
+A replica votes for the *dummy block* when it times out. A *notarization* is a quorum's votes for a block or the dummy;
+the engine keeps them by iteration in `core.notarized` and `core.dummies`. *Delta* is the assumed bound on message
+delays, and a *seat* a unit of voting weight. Sources: spec/simplex.md (SIM-n) and Chan & Pass 2023, sections 2 and 3.
 """
 
 from collections.abc import Iterable
@@ -28,19 +33,19 @@ class Certificates(invariants.Certificates):
 
     def __init__(self) -> None:
         super().__init__()
-        # Certificates looked at already: their objects are kept by their replicas for as long as they matter.
+        # Certificates already checked, by `id()`; the reference prevents reuse of that id.
         self._seen: dict[int, object] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest or not effects:
             return
         core = replica.engine.core
-        for book in (core.notarized, core.dummies):
-            for iteration, certificate in book.items():
+        for notarizations in (core.notarized, core.dummies):
+            for iteration, certificate in notarizations.items():
                 if self._seen.get(id(certificate)) is not certificate:
                     self._seen[id(certificate)] = certificate
-                    claims = core.codec.claims_of(certificate)
-                    require_quorum(replica, claims, f"iteration {iteration}")
+                    signatures = core.codec.claims_of(certificate)
+                    require_quorum(replica, signatures, f"iteration {iteration}")
 
 
 class Honesty(Checker):
@@ -52,7 +57,9 @@ class Honesty(Checker):
     """
 
     def __init__(self) -> None:
+        # (replica number, iteration, phase) -> the first hash that it signed.
         self.said_hash: dict[tuple[int, int, Phase], bytes] = {}
+        # Replica number -> the last iteration that it has left, as it shows by forwarding a notarization (SIM-21).
         self.left: dict[int, int] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -65,32 +72,33 @@ class Honesty(Checker):
             self._vote(replica, vote)
 
     def _vote(self, replica: Replica, vote: Vote) -> None:
-        place = (replica.number, vote.iteration, vote.phase)
-        is_new = place not in self.said_hash
-        if self.said_hash.setdefault(place, vote.block_hash) != vote.block_hash:
+        position = (replica.number, vote.iteration, vote.phase)
+        is_new = position not in self.said_hash
+        if self.said_hash.setdefault(position, vote.block_hash) != vote.block_hash:
             self._fail(replica, f"signed {vote.kind} twice in iteration {vote.iteration}")
-        if (vote.phase, True) in ((Phase.DUMMY, is_new), (Phase.FINALIZED, is_new)):
+        if (vote.phase, True) in ((Phase.DUMMY, is_new), (Phase.FINALIZED, is_new)):  # a new DUMMY or FINALIZE
             other = Phase.FINALIZED if vote.phase is Phase.DUMMY else Phase.DUMMY
             if (replica.number, vote.iteration, other) in self.said_hash:
                 self._fail(replica, f"voted for the dummy block and finalized in iteration {vote.iteration}")
         if not is_new or vote.phase is Phase.FINALIZED:
-            return
+            return  # a FINALIZE or a retransmission may follow the iteration's end
         if vote.iteration <= self.left.get(replica.number, 0):
             self._fail(replica, f"said {vote.kind} in iteration {vote.iteration} after leaving it")
         if isinstance(vote, BlockVote):
             self._check_chain(replica, vote)
 
     def _check_chain(self, replica: Replica, vote: BlockVote) -> None:
+        """Check that the parent is notarized, and that each iteration since has a notarized dummy block (SIM-12)."""
         core = replica.engine.core
         header = replica.chain.header(vote.block_hash)
         if header is None or vote.iteration <= core.final_iteration:
             return
         parent = replica.chain.header(header.parent_hash)
-        begun = _iteration_of(parent, replica.chain.genesis) if parent is not None else -1
-        known = core.notarized.get(begun)
-        if begun > core.final_iteration and (known is None or known.block_hash != header.parent_hash):
+        parent_iteration = _iteration_of(parent, replica.chain.genesis) if parent is not None else -1
+        known = core.notarized.get(parent_iteration)
+        if parent_iteration > core.final_iteration and (known is None or known.block_hash != header.parent_hash):
             self._fail(replica, f"voted in iteration {vote.iteration} on a parent that is not notarized", "view-base")
-        first = max(begun, core.final_iteration) + 1
+        first = max(parent_iteration, core.final_iteration) + 1
         if any(iteration not in core.dummies for iteration in range(first, vote.iteration)):
             self._fail(replica, f"voted in iteration {vote.iteration} over one that has no dummy block", "view-base")
 
@@ -115,28 +123,29 @@ class Patience(quorum_rules.Patience):
     """Invariant of timeouts (SIM-55, SIM-56): three Delta for a leader, and four if no transaction waited (SIM-54)."""
 
     timer = ITERATION
-    unit = "delta"
-    spans = (3, 4)
+    unit = "delta"  # prefix of the parameters `delta_ms` and `delta_cap_ms`
+    spans = (3, 4)  # the allowed timeouts, in Deltas
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         return isinstance(event, TimerFired) and event.name == ITERATION
 
 
 def sizes(engine: SimplexEngine) -> Iterable[tuple[str, int, int]]:
-    """Return the sizes and bounds of votes (a window of iterations), certificates and bodies (since the final block).
+    """Return (name, size, limit) of each collection of the engine, for the checker of bounded memory.
 
-    Each iteration may hold two bodies: the block voted for, and one on which a later vote builds.
+    Votes of three phases are kept for `window` iterations before and after the current one. Each iteration since the
+    final block may hold two block bodies: the block voted for, and one on which a later vote builds.
     """
     core = engine.core
     n, window = core.committee.size, core.parameters.window
-    since = core.iteration - core.final_iteration
-    votes = sum(len(said) for slot in core.slots.values() for said in slot.votes.values())
+    unfinal = core.iteration - core.final_iteration
+    votes = sum(len(by_sender) for slot in core.slots.values() for by_sender in slot.votes.values())
     return (
         ("simplex.slots", len(core.slots), 2 * window),
         ("simplex.votes", votes, 3 * n * 2 * window),
-        ("simplex.notarized", len(core.notarized), since),
-        ("simplex.dummies", len(core.dummies), since),
-        ("simplex.bodies", len(core.bodies), 2 * since),
+        ("simplex.notarized", len(core.notarized), unfinal),
+        ("simplex.dummies", len(core.dummies), unfinal),
+        ("simplex.bodies", len(core.bodies), 2 * unfinal),
         ("simplex.wanted", len(core.wanted), WANTED_MAX),
         ("simplex.accused", len(engine.voting.accused), ACCUSED_MAX),
     )
@@ -145,12 +154,15 @@ def sizes(engine: SimplexEngine) -> Iterable[tuple[str, int, int]]:
 def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     """Return the most iterations that a decision may take; `sim.checkers.bounded_views` derives the bound.
 
-    Some iterations may end with a notarized block that too many gave up to finalise: each of them
-    doubles Delta at the owners of n - q + 1 of n seats at least, so there are at most D * n / (n - q + 1).
+    A notarized block stays unfinal if at least `seats - quorum + 1` seats have timed out. Each of these doubles its
+    Delta, which a seat can do only `doublings` times; that gives the first term. The others are the iterations within
+    the `calm_ns` that the network needs to recover, f faulty leaders, and three iterations: one under way, one entered
+    out of step, and one that decides.
     """
     doublings = (-(-parameters.delta_cap_ms // parameters.delta_ms) - 1).bit_length()
     returning = -(-calm_ns // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
     return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + returning + faults_of(seats) + 3
 
 
+# The checks that simulations of whole nodes, and not only of engines, apply by default.
 ON_NODES = invariants.OnNodes(sizes=sizes, views_max=views_max)
