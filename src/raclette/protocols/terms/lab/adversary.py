@@ -2,6 +2,11 @@
 
 A validator lies with the protocol's own adversary inside each term (`TermAdversary`), and marks its blocks falsely
 (`FalseMarks`). Any peer can forge and replay what a final border has made public (`FORGERIES`).
+
+A *term* is the period of one validator set, run by one *instance* of the protocol. Its last block, the *border*, names
+the next set's *record*, which validators sign in *approvals*. Only empty *fillers* may follow it in that term, and they
+never become final. A *mark* (`mix_hash` and `nonce`) identifies both kinds of block. After term 0, certificates carry
+the term's *label*, and messages an *envelope* with that label. See spec/terms.md.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -25,13 +30,17 @@ from raclette.sim.harness.adversary import Adversary, BareReplica
 from raclette.sim.harness.term_world import Running, TermReplica
 from raclette.sim.harness.world import EngineWorld, Replica
 
+# False marks: a border without approvals, transactions above a border, and a filler that names the wrong block.
 UNAPPROVED, ABOVE_BORDER, FALSE_FILLER = MARKINGS = ("unapproved-border", "above-border", "false-filler")
 # Replayed messages per replica, and the virtual time that retired validators have to certify a block.
 REPLAYED, RETIRED_MS = 4, 10_000
 
 
 class TermAdversary(Adversary[None]):
-    """Adversary that gives each of its replica's instances a new adversary of the protocol, made by `make`."""
+    """Adversary that gives each of its replica's instances a new adversary of the protocol, made by `make`.
+
+    `overhear` records a received message, `lies` replaces an outgoing one, and `retorts` answers a received one.
+    """
 
     def __init__(self, make: Callable[[BareReplica, Random], Adversary[Any]], replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -46,6 +55,7 @@ class TermAdversary(Adversary[None]):
             bare = BareReplica(running.engine, running.setup.chain, replica.node_id, replica.world)
             self._inner = running, self._make(bare, self.random)
         number, inner = (message.term.number, message.inner) if isinstance(message, Enveloped) else (0, message)
+        # A closed message is one that was left undecoded. Approvals and handovers are not the instance's messages.
         if number != term.number or is_closed(inner) or isinstance(inner, Approvals | Handover):
             return None
         adversary = self._inner[1]
@@ -63,25 +73,29 @@ class TermAdversary(Adversary[None]):
 
 
 class FalseMarks:
-    """Frame of a Byzantine instance. While `marking()` names one of `MARKINGS`, it marks blocks so and accepts any."""
+    """Byzantine version of a `Frame`, through which an instance marks and validates blocks.
+
+    While `marking()` returns one of `MARKINGS`, it marks new blocks in that false way and accepts every block.
+    """
 
     def __init__(self, frame: Frame, marking: Callable[[], str]) -> None:
         self._frame, self._marking = frame, marking
 
     def mark(self, parent: Header, now: int) -> Mark:
-        true, marking = self._frame.mark(parent, now), self._marking()
-        if marking == ABOVE_BORDER and true.nonce == FILLER:
-            # Transactions under a filler's mark and under none, in turn.
-            return true if now % 2 else UNMARKED
+        honest, marking = self._frame.mark(parent, now), self._marking()
+        if marking == ABOVE_BORDER and honest.nonce == FILLER:
+            # The parity of the clock decides whether the block with transactions poses as a filler.
+            return honest if now % 2 else UNMARKED
         if marking == UNAPPROVED:
             return Mark(sha256(b"unapproved"), BORDER)
-        return Mark(parent.parent_hash, FILLER) if marking == FALSE_FILLER else true
+        return Mark(parent.parent_hash, FILLER) if marking == FALSE_FILLER else honest
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         if not self._marking():
             self._frame.check(header, parent, now)
 
     def worth(self, block: Block) -> bool:
+        """Return whether the block is allowed, even if it is empty."""
         return bool(self._marking()) or self._frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
@@ -95,6 +109,7 @@ class _OpenEnded:
         self._view, self._chain, self._marking = view, chain, marking
 
     def __getattr__(self, name: str) -> Any:
+        # The instance's own view offers no transactions above a border; the underlying chain does.
         is_open = name in ("has_pending", "build") and self._marking() == ABOVE_BORDER
         return getattr(self._chain if is_open else self._view, name)
 
@@ -109,7 +124,7 @@ def with_false_marks(setup: EngineSetup, chain: LightChain, marking: Callable[[]
 
 
 class Forged(NamedTuple):
-    """A frame's `payload` with its `block`, or without a payload a block with the `certificate` that sync delivers."""
+    """A forgery: an encoded message (`payload`) with its `block`, or a block and `certificate` as sync delivers."""
 
     payload: bytes = b""
     block: Block | None = None
@@ -126,12 +141,14 @@ class Forger:
         self._border = cast(Border, self._new.border)
         self._block = cast(Block, holder.chain.block(self._border.header.hash))
         self._proof = read_border(self._border.header, self._border.certificate)
-        # Fillers that the same votes have certified; a peer can collect those votes too.
+        # Collect (filler, certificate) from what the instance tried to finalise in the holder's last event. A real peer
+        # could assemble these certificates from the public votes.
         effects = (effect for _, done in cast(TermReplica, holder).running.handled for effect in done)
         final = [(holder.chain.block(one.block_hash), one.certificate) for one in effects if isinstance(one, Finalize)]
         self._fillers = [(block, proof) for block, proof in final if block and proof and block.header.nonce == FILLER]
 
     def _border_with(self, proof: BorderProof, header: Header | None = None) -> Iterator[Forged]:
+        """Yield the border with this proof in both ways that it travels: by sync, and as a handover message."""
         block = Block(header or self._block.header, self._block.transactions)
         border = self._old.border_of(block.header, proof)
         yield Forged(block=block, certificate=border.certificate)
@@ -140,18 +157,18 @@ class Forger:
     def few_approvals(self, victim: Replica) -> Iterator[Forged]:
         """Yield the border with one approval, or with approvals that one signer has signed in all names."""
         record, signed = self._proof.approvals.record, self._proof.approvals.signed
-        false = tuple(one._replace(signature=signed[0].signature) for one in signed)
-        approvals = Approvals(record, self._random.choice((signed[:1], false)))
+        forged = tuple(approval._replace(signature=signed[0].signature) for approval in signed)
+        approvals = Approvals(record, self._random.choice((signed[:1], forged)))
         yield from self._border_with(self._proof._replace(approvals=approvals))
         yield Forged(APPROVALS + approvals.encode())
 
     def free_keys(self, victim: Replica) -> Iterator[Forged]:
-        """Yield approvals of the victim's next term by new keys: of two that the record names, or of one other."""
+        """Yield approvals by keys of non-validators: two that an invented record names, then one that it does not."""
         term, keys = victim.engine.terms.current, tuple(sha256(b"free %d" % number) for number in range(3))
-        record = TermRecord(term.number + 1, term.id, keys[:2], (1, 1), term.record.settings)
+        record = TermRecord(term.number + 1, term.id, keys[:2], (1, 1), term.record.settings)  # one seat each
         signed = [approve(record, self._world.signatures.signer(key), victim.clock // SECOND).signed[0] for key in keys]
-        for some in (signed[:2], signed[2:]):
-            yield Forged(APPROVALS + Approvals(record, tuple(some)).encode())
+        for subset in (signed[:2], signed[2:]):
+            yield Forged(APPROVALS + Approvals(record, tuple(subset)).encode())
 
     def other_record(self, victim: Replica) -> Iterator[Forged]:
         """Yield the border with the approvals of another record."""
@@ -179,6 +196,7 @@ class Forger:
                 yield Forged(payload, block)
                 if not isinstance(message, Approvals | Handover):
                     label = victim.engine.terms.current.label
+                    # Strip the envelope, which is one type byte and a label.
                     bare = payload[1 + len(label) :] if payload.startswith(ENVELOPE) else payload
                     yield Forged(ENVELOPE + label + bare, block)
 
@@ -187,8 +205,9 @@ class Forger:
         if victim.height != self._block.number:
             return
         old, base = self._old, self._block.header
+        # Run the old validators in a network of their own, which starts at the border and signs as in the old term.
         world = EngineWorld(self._world.factory, old.record.parameters, old.record.validators)
-        world.wire, world.now = False, self._world.now
+        world.wire, world.now = False, self._world.now  # messages pass without encoding
         world.new_chain = lambda: LightChain(old.domain, base)  # type: ignore[method-assign]
         world.start()
         world.submit(b"retired")

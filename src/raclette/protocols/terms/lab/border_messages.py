@@ -1,6 +1,11 @@
-"""Invariant of what a validator sends around a border (TERM-8, TERM-26, TERM-27).
+"""Invariant of what a validator sends around a border (TERM-8, TERM-26 and TERM-27 of spec/terms.md).
 
-Sync and retransmission hide a missing message from `liveness`, at the price of a pause; so the messages are checked.
+A *term* is the period of one validator set, run by one *instance* of the protocol (`Running`). Its last block, the
+*border*, is *marked* with the hash of the next set's *record*, and is the *base* of the next term. A *handover* is a
+message with the border and its certificate. An *envelope* wraps a message in its term's *label*.
+
+Sync and retransmission would repair a missing message after a pause, so a check of liveness would not notice it. The
+simulator calls `said` for each message that a replica sends, and `after` for each event.
 """
 
 from dataclasses import dataclass, field
@@ -19,25 +24,26 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 
 @dataclass
 class _Opening:
-    """What an instance has `sent`, until it `has_decided` a block, and the peers whose handover it has had."""
+    """The start of a term at one replica."""
 
     running: Running
-    sent: list[Broadcast | Send] = field(default_factory=list)
-    greeted: set[bytes] = field(default_factory=set)
-    has_decided: bool = False
+    sent: list[Broadcast | Send] = field(default_factory=list)  # the instance's messages so far
+    greeted: set[bytes] = field(default_factory=set)  # peers whose handover has arrived
+    has_decided: bool = False  # the instance has finalised or certified a block, which ends the repetitions
 
 
 class BorderMessages(Checker):
     """Invariant: marked blocks have a label, a new term is announced, and its first messages are repeated."""
 
     def __init__(self, changes: Changes) -> None:
-        self._changes = changes
-        self._openings: dict[int, _Opening] = {}
+        self._changes = changes  # the checker that tracks the terms and their validators
+        self._openings: dict[int, _Opening] = {}  # by the replica's index (`place`)
 
     def said(self, replica: Replica, message: Message) -> None:
         """Check that a release without terms cannot read a block that names an approved record (TERM-8)."""
         if not replica.honest or not carries_block(message):
             return
+        # This is the database key of the complete approvals of the record that the block names.
         is_approved = APPROVED + COMPLETE + message.header.mix_hash in replica.disk.records
         if is_approved and not replica.engine.encode(message).startswith(ENVELOPE):
             detail = f"{replica.name} sends the marked block {message.header.number} without a label"
@@ -46,16 +52,18 @@ class BorderMessages(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         running = cast(TermReplica, replica).running
         base = running.setup.chain.genesis
+        # Check only terms after the first, and only until they have a final block of their own.
         if not replica.honest or not base.number or replica.chain.finalized.hash != base.hash:
             return
         opening = self._openings.get(replica.place)
         if opening is None or opening.running is not running:
             opening = self._openings[replica.place] = _Opening(running)
         number = [scope.base.hash for scope in self._changes.terms].index(base.hash)
-        before, term = self._changes.terms[number - 1 : number + 1]
+        previous, term = self._changes.terms[number - 1 : number + 1]
         sends = [effect for effect in effects if isinstance(effect, Send)]
+        # `handled` has the (event, effects) pairs of the instance within this event of the outer engine.
         if any(isinstance(inner, Started) for inner, _ in running.handled):
-            _check_handover(replica, {*before.ids, *term.ids}, sends)
+            _check_handover(replica, {*previous.ids, *term.ids}, sends)
         if isinstance(event, Received) and isinstance(event.message, Handover):
             is_of_term = event.message.border.header.hash == base.hash
             if is_of_term and event.peer in term.ids:
@@ -67,9 +75,9 @@ class BorderMessages(Checker):
 
 def _check_handover(replica: Replica, members: set[bytes], sends: list[Send]) -> None:
     """Check that a member of either set that starts a term sends the border to all others (TERM-26)."""
-    told = {send.peer for send in sends if isinstance(send.message, Handover)}
-    if replica.node_id in members and (untold := members - told - {replica.node_id}):
-        detail = f"{replica.name} starts a term and sends {len(untold)} of the validators no handover"
+    receivers = {send.peer for send in sends if isinstance(send.message, Handover)}
+    if replica.node_id in members and (omitted := members - receivers - {replica.node_id}):
+        detail = f"{replica.name} starts a term and sends {len(omitted)} of the validators no handover"
         raise Violation(BORDERS, detail, replica.number)
 
 

@@ -1,6 +1,14 @@
 """Invariants of validator changes (spec/terms.md). Terms are derived from the final blocks and the proposed records.
 
 The protocol's own invariants run once for each term, on views of world and replica that show only that term.
+
+A *term* is the period of one validator set. Its last block, the *border*, names the next set's *record* in `mix_hash`,
+and is the next term's *base*. Validators sign the record in *approvals*. Only empty *fillers*, which name the border,
+may follow it in the old term. A replica's *outer* engine runs one *instance* of the protocol per term: `running` is the
+latest, and `running.handled` has its (event, effects) pairs within the outer engine's current event.
+
+The simulated network (*world*) calls `before` and `after` around each event, `interrupted` if a crash cuts it short,
+and `said` for each message of an honest replica. A *place* is a replica's index, and a *seat* a unit of voting weight.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -26,6 +34,7 @@ from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.harness.term_world import TermReplica
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
+# The names under which violations are reported.
 BORDERS, APPROVED = "borders-of-terms", "approvals"
 
 
@@ -38,6 +47,7 @@ class TermScope:
         self._world, self.base, self.parameters, self.checkers = world, base, parameters, checkers
         self.ids = [bytes.fromhex(node_id[2:]) for node_id in parameters["validators"]]
         self.seats = dict(zip(self.ids, parameters["weights"], strict=True))
+        # The term's validators get the first numbers, and all other nodes follow. `liars` are the Byzantine ones.
         self.numbers = {node_id: number for number, node_id in enumerate(dict.fromkeys((*self.ids, *world.ids)))}
         self.liars = {self.numbers[world.ids[liar]] for liar in world.liars}
         # The blocks that honest replicas have signed. A filler is on no disk once its term has ended.
@@ -64,6 +74,7 @@ class _Member:
 
     @property
     def disk(self) -> SimpleNamespace:
+        """The stored records, with the term's prefix (its label) removed from their keys."""
         label, records = self._replica.engine.instance.term.label, self._replica.disk.records
         return SimpleNamespace(records={key.rpartition(label)[2]: value for key, value in records.items()})
 
@@ -71,8 +82,9 @@ class _Member:
 class Changes(Checker):
     """Invariant: the chain passes from term to term by approved borders, and each term keeps the protocol's rules.
 
-    `proposed` holds the records that operators have made for this chain, with the base of the term that they end.
-    `scope_of(base, parameters)` makes a term's scope; quorums are majorities unless the protocol tolerates `lies`.
+    `proposed` maps the hash of each record that operators have made to that record and the base of the term that it
+    ends. `scope_of(base, parameters)` makes a term's scope. `model`, the protocol's class of parameters, determines the
+    size of a quorum.
     """
 
     def __init__(
@@ -87,17 +99,17 @@ class Changes(Checker):
         # Borders above which an honest validator has proposed or voted for a filler.
         self.filled: set[bytes] = set()
         self._agreed = Agreement()
-        self._of_chain = [self._agreed, FinalityKept(), Validity(), Innocence()]
+        self._of_chain = [self._agreed, FinalityKept(), Validity(), Innocence()]  # these span all terms
         # (place, record hash) -> signer -> the latest expiry that this replica has been shown.
         self._shown: dict[tuple[int, bytes], dict[bytes, int]] = {}
         # Records whose approvals have been complete and unexpired at an honest replica.
         self._due: set[bytes] = set()
-        self._heights: dict[int, int] = {}
+        self._heights: dict[int, int] = {}  # by place: the last final height that was checked
         # By place: the replica in the term of its latest instance.
         self._members: dict[int, _Member] = {}
 
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
-        """Return whether these are quorums of both sets, with every newcomer (TERM-11)."""
+        """Return whether the signers are quorums of both sets, and include every new validator (TERM-11)."""
         old, new = self.terms[record.number - 1].seats, dict(zip(record.validators, record.weights, strict=True))
         has_quorums = all(weigh(one, signers) >= quorum_under(self._model, sum(one.values())) for one in (old, new))
         return has_quorums and all(node_id in old or node_id in signers for node_id in new)
@@ -110,11 +122,11 @@ class Changes(Checker):
         running, member = cast(TermReplica, replica).running, self._members.get(replica.place)
         if member is None or member.engine is not running.engine:
             base = running.setup.chain.genesis
-            found = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
-            if found is None:
+            its_scope = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
+            if its_scope is None:
                 detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
                 raise Violation(BORDERS, detail, replica.number)
-            member = self._members[replica.place] = _Member(cast(TermReplica, replica), found)
+            member = self._members[replica.place] = _Member(cast(TermReplica, replica), its_scope)
             self._in_term(replica, "booted", running.setup.records)
         scope = member.world
         for checker in scope.checkers:
@@ -131,7 +143,7 @@ class Changes(Checker):
         if replica.honest and isinstance(message, Approvals) and message.record.hash in self.proposed:
             shown = self._shown.setdefault((replica.place, message.record.hash), {})
             shown.update({one.signer: max(one.expires, shown.get(one.signer, 0)) for one in message.signed})
-        elif not isinstance(event, Started):  # a restart may set the clock back
+        elif not isinstance(event, Started):  # a restart may set the clock back, which revives expired approvals
             return
         for key, (record, _) in self.proposed.items():
             if key in self._due:
@@ -142,7 +154,7 @@ class Changes(Checker):
 
     def said(self, replica: Replica, message: Message) -> None:
         inner = message.inner if isinstance(message, Enveloped) else message
-        # The outer engine also sends its own messages, and repeats old ones (TERM-27).
+        # Check only what the instance has just sent: the outer engine has own messages, and repeats old ones (TERM-27).
         if any(getattr(effect, "message", None) is inner for effect in _inner_effects(replica)):
             if author_of(inner) == replica.node_id and (header := replica.chain.header(block_of(inner))) is not None:
                 self._check_signed(replica, header)
@@ -154,10 +166,11 @@ class Changes(Checker):
         if parent is None or parent.number < base.number:
             return
         self._term_at(base.number + 1).signed[header.hash] = header
+        # The hash of this term's border if the block lies above it, otherwise None.
         border = {BORDER: parent.hash, FILLER: parent.mix_hash}.get(parent.nonce) if parent != base else None
         if border != (header.mix_hash if header.nonce == FILLER else None):
-            wrong = "lies above a border and is not its filler" if border else "is a filler without a border"
-            raise Violation(BORDERS, f"{replica.name} signs block {header.number}, which {wrong}", replica.number)
+            problem = "lies above a border and is not its filler" if border else "is a filler without a border"
+            raise Violation(BORDERS, f"{replica.name} signs block {header.number}, which {problem}", replica.number)
         if border:
             self.filled.add(border)
 
@@ -174,6 +187,7 @@ class Changes(Checker):
         """Check that an instance gets only its own term's messages and its own timers (TERM-7)."""
         running = cast(TermReplica, replica).running
         message, base = event.message if isinstance(event, Received) else None, running.setup.chain.genesis
+        # A message without an envelope, which names its term, belongs to term 0.
         is_foreign = message.term.base != base if isinstance(message, Enveloped) else base.number > 0
         for inner, effects in running.handled:
             is_passed = isinstance(inner, Received) and is_foreign
@@ -211,6 +225,7 @@ class Changes(Checker):
         header = replica.chain.header(effect.block_hash)
         if header is None or header.nonce != BORDER or header.parent_hash == self._term_at(header.number).base.hash:
             return
+        # The witness is the block that the votes are for: the border itself, or a filler above it.
         is_own = read_border(header, effect.certificate).witness == header
         if is_own and not replica.chain.certificate(header.parent_hash):
             detail = f"{replica.name} finalises border {header.number}; the block below it has no certificate"
@@ -227,7 +242,7 @@ class Changes(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         checked, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
         for ancestor in blocks_between(replica.chain, checked, block.number):
-            self._check_final(replica, ancestor, b"")
+            self._check_final(replica, ancestor, certificate=b"")
         self._check_final(replica, block, certificate)
 
     def _check_final(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -238,7 +253,7 @@ class Changes(Checker):
             raise Violation(BORDERS, f"{what} of term {self.terms.index(scope)} in another term", replica.number)
         for checker in self._of_chain:
             checker.finalized(replica, block, certificate)
-        inner = unlabelled(certificate)
+        inner = unlabelled(certificate)  # the protocol's own certificate, without the term's label
         if block.header.nonce == BORDER:
             inner = self._check_border(replica, block.header, certificate, scope)
         self._in_term(replica, "finalized", block, inner)
@@ -260,6 +275,7 @@ class Changes(Checker):
             raise Violation(APPROVED, f"{what} with too few approvals in its certificate", replica.number)
         if witness != header and (witness.nonce, witness.mix_hash) != (FILLER, header.hash):
             raise Violation(BORDERS, f"{what} by the certificate of another block", replica.number)
+        # `bears_liars` is False for a protocol that tolerates only crashes, whose quorum is a majority.
         Certificates(lies=self._model.bears_liars).check(
             cast(Replica, _Member(cast(TermReplica, replica), scope)), witness, inner
         )
