@@ -1,4 +1,10 @@
-"""Boundary-value tests of HotStuff-2: those of all committees, and the lock (spec/hotstuff.md)."""
+"""Boundary-value tests of HotStuff-2: those of all committees, and the lock (spec/hotstuff.md).
+
+The randomised tests call `ask` with a `Case`, which is one committee with its parameters. `expect(what, actual,
+expected)` raises a violation if the engine departs from the rule. A *word* is a signed message, and its `claim` the
+signature. `below` is the certificate that a proposal extends, or in a vote that certificate's view. The *lock* forbids
+votes for proposals that extend a lower certificate.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -20,13 +26,14 @@ from raclette.protocols.kit import Quorum, Word
 from raclette.protocols.kit.finalisation import extra_data
 from raclette.sim.harness.replica import feed
 
+# Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM = 126
 # Replica 0 is under test; the others are a quorum, and lead the views 1 to 3.
 _NODES = 4
 
 
 class _Others:
-    """The peers of one engine."""
+    """Scripted peers of the engine under test, which can sign for replicas 1 to 3."""
 
     def __init__(self, case: Case) -> None:
         self._ids, self._builder = case.ids, LightChain(CHAIN_ID, GENESIS)
@@ -44,9 +51,9 @@ class _Others:
 
     def propose(self, view: int, parent: Header, below: Quorum[Vote] | None) -> tuple[Block, bool]:
         """Deliver the proposal of a view's leader; return its block, and whether the engine votes."""
-        self._builder.submit(b"border %d" % view)
+        self._builder.submit(b"border %d" % view)  # any transaction, so that the block is not empty
         block = self._builder.build(parent, Draft(EPOCH_S, extra_data=extra_data(self._ids[view], view)))
-        self._builder.check(block)
+        self._builder.check(block)  # stores the block, so that later ones can extend it
         return block, self.show(view, self._signed(Proposal(view, block.header, below, block=block), view))
 
     def _signed(self, word: Word, sender: int) -> Any:
@@ -61,11 +68,12 @@ def ask(case: Case) -> None:
 
 def _ask_lock(others: _Others, random: Random) -> None:
     """Check that a replica is locked by a certificate that it has voted on, not by one that it has seen (HS-21)."""
-    first, _ = others.propose(1, GENESIS, None)
-    certificate = others.certificate(Vote(1, first.hash, 0))
+    first, _ = others.propose(1, GENESIS, below=None)
+    certificate = others.certificate(Vote(1, first.hash, below=0))
     is_locked, extends = random.chance(1, 2), random.chance(1, 3)
     if is_locked:
         others.propose(2, first.header, certificate)
+    # Replica 1 shows the certificate of view 1, and the TIMEOUTs of view 2, which take the engine into view 3.
     others.show(1, Standpoint(certificate, others.certificate(Timeout(2))))
     _, votes = others.propose(3, first.header, certificate) if extends else others.propose(3, GENESIS, None)
     what = f"a vote {'on' if extends else 'below'} a certificate that was {'voted on' if is_locked else 'only seen'}"

@@ -1,4 +1,13 @@
-"""Planted bugs of HotStuff-2: in the lock, the two-chain commit rule, quorums and timeouts."""
+"""Planted bugs of HotStuff-2: in the lock, the two-chain commit rule, quorums and timeouts.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. HS-n are rules of spec/hotstuff.md.
+
+A certificate's `word` is the vote that its quorum signed. `below` is the certificate that a proposal extends, or in a
+vote that certificate's view. A `Standpoint` reports a replica's highest certificate (`high`), and `Again` proposes a
+certified block once more. *Delta*, the assumed bound on message delays, scales the timeouts.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -16,6 +25,7 @@ from raclette.protocols.kit import Quorum, field_encodings
 from raclette.protocols.kit.messaging import Speaker
 from raclette.protocols.timeouts import Patience
 
+# The original functions, saved before any patch so that their replacements can call them.
 _on_quorum = HotStuffEngine.on_quorum
 _on_proposal = HotStuffEngine.on_proposal
 _on_standpoint = HotStuffEngine.on_standpoint
@@ -33,17 +43,20 @@ def _decide_with_gaps(self: HotStuffEngine) -> None:
         if block is None or top is None or block.number <= self.final.number:
             continue
         if block.hash in (top.hash, top.parent_hash):
+            # The proof includes the second block's header if that is a child of the first.
             self.finalize(block.hash, Decision(first, second, None if top.hash == block.hash else top))
             return
 
 
 def _proves_with_gaps(self: HotStuffEngine, proof: Decision) -> bytes:
+    """Return the block that a proof finalises, without checking the proof."""
     return proof.first.word.block_hash
 
 
-def _on_standpoint_without_lock(self: HotStuffEngine, told: Standpoint) -> None:
+def _on_standpoint_without_lock(self: HotStuffEngine, standpoint: Standpoint) -> None:
     """Ignore the highest certificate in the message that ends a failed view."""
-    _on_standpoint(self, replace(told, high=None) if self.teller else told)
+    # `teller` is the peer that delivered the current message.
+    _on_standpoint(self, replace(standpoint, high=None) if self.teller else standpoint)
 
 
 def _on_quorum_and_lose_lock(self: HotStuffEngine, quorum: Quorum[Any]) -> None:
@@ -54,18 +67,20 @@ def _on_quorum_and_lose_lock(self: HotStuffEngine, quorum: Quorum[Any]) -> None:
 
 
 def _any_number(committee: Committee, signers: Item, signatures: Item) -> Votes:
+    """Decode a bit field of signers and their joined signatures, without requiring a quorum."""
     bits = bytes_to_int(signers, size_max=(committee.size + 7) // 8)
     numbers = [number for number in range(committee.size) if bits >> number & 1]
     joined = as_bytes(signatures, SIGNATURE_BYTES * len(numbers))
     return tuple(
-        (number, joined[place * SIGNATURE_BYTES : (place + 1) * SIGNATURE_BYTES])
-        for place, number in enumerate(numbers)
+        (number, joined[index * SIGNATURE_BYTES : (index + 1) * SIGNATURE_BYTES])
+        for index, number in enumerate(numbers)
     )
 
 
 def _on_second_proposal(self: HotStuffEngine, proposal: Proposal) -> None:
     """Let the leader's last proposal replace its first."""
     _on_proposal(self, proposal)
+    # `_heard` holds the received messages by view, class and sender.
     self._heard[proposal.round][Proposal][self.leader(proposal.round)] = proposal
 
 
@@ -74,7 +89,7 @@ def _vote_again(self: HotStuffEngine, view: int, block_hash: bytes, below: int) 
     blocks = vars(self).setdefault("voted", {}).setdefault(view, set())
     if block_hash not in blocks:
         blocks.add(block_hash)
-        self._last.pop(Vote.kind, None)
+        self._last.pop(Vote.kind, None)  # forget the last own vote, which would forbid a second
     _vote(self, view, block_hash, below)
 
 
@@ -86,7 +101,7 @@ def _delta_since_certificate(self: HotStuffEngine) -> int:
 
 def _vote_unless_timed_out(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
     """Stop voting in a view after sending its TIMEOUT."""
-    gave_up = self.said(Timeout)
+    gave_up = self.said(Timeout)  # the last own TIMEOUT
     if gave_up is None or gave_up.round < view:
         _vote(self, view, block_hash, below)
 
@@ -101,7 +116,7 @@ _LOCK_ON_SIGHT = Swap(HotStuffEngine, "lock", property(lambda self: rank(self.hi
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "H1",
+        "H1",  # breaks HS-21
         "hotstuff",
         "safeNode does not check the lock",
         source="Bano et al., arXiv:2004.10617; nandatown #191",
@@ -109,7 +124,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "is_safe", lambda self, below: True),),
     ),
     mutant(
-        "H2",
+        "H2",  # breaks HS-40
         "hotstuff",
         "two certificates of non-consecutive views make a block final",
         source="relab/hotstuff #249 (found by Twins)",
@@ -120,7 +135,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H3",
+        "H3",  # breaks HS-20 and HS-30
         "hotstuff",
         "a replica that times out does not send its highest certificate",
         source="Bano et al., arXiv:2004.10617; relab/hotstuff #55",
@@ -128,7 +143,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "on_standpoint", _on_standpoint_without_lock),),
     ),
     mutant(
-        "H4",
+        "H4",  # breaks HS-8 and HS-20
         "hotstuff",
         "the highest certificate is lost in the second of two consecutive failed views",
         source="sei-protocol/sei-chain #3029",
@@ -136,7 +151,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "on_quorum", _on_quorum_and_lose_lock),),
     ),
     mutant(
-        "H5",
+        "H5",  # breaks HS-1
         "hotstuff",
         "a certificate is accepted with any number of signers",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
@@ -144,7 +159,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(field_encodings, "decode_votes", _any_number), Swap(Speaker, "_check_quorums", lambda *_: None)),
     ),
     mutant(
-        "H6",
+        "H6",  # breaks HS-13
         "hotstuff",
         "a replica votes again in a view in which it has voted (>= instead of >)",
         source="EspressoSystems/HotShot #3971",
@@ -155,7 +170,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H7",
+        "H7",  # breaks HS-33
         "hotstuff",
         "Delta is reset by the first certificate, so two consecutive views never succeed on a slow network",
         source="Yin et al., PODC 2019, 4.4 (liveness); timeouts that shrink step by step: onflow/flow-go #2564",
@@ -167,7 +182,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H8",
+        "H8",  # breaks HS-43
         "hotstuff",
         "a replica votes for a block that is not on its disk",
         source="Yin et al., PODC 2019, 4.4: a replica fetches a certificate's block from its signers",
@@ -175,7 +190,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "_vote_again", _vote_unrecorded),),
     ),
     mutant(
-        "H9",
+        "H9",  # breaks HS-50
         "hotstuff",
         "two conflicting votes only add to their author's penalty and do not convict it",
         source="Sheng et al., BFT Protocol Forensics, CCS 2021: evidence is there to exclude its author",
@@ -190,6 +205,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("pace", "liveness"),
         swaps=(
             _LOCK_ON_SIGHT,
+            # A withheld certificate no longer explains a lost view, and one late leader counts as f+1.
             Swap(HotStuffEngine, "excuses", lambda self, view: False),
             Swap(Patience, "confirms_delay", lambda self, leader: True),
         ),

@@ -1,4 +1,12 @@
-"""Invariants of HotStuff-2 beyond those of the kit (Malkhi and Nayak 2023, section 4)."""
+"""Invariants of HotStuff-2 beyond the general ones of `kit.lab` (Malkhi and Nayak 2023, section 4).
+
+The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
+replica. A `Violation` takes the name of the broken invariant first. HS-n are rules of spec/hotstuff.md.
+
+A `round` is a view, and a certificate's `word` is the vote that its quorum signed. `below` is the certificate that a
+proposal extends, or in a vote that certificate's view. A `Standpoint` reports a replica's highest certificate (`high`),
+and `Again` proposes a certified block once more.
+"""
 
 from raclette.chain.header import Header
 from raclette.engine.effects import Effect
@@ -29,19 +37,22 @@ class Locks(Checker):
     """
 
     def __init__(self) -> None:
-        # Its last vote counts after a crash, too; what was only shown does not.
+        # Replica number -> its last vote, which binds it across crashes.
         self._voted: dict[int, Vote] = {}
+        # (replica number, count of its starts) -> highest view of a certificate in a received `Standpoint`. A replica
+        # may forget those in a crash.
         self._shown: dict[tuple[int, int], int] = {}
+        # (replica number, kind, view) of checked proposals. A retransmission may show an outdated certificate.
         self._proposed: set[tuple[int, str, int]] = set()
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, Standpoint):
             certificate = message.high
         elif isinstance(message, Proposal | Again):
-            place = replica.number, message.kind, message.round
-            if place in self._proposed:
+            key = replica.number, message.kind, message.round
+            if key in self._proposed:
                 return
-            self._proposed.add(place)
+            self._proposed.add(key)
             certificate = message.below
         else:
             return
@@ -53,11 +64,11 @@ class Locks(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if replica.honest:
-            self._judge(replica, replica.engine.said(Vote))
-            told = event.message if isinstance(event, Received) else None
-            if isinstance(told, Standpoint) and told.high is not None:
-                place = replica.number, replica.boots
-                self._shown[place] = max(told.high.word.round, self._shown.get(place, 0))
+            self._judge(replica, replica.engine.said(Vote))  # the last vote that the engine signed
+            message = event.message if isinstance(event, Received) else None
+            if isinstance(message, Standpoint) and message.high is not None:
+                key = replica.number, replica.boots
+                self._shown[key] = max(message.high.word.round, self._shown.get(key, 0))
 
     def _judge(self, replica: Replica, vote: Vote | None) -> None:
         """Check the replica's last vote, read from its engine: a leader of consecutive views does not send it."""
@@ -75,6 +86,7 @@ class Recorded(Checker):
 
     def said(self, replica: Replica, message: Message) -> None:
         block = replica.chain.block(message.block_hash) if isinstance(message, Vote) else None
+        # `height` is that of the last final block; blocks above it are stored under the key prefix `BODY`.
         if block is not None and block.number > replica.height and BODY + block.hash not in replica.disk.records:
             detail = f"{replica.name} votes for block {block.number}, which is not on its disk"
             raise Violation("unrecorded-vote", detail, replica.number)
