@@ -1,1 +1,1 @@
-"""Test tools for `mysticeti`, such as its adversary, invariants and planted bugs. A node never imports them."""
+"""Test tools for `mysticeti`, such as its invariants and planted bugs. A node never imports them."""

@@ -1,4 +1,10 @@
-"""Hunt adapter for Mysticeti."""
+"""Adapter that describes Mysticeti to the hunt: its messages, parameters, invariants and time limits.
+
+The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
+simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
+transactions. The parameter `patience_ms` is the timeout for a round's leaders, and a *hop* is one message delay. The
+base class `Kit` supplies the adversary and the general invariants.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -10,10 +16,11 @@ from raclette.protocols.kit.lab.adapter import Kit
 from raclette.protocols.mysticeti.lab.invariants import Slots
 from raclette.sim.harness.world import Checker, EngineWorld
 
-# A healed world is settled when so many leaders in a row have been waited for.
+# A healed world must settle within this many timeouts for leaders.
 LEADERS_TO_SETTLE = 60
-# Bound of a payment's latency: rounds where all are online, rounds more for each faulty member, and hops in a round.
+# For a payment's latency limit: its rounds if all are online, extra rounds per offline member, and hops per round.
 ROUNDS_OF_PAYMENT, ROUNDS_OF_FAULT, HOPS_OF_ROUND = 4, 4, 4
+# Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
     "leaders": (1, 3, 5),
@@ -28,11 +35,12 @@ class Mysticeti(Kit):
     """The hunt's adapter for Mysticeti."""
 
     protocol = "mysticeti"
+    # The kinds of messages that the network may lose selectively; `phases` are those that belong to a round.
     kinds = ("vertex", "seal", "want", "settled", "standing", "sync")
     phases = ("vertex", "seal")
     odd_values = ODD_VALUES
-    may_be_clocked = False
-    recovery_outages = 0
+    may_be_clocked = False  # rounds advance by messages, not in fixed time slots
+    recovery_outages = 0  # a longer outage earns no extra time for recovery
 
     def checkers(self) -> list[Checker]:
         return [*super().checkers(), Slots()]
@@ -46,21 +54,22 @@ class Mysticeti(Kit):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
-        given: dict[str, Any] = {"patience_ms": random.choice((50, 250))}
+        """Draw short timeouts for a run of whole nodes; unless `plain`, vary further parameters too."""
+        parameters: dict[str, Any] = {"patience_ms": random.choice((50, 250))}
         if not plain:
-            given |= {
+            parameters |= {
                 "leaders": random.choice((1, 2, 4)),
                 "pace_ms": random.choice((0, 20, 100)),
                 "depth": random.choice((8, 32)),
                 "repeat_ms": random.choice((20, 250)),
             }
-        return given
+        return parameters
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """Return the latency limit (`steady.Paced`), chosen as about twice what honest replicas need.
+        """Return a payment's latency limit under constant delays, chosen as about twice what honest replicas need.
 
-        A transaction waits for its proposer's turn, which may follow those of faulty members, and a round for its
-        leaders.
+        Replicas take turns to propose an account's transactions, so a payment may wait out the turns of offline
+        members. Each round may also wait for its leaders until the timeout.
         """
         rounds = ROUNDS_OF_PAYMENT + ROUNDS_OF_FAULT * len(conditions.offline)
         return rounds * (HOPS_OF_ROUND * conditions.hop_ms + self.unit_ms(conditions.parameters))
@@ -69,6 +78,7 @@ class Mysticeti(Kit):
         return int(drawn["patience_ms"])
 
     def patience_ms(self, world: EngineWorld) -> int:
+        """Return the time within which a healed world must settle."""
         return LEADERS_TO_SETTLE * self.unit_ms(world.parameters) + 2_000
 
 

@@ -1,4 +1,12 @@
-"""Planted bugs of Mysticeti: incomplete graphs, state lost in restarts, and wrong commit rules."""
+"""Planted bugs of Mysticeti: incomplete graphs, state lost in restarts, and wrong commit rules.
+
+Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
+`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
+published. MYS-n are rules of spec/mysticeti.md.
+
+Each replica signs one *vertex* of the graph per round. A *slot* is one leader's position in a round. Its `Verdict`
+names the committed vertex, or None to skip it. A later committed vertex, the *anchor*, decides slots that stayed open.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,6 +23,7 @@ from raclette.protocols.mysticeti.order import Order
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.vertex_requests import Intake
 
+# The original functions, saved before any patch so that their replacements can call them.
 _init = Committee.__init__
 _restore = Speaker._restore
 
@@ -26,19 +35,19 @@ def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = 
 
 def _restore_without_own(self: Speaker, key: bytes, value: bytes) -> None:
     """Restore all records except the replica's own last vertex."""
-    if key != SAID + Vertex.kind.encode():
+    if key != SAID + Vertex.kind.encode():  # `SAID` prefixes the key of the last own message of each kind
         _restore(self, key, value)
 
 
 def _spoke_as_recorded(self: MysticetiEngine) -> int:
     """Return the last round on disk, ignoring own vertices that peers present."""
-    last = self.said(Vertex)
+    last = self.said(Vertex)  # the last vertex that this replica signed
     return last.round if last is not None else 0
 
 
 def _recollect_nothing(self: Order) -> None:
     """Forget what was ordered, so that a restart orders the whole graph again."""
-    self.missing, self.done = (), set()
+    self.missing, self.done = (), set()  # no vertices to fetch, and none ordered
 
 
 def _skip_early(self: Committer, anchor: Ref, slot: Slot) -> Verdict:
@@ -53,7 +62,7 @@ def _pass_over(self: Committer, slot: Slot, slots: Any, verdicts: Mapping[Slot, 
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "G1",
+        "G1",  # breaks MYS-2 and MYS-44
         "mysticeti",
         "a restarted replica loses its last vertex and equivocates in that round",
         source="MystenLabs/narwhal #115; MystenLabs/sui #18009",
@@ -64,7 +73,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "G2",
+        "G2",  # breaks MYS-40
         "mysticeti",
         "a restarted replica orders vertices again that were already ordered",
         source="MystenLabs/sui #5850",
@@ -72,7 +81,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Order, "recollect", _recollect_nothing),),
     ),
     mutant(
-        "G3",
+        "G3",  # breaks MYS-13
         "mysticeti",
         "a vertex enters the graph before the vertices that it refers to",
         source="MystenLabs/sui #5173",
@@ -80,7 +89,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Graph, "missing", lambda self, vertex: []),),
     ),
     mutant(
-        "G4",
+        "G4",  # breaks MYS-23
         "mysticeti",
         "no indirect decision: a leader's vertex certified below a later one is skipped unless a quorum certifies it",
         source="Babel et al. 2024, section 3: the indirect decision rule",
@@ -88,7 +97,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Committer, "_seen_from", _skip_early),),
     ),
     mutant(
-        "G5",
+        "G5",  # breaks MYS-24
         "mysticeti",
         "an undecided slot does not block later slots",
         source="Babel et al. 2024, section 3: slots are taken in order",
@@ -96,7 +105,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Committer, "_by_anchor", _pass_over),),
     ),
     mutant(
-        "G6",
+        "G6",  # breaks MYS-1
         "mysticeti",
         "a quorum is f+1 replicas",
         source="Bano et al., Twins, arXiv:2004.10617 (planted there)",
@@ -104,7 +113,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Committee, "__init__", _quorum_of_f_and_1),),
     ),
     mutant(
-        "G7",
+        "G7",  # breaks MYS-16
         "mysticeti",
         "replicas keep proposing vertices although there is nothing to order",
         source="ava-labs/avalanchego #7",
@@ -112,11 +121,11 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Pace, "is_busy", lambda self: True),),
     ),
     mutant(
-        "G8",
+        "G8",  # breaks MYS-13
         "mysticeti",
         "a missing vertex is requested only from the first replica that refers to it",
         source="MystenLabs/sui #16256",
         invariants=(*PROGRESS, "pace"),
-        swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),
+        swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),  # the teller is the peer that sent a vertex
     ),
 )

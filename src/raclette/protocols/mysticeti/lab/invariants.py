@@ -2,6 +2,10 @@
 
 The rule is taken from the paper alone (Babel et al. 2024, section 3). Of the engine it reads only the parameters and
 the vertices that it holds, and walks their parents itself.
+
+Each replica signs one *vertex* per round, whose parents are references (`Ref`) to earlier ones. A vertex *certifies*
+one of two rounds before if a quorum of its parents refer to that. A *slot* is one leader's position in a round. MYS-n
+are rules of spec/mysticeti.md.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,7 +20,7 @@ from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # Rounds from a leader to the vertices that certify it, and to the first slot that may decide it indirectly.
 WAVE, ANCHOR = 2, 3
-# MYS-31: a header names its slot as round * RANKS + rank.
+# MYS-31: after the leader's node id, a header's extra data names its slot as round * RANKS + rank.
 RANKS = 256
 
 
@@ -37,11 +41,16 @@ class Slots(Checker):
     """Invariant: no committed leader vertex is skipped; its history is ordered before later leaders' blocks."""
 
     def __init__(self) -> None:
+        # The height and slot of the last checked block, and the transactions of all blocks up to it.
         self._height = 0
         self._last = Slot(0, 0)
         self._brought: set[bytes] = set()
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        """Check the slots between the previous final block's and this one's, which have made no block.
+
+        A committed vertex may lack a block only if all transactions in its history were final already.
+        """
         if block.number != max(self._height, replica.chain.genesis.number) + 1:
             return  # already checked at another replica
         slot = Slot(*divmod(int.from_bytes(block.header.extra_data[NODE_ID_BYTES:], "big"), RANKS))
@@ -70,11 +79,11 @@ class Rule:
         for digest, vertex in self._vertices.items():
             if vertex.round >= first:
                 rounds.setdefault(vertex.round, []).append(Ref(vertex.round, self._numbers[vertex.sender], digest))
-        found: dict[Slot, Verdict | None] = {}
+        verdicts: dict[Slot, Verdict | None] = {}
         for round in range(max(rounds, default=0) - WAVE, max(first, 1) - 1, -1):
             for rank, author in reversed(list(enumerate(self._leaders(round)))):
-                found[Slot(round, rank)] = self._decide(rounds, round, author, found)
-        return found
+                verdicts[Slot(round, rank)] = self._decide(rounds, round, author, verdicts)
+        return verdicts
 
     def cargo(self, chosen: Ref) -> Iterator[bytes]:
         """Yield the transactions in a vertex's history, within `depth` rounds."""
@@ -85,13 +94,16 @@ class Rule:
     def _decide(
         self, rounds: Mapping[int, list[Ref]], round: int, author: int, later: Mapping[Slot, Verdict | None]
     ) -> Verdict | None:
-        without = [
+        """Decide the slot of `author` in `round`, given the verdicts of all `later` slots; None if it stays open."""
+        # MYS-22: skip the slot if a quorum of the next round refers to no vertex of the leader.
+        non_supporters = [
             ref.author
             for ref in rounds.get(round + 1, ())
             if (round, author) not in {(one.round, one.author) for one in self._below(ref)}
         ]
-        if is_quorum(self._world, without):
+        if is_quorum(self._world, non_supporters):
             return Verdict(None)
+        # MYS-21: commit a vertex that a quorum certifies. An equivocating leader has several.
         certifiers = {
             proposal: [ref for ref in rounds.get(round + WAVE, ()) if self._certifies(ref, proposal)]
             for proposal in rounds.get(round, ())
@@ -100,12 +112,14 @@ class Rule:
         for proposal, refs in certifiers.items():
             if is_quorum(self._world, [ref.author for ref in refs]):
                 return Verdict(proposal)
-        speaks = [slot for slot in sorted(later) if slot.round >= round + ANCHOR and later[slot] != Verdict(None)]
-        anchor = later[speaks[0]] if speaks else None
+        # MYS-23: otherwise the first unskipped slot from `ANCHOR` rounds later decides, once it is committed itself. A
+        # vertex is then committed if one of its certifiers is in that anchor's history.
+        unskipped = [slot for slot in sorted(later) if slot.round >= round + ANCHOR and later[slot] != Verdict(None)]
+        anchor = later[unskipped[0]] if unskipped else None
         if anchor is None or anchor.chosen is None:
             return None
-        below = self._history(anchor.chosen, round + WAVE)
-        return Verdict(next((one for one, refs in certifiers.items() if not below.isdisjoint(refs)), None))
+        history = self._history(anchor.chosen, round + WAVE)
+        return Verdict(next((one for one, refs in certifiers.items() if not history.isdisjoint(refs)), None))
 
     def _certifies(self, witness: Ref, proposal: Ref) -> bool:
         between = [ref for ref in self._below(witness) if ref.round == proposal.round + 1 and self._holds(ref)]
@@ -113,13 +127,13 @@ class Rule:
 
     def _history(self, top: Ref, lowest: int) -> set[Ref]:
         """Return `top` and its ancestors from round `lowest` on, as far as the replica holds them."""
-        found, unvisited = {top}, [top]
+        reached, unvisited = {top}, [top]
         while unvisited:
             for ref in self._below(unvisited.pop()):
-                if ref.round >= lowest and ref not in found and self._holds(ref):
-                    found.add(ref)
+                if ref.round >= lowest and ref not in reached and self._holds(ref):
+                    reached.add(ref)
                     unvisited.append(ref)
-        return found
+        return reached
 
     def _holds(self, ref: Ref) -> bool:
         vertex = self._vertices.get(ref.digest)
@@ -129,7 +143,7 @@ class Rule:
         return self._vertices[ref.digest].parents
 
     def _leaders(self, round: int) -> list[int]:
-        """Return a round's leaders, rotating by seats, each replica at most once."""
+        """Return a round's leaders, each at most once. `turns` lists each replica once per unit of voting weight."""
         turns = turns_of(weights_of(self._world), alternate=self._parameters.alternate)
         first = round % len(turns)
         return list(dict.fromkeys(turns[first:] + turns[:first]))[: self._parameters.leaders]
