@@ -1,4 +1,10 @@
-"""Hunt adapter for protocols built on the kit; lies and invariants are derived from the message declarations."""
+"""Adapter that describes to the hunt any protocol built on the *kit*, the base classes for writing protocols.
+
+The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
+simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
+transactions. A *liar* is a Byzantine replica. A protocol is *clocked* if its rounds are fixed time *slots*. The base
+class `Plain` learns the protocol's messages and its unit of time (`unit_ms`) from a fault-free run.
+"""
 
 from raclette.protocols.kit.lab.adversary import KitAdversary
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
@@ -9,7 +15,7 @@ from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation
 
-# Length of the idle period in time units, and rounds already under way that may still complete in it.
+# Length of the idle period in multiples of `unit_ms`, and the rounds already under way that may still end in it.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8
 
 
@@ -18,11 +24,13 @@ class Kit(Plain):
 
     adversary = KitAdversary
     quorums: type[Quorums] = Quorums
-    # The cap of `Replica.adapt` doubles for each f+1 rounds that live leaders lose, whatever the cause. A round may
-    # then last for 1/(f+1) of the outage, and recovery takes the round under way and those of f absent leaders.
+    # Extra time for recovery after an outage, in multiples of its length. The cap of the kit's adaptive timeout doubles
+    # for each f+1 rounds that live leaders lose, so a round may then last for 1/(f+1) of the outage. Recovery takes the
+    # round under way and those of f absent leaders.
     recovery_outages = 2
 
     def checkers(self) -> list[Checker]:
+        # `OneWord` forbids equivocation. Lemmas are checks that the protocol's author derives from its safety proof.
         general = [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]
         return [*general, *lemma_checkers(self.protocol)]
 
@@ -30,12 +38,13 @@ class Kit(Plain):
         """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""
         lying = any(replica.up and not replica.honest for replica in world.instances)
         if lying:
+            # `excuse` records for the hunt's report why a check is skipped.
             world.excuse("livelock: rounds without payments are not counted beside liars")
         if lying or world.parameters.get("idle_interval_ms"):
             return
-        signed = SignedRounds(self.round_of)
+        signed = SignedRounds(self.round_of)  # the keys of its `first` are the rounds signed in from now on
         world.checkers.append(signed)
-        slots = slots_of(self.protocol)
+        slots = slots_of(self.protocol)  # None unless the protocol is clocked
         if slots is not None:
             _check_idle_slots(world, slots, signed)
             return

@@ -1,4 +1,14 @@
-"""Byzantine behaviours for any protocol built on the kit, driven by the declared fields of its messages."""
+"""Byzantine behaviours for any protocol built on the kit, driven by the declared fields of its messages.
+
+The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
+and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
+`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+
+The *kit* is the set of base classes for writing protocols. A `Word` is a signed message of a round, and its `claim` is
+(author, digest, signature). A `BlockWord` proposes a block. A `Note` is an unsigned message or nested record. A
+`Quorum` is a certificate: one word with many signatures. `told(cls)` names a class's encoded fields, and
+`hashes_of(cls)` its hashes.
+"""
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -22,7 +32,9 @@ from raclette.sim.harness.adversary import FAR, Adversary, Position
 class KitAdversary(Adversary[None]):
     """Adversary that records the certificates that it sees and reuses them in its lies."""
 
+    # Names of the lies; the empty tuple lets each replace any kind of message that belongs to a round.
     LIES = dict.fromkeys((*Adversary.LIES, "both", "outdated", "alone", "omit", "add"), ())
+    # Forgeries that fail the receiver's checks of format and signatures; those in `ACCEPTED` reach its engine.
     REFUSED = ("too-few", "self-signed-certificate", "relabelled-certificate", "word-in-anothers-name")
     # Also refused, and drawn only in protocols whose messages carry signed words.
     REFUSED_INNER = ("inner-word-in-anothers-name", "altered-inner-word")
@@ -45,7 +57,7 @@ class KitAdversary(Adversary[None]):
         return self.replica.node_id in self.replica.engine.committee.numbers
 
     def overhear(self, message: Message) -> None:
-        if any(word.sender for word in carried_by(message)):
+        if any(word.sender for word in carried_by(message)):  # a nested word has a sender only if it is signed
             self._carriers.append(message)
         quorums = list(quorums_in(message))
         if quorums and isinstance(message, Note):
@@ -55,14 +67,14 @@ class KitAdversary(Adversary[None]):
         for word in (message, *(quorum.word for quorum in quorums)):
             for value in _fields(word).values():
                 if isinstance(value, bytes) and len(value) == HASH_BYTES:
-                    self.note_hash(0, value)
+                    self.note_hash(0, value)  # all hashes are filed under height 0
 
     def _known(self, like: Quorum[Any]) -> list[Quorum[Any]]:
         """Return the recorded certificates of the same message class."""
         return list(self._quorums.get(type(like.word), {}).values())
 
     def position_of(self, message: Any) -> Position:
-        return Position(message.kind, getattr(message, "round", 0), 0)
+        return Position(message.kind, view=getattr(message, "round", 0), height=0)
 
     def signed(self, message: Message) -> Any:
         engine = self.replica.engine
@@ -72,7 +84,7 @@ class KitAdversary(Adversary[None]):
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
         self.overhear(message)
-        if name == "both":
+        if name == "both":  # equivocate: the message, and a mutated copy with a valid signature
             return (message, *super().lies("relabel", message))
         make = {"outdated": self._outdated, "alone": self._alone, "omit": self._omit, "add": self._add}.get(name)
         if make is None:
@@ -81,17 +93,17 @@ class KitAdversary(Adversary[None]):
 
     def _outdated(self, message: Any) -> Any:
         """Replace certificates by older ones, and move a proposed block onto the older certified block."""
-        places: dict[bytes, bytes] = {}
+        older_block: dict[bytes, bytes] = {}  # block of each replaced certificate -> block of its replacement
 
         def older(quorum: Quorum[Any]) -> Quorum[Any]:
-            before = [known for known in self._known(quorum) if known.word.round < quorum.word.round]
-            other = self.random.choice(before) if before else quorum
-            places[_block_of(quorum)] = _block_of(other)
+            earlier = [known for known in self._known(quorum) if known.word.round < quorum.word.round]
+            other = self.random.choice(earlier) if earlier else quorum
+            older_block[_block_of(quorum)] = _block_of(other)
             return other
 
         lie = _with_quorums(message, older)
         block = lie.block if isinstance(lie, BlockWord) else None
-        if block is None or (parent := self.replica.chain.header(places.get(block.parent_hash, b""))) is None:
+        if block is None or (parent := self.replica.chain.header(older_block.get(block.parent_hash, b""))) is None:
             return lie
         header = moved(block.header, parent, block.transactions)
         return replace(lie, header=header, block=Block(header, block.transactions))
@@ -113,18 +125,19 @@ class KitAdversary(Adversary[None]):
         """Leave one item out of each list."""
         for name, items in _fields(message).items():
             if isinstance(items, tuple) and items:
-                gone = self.random.below(len(items))
-                message = replace(message, **{name: (*items[:gone], *items[gone + 1 :])})
+                index = self.random.below(len(items))
+                message = replace(message, **{name: (*items[:index], *items[index + 1 :])})
         return message
 
     def _add(self, message: Any) -> Any:
-        """Add to each list of records one that refers to nothing; in front, where sorted lists have older items."""
+        """Add an invented record to each list of records. It goes in front, where sorted lists have older items."""
         for name, items in _fields(message).items():
             if isinstance(items, tuple) and items and isinstance(items[0], Note):
                 message = replace(message, **{name: (_strange(items[0], self.random), *items)})
         return message
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        """Return the fields that `mutate` may change, each with the values that can replace it; numbers need none."""
         return {
             name: self._known(value) if isinstance(value, Quorum) else self.hashes() if isinstance(value, bytes) else ()
             for name, value in _fields(message).items()
@@ -135,10 +148,10 @@ class KitAdversary(Adversary[None]):
 
     def with_other_proof(self, message: Message) -> Message | None:
         """Replace one certificate in an own or unsigned message by another known one."""
-        shown = [(name, value) for name, value in _fields(message).items() if isinstance(value, Quorum)]
-        if not shown or (isinstance(message, Word) and not self.is_own(message)):
+        certificates = [(name, value) for name, value in _fields(message).items() if isinstance(value, Quorum)]
+        if not certificates or (isinstance(message, Word) and not self.is_own(message)):
             return None
-        name, quorum = self.random.choice(shown)
+        name, quorum = self.random.choice(certificates)
         return self.changed(message, **{name: self.random.choice(known)}) if (known := self._known(quorum)) else None
 
     # --- additional messages ------------------------------------------------------------------------------------------
@@ -148,6 +161,7 @@ class KitAdversary(Adversary[None]):
         return (*names, *self.REFUSED_INNER) if names and refused and self._carriers else names
 
     def forge(self, name: str) -> Any:
+        """Make the forgery `name`; return None if the material for it has not been seen yet."""
         engine, random = self.replica.engine, self.random
         match name:
             case "word-of-another-round":
@@ -156,7 +170,7 @@ class KitAdversary(Adversary[None]):
                 word, others = self.junk(), [other for other in engine.committee.ids if other != engine.node_id]
                 if isinstance(word, Word) and others:
                     return replace(word, claim=word.claim._replace(author=random.choice(others)))
-            case "boast":
+            case "boast":  # a status message, `Standing`, that overstates this replica's round and final height
                 far = random.choice((1, 10, FAR))
                 return Standing(engine.round + far, engine.final.number + far)
             case _ if name in self.REFUSED_INNER:
@@ -189,8 +203,10 @@ class KitAdversary(Adversary[None]):
         return quorum
 
     def junk(self) -> Any:
-        here, random = self.replica.engine.round, self.random
-        round = random.choice((here, here + 1 + random.below(100), 1 + random.below(FAR)))
+        """Return a well-formed but useless message, for spam. `FAR` is a number beyond any honest one."""
+        current, random = self.replica.engine.round, self.random
+        round = random.choice((current, current + 1 + random.below(100), 1 + random.below(FAR)))
+        # Only words whose fields are the round and hashes can be invented without knowing the protocol.
         plain = [kind for kind in self._words if len(told(kind)) == 1 + len(hashes_of(kind))]
         if not self.has_vote or not plain or random.chance(1, 4):
             return Standing(round, round)
@@ -215,8 +231,9 @@ def _strange(item: Any, random: Random) -> Any:
 
 
 def _block_of(quorum: Quorum[Any]) -> bytes:
-    about = hashes_of(type(quorum.word))
-    return getattr(quorum.word, about[0]) if about else b""
+    """Return the certified block's hash, taken to be the word's first hash field; empty if it has none."""
+    hash_fields = hashes_of(type(quorum.word))
+    return getattr(quorum.word, hash_fields[0]) if hash_fields else b""
 
 
 def _with_quorums(thing: Any, change: Callable[[Quorum[Any]], Quorum[Any]]) -> Any:

@@ -1,4 +1,9 @@
-"""The record of the words that each replica holds, which answers the questions of lemmas about a final block."""
+"""The record of the words that each replica holds, which answers the questions of lemmas about a final block.
+
+A *lemma* is a step of a protocol's safety proof, written as a check for simulations. A *word* is a signed message, and
+its `claim` is (author, digest, signature). A `Quorum` is one word with many claims, and a `Note` an unsigned message.
+`inner_values` returns those fields of a message that may hold further words.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -37,6 +42,7 @@ class ReceivedWords:
                 self.add(item)
 
     def _add_signed(self, word: Word, claims: Iterable[Claim]) -> None:
+        """Record one copy of the word for each new signature, and then the words nested in it."""
         known = self._by_round.get(word.round, {})
         new = {one: word if one == word.claim else replace(word, claim=one) for one in claims if one not in known}
         if new:
@@ -50,7 +56,10 @@ class ReceivedWords:
 
 
 class RecordedFinalBlock(FinalBlock):
-    """A final block, which adds its answers to those of the history."""
+    """The `FinalBlock` that a lemma gets when the replica with the node id `replica` finalises a block.
+
+    While a failure is being explained, each query logs its result in `history.answers`.
+    """
 
     def __init__(self, header: Header, replica: bytes, words: ReceivedWords, history: RecordedHistory) -> None:
         self.header, self.block_hash, self.round = header, header.hash, history.round_of(header)
@@ -60,17 +69,19 @@ class RecordedFinalBlock(FinalBlock):
     def received(
         self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
     ) -> list[WordT]:
-        chosen = self._history.declared(kinds)
-        found = [word for word in self._words.of_round(fields.get("round")) if type(word) in chosen]
-        return self._history.select("received", found, kinds, where, fields)
+        """Return the replica's words of these classes (default: all) that have these `fields` and satisfy `where`."""
+        classes = self._history.declared(kinds)
+        candidates = [word for word in self._words.of_round(fields.get("round")) if type(word) in classes]
+        return self._history.select("received", candidates, kinds, where, fields)
 
     def has_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
+        """Return whether the signers of one statement among the words have a quorum, or `seats`, of voting weight."""
         history = self._history
         senders: dict[bytes, set[bytes]] = {}
         for word in words:
             senders.setdefault(word.claim.digest, set()).add(word.sender)
-        most = max(map(history.weigh, senders.values()), default=0)
+        heaviest = max(map(history.weigh, senders.values()), default=0)
         needed = history.committee.quorum if seats is None else seats
         if history.answers is not None:
-            history.answers.append(f"has_quorum: equal words of {most} seats, {needed} needed")
-        return most >= needed
+            history.answers.append(f"has_quorum: equal words of {heaviest} seats, {needed} needed")
+        return heaviest >= needed

@@ -1,4 +1,9 @@
-"""Forensics for protocols built on the kit: finds authors of two messages that the protocol calls contradictory."""
+"""Forensics for protocols built on the kit: finds authors of two messages that the protocol calls contradictory.
+
+The simulator's checker `accountability` passes a run's messages to `hear` and its finality certificates to `certified`.
+After a fork it asks whether the culprits own enough *seats* (units of voting weight). The *kit* is the set of base
+classes for writing protocols, and `Replica` is its engine. A *word* is a signed message.
+"""
 
 from collections.abc import Iterator
 from itertools import combinations, pairwise
@@ -24,7 +29,7 @@ class KitForensics:
 
     def __init__(self, engine: Replica) -> None:
         self._engine = engine
-        # Author -> (kind, round) -> digest -> what it said.
+        # Author -> (kind, round) -> signed digest -> word.
         self._said: dict[bytes, dict[tuple[str, int], dict[bytes, Word]]] = {}
 
     def hear(self, content: Any) -> None:
@@ -40,11 +45,11 @@ class KitForensics:
             return  # another checker reports invalid certificates
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify evidence by the protocol's rules."""
+        """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
         return (check_evidence(self._engine, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """Return the authors of contradictory messages, in one round or in successive ones."""
+        """Describe, by node id, the offence of each author whose words contradict in one round or successive ones."""
         guilty: dict[bytes, str] = {}
         for author in sorted(self._said):
             for first, second in _beside(self._said[author]):
@@ -59,35 +64,36 @@ class KitForensics:
 
     def _note(self, message: Any) -> None:
         for word in words_in(message):
-            said = self._said.setdefault(word.sender, {}).setdefault((word.kind, word.round), {})
-            if said.get(word.claim.digest) is message:
+            by_digest = self._said.setdefault(word.sender, {}).setdefault((word.kind, word.round), {})
+            if by_digest.get(word.claim.digest) is message:
                 return  # recorded for another receiver, which shares the decoded message
-            said.setdefault(word.claim.digest, word)
+            by_digest.setdefault(word.claim.digest, word)
 
 
-def _beside(said: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
-    """Yield all pairs within a round, and consecutive pairs of each kind in round order."""
-    words = sorted((word for place in said.values() for word in place.values()), key=lambda word: word.round)
+def _beside(signed: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
+    """Yield the pairs of one author's words to compare: all within a round, and consecutive ones of each kind."""
+    words = sorted((word for group in signed.values() for word in group.values()), key=lambda word: word.round)
     rounds: dict[int, list[Word]] = {}
     kinds: dict[str, list[Word]] = {}
     for word in words:
         rounds.setdefault(word.round, []).append(word)
         kinds.setdefault(word.kind, []).append(word)
-    for together in rounds.values():
-        yield from combinations(together, 2)
-    for line in kinds.values():
-        yield from pairwise(line)
+    for same_round in rounds.values():
+        yield from combinations(same_round, 2)
+    for same_kind in kinds.values():
+        yield from pairwise(same_kind)
 
 
 def make_judge(genesis: Genesis) -> KitForensics | None:
     """Return the forensics of a protocol built on the kit, otherwise None. Raises ConfigError."""
+    # The engine never runs, so an empty chain and a dummy key suffice.
     node_id = bytes(32)
     setup = EngineSetup(
         genesis.protocol_parameters,
         LightChain(genesis.chain_id),
         IdealSignatures(b"nobody").signer(node_id),
-        node_id[:20],
-        {},
+        beneficiary=node_id[:20],
+        records={},
         active=False,
     )
     engine = find_protocol(genesis.protocol).make(setup)

@@ -1,6 +1,10 @@
-"""Invariants of protocols built on the kit: honest replicas use only valid quorums.
+"""Invariants of protocols built on the *kit* (the base classes for protocols): honest replicas use valid quorums.
 
-Quorums are located and counted independently of the engine.
+A `Word` is a signed message, and a `BlockWord` one that proposes a block. A `Claim` is (author, digest, signature), and
+a `Quorum` is one word with the claims of its voters. Quorums are located and counted independently of the engine.
+
+The simulator calls a checker's `said` for each message that an honest replica sends, and `after` for each event of any
+replica. A `Violation` takes the name of the broken invariant first.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -20,14 +24,14 @@ from raclette.sim.harness.quorum_rules import require_signers, signers_of, weigh
 from raclette.sim.harness.seats import quorum_under
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-# What a message carries that holds no quorum.
+# Types that cannot contain a quorum, at which the search stops.
 _PLAIN = (bytes, int, str, type(None), Claim, Header, Block)
 
 
 def shown_quorums(thing: object) -> Iterator[Quorum[Any]]:
-    """Yield all quorums in a message or proof, whatever its fields are declared to hold.
+    """Yield all quorums in a message or proof, by walking the actual values of its fields.
 
-    The engines' own search, which selects the signatures to verify, relies on those declarations.
+    The engine finds the signatures to verify by the fields' declared types, so it could miss a quorum that this finds.
     """
     if isinstance(thing, _PLAIN):
         return
@@ -62,6 +66,7 @@ class Quorums(Checker):
         self._prove(replica, block.header, certificate)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check the certificates that a replica stores separately from finalising their blocks (`Certify`)."""
         if not replica.honest:
             return
         for effect in effects:
@@ -85,6 +90,7 @@ class Quorums(Checker):
         """Check protocol-specific conditions of a proof. Raises Violation."""
 
     def _require(self, replica: Replica, quorum: Quorum[Word], where: str) -> None:
+        """Raise Violation unless enough validators have validly signed the quorum's word; `where` names the quorum."""
         if self._seen.get(id(quorum)) is quorum:
             return
         self._seen[id(quorum)] = quorum
@@ -95,6 +101,7 @@ class Quorums(Checker):
         is_for_word = sent == word if sent is not None else replica.engine.codec.digest(word) in digests
         if len(digests) > 1 or (digests and not is_for_word):
             raise Violation("certificates", f"{where}: signatures of another message", replica.number)
+        # The class of the parameters determines the size of a quorum, from the validators' total weight.
         needed = quorum_under(type(replica.engine.parameters), sum(weights_of(replica.world)))
         require_signers(replica, signers_of(replica, quorum.votes, where), where, quorum=needed)
 

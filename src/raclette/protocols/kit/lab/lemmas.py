@@ -1,4 +1,10 @@
-"""Lookup of a protocol's lemmas, and the invariant that checks them."""
+"""Lookup of a protocol's lemmas, and the invariant that checks them.
+
+A *lemma* is a step of a protocol's safety proof, written as a check of each *word* (signed message) that an honest
+replica signs. A lemma *of finality* checks each block that it finalises instead. Both query the run's *history* of
+words and blocks. A *liar* is a Byzantine replica, and a *world* a simulated network. A *maker* is a protocol's
+`make_engine`, which is a function or a class, or one of that class's bases.
+"""
 
 import ast
 import inspect
@@ -28,7 +34,7 @@ from raclette.protocols.kit.words import BlockWord, Word
 from raclette.sim.harness.checker import Checker, Violation, is_omitted
 from raclette.sim.harness.replica import Replica
 
-# The name with which `--without` leaves out all lemmas.
+# The name with which the option `--without` leaves out all lemmas; `is_omitted` tests for such names.
 LEMMAS = "lemmas"
 # Answers of the history that a violation shows: the first and the last so many.
 _ANSWERS_SHOWN = 4
@@ -49,29 +55,33 @@ def recording_lemmas() -> Iterator[set[str]]:
 def lemmas_of(protocol: str) -> list[Lemma]:
     """Return the lemmas in the protocol's module, in those of its replica's classes, and in modules that these import.
 
-    A lemma replaces an inherited one of the same name. A class that drops a word of its base class has another proof,
-    and inherits nothing from it. One with another type of `proof` has another commit rule, and inherits no lemma of
-    finality. Raises ConfigError for an unknown protocol.
+    A lemma replaces an inherited one of the same name. A class that drops a word of its base class needs another safety
+    argument, so it inherits no lemma from that base. A class with another `proof`, the type of its finality
+    certificate, inherits no lemma of finality. Raises ConfigError for an unknown protocol.
     """
     module = find_protocol(protocol).module
     makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
-    kept = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
+    # Base classes come first, so that the lemmas of subclasses replace theirs.
+    bases = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
     of_makers = set(map(inspect.getmodule, makers))
     proof = getattr(module.make_engine, "proof", None)
-    same_rule = _lemmas_in(module, [maker for maker in kept if getattr(maker, "proof", proof) == proof], of_makers)
-    return [one for one in _lemmas_in(module, kept, of_makers) if not one.is_of_finality or one in same_rule]
+    same_rule = _lemmas_in(module, [maker for maker in bases if getattr(maker, "proof", proof) == proof], of_makers)
+    return [one for one in _lemmas_in(module, bases, of_makers) if not one.is_of_finality or one in same_rule]
 
 
 def _lemmas_in(module: ModuleType, makers: Sequence[object], of_makers: set[ModuleType | None]) -> list[Lemma]:
-    """Return the lemmas of the module, of the makers' modules, and of their imports other than `of_makers`."""
+    """Return the lemmas of the module, of the makers' modules, and of their imports; of equal names, the last.
+
+    `of_makers` has the modules of all makers, even the rejected ones, whose lemmas must not return by an import.
+    """
     homes: list[ModuleType] = []
     for home in filter(None, (*map(inspect.getmodule, makers), module)):
         # Another protocol's lemmas count only by inheritance.
         imported = [one for one in _imported_by(home) if one not in of_makers and "make_engine" not in vars(one)]
         homes += [one for one in imported if one not in homes]
         homes.append(home)
-    found = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
-    return list(found.values())
+    by_name = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
+    return list(by_name.values())
 
 
 @cache
@@ -110,17 +120,17 @@ def lemma_checkers(protocol: str) -> list[Checker]:
 
 
 class Lemmas(Checker):
-    """Invariant: the lemmas hold for each new word and final block of the honest replicas. One instance must see all.
+    """Invariant: the lemmas hold for each new word and final block. One instance must watch all honest replicas.
 
-    Words are read from the records that `say` writes, since a word for the replica itself is never sent. A replica that
-    restarts without one of these records is not bound by the word, and counts as a liar from then on. A proof assumes a
-    bound on the liars, so the checks end if they exceed it.
+    Words are read from the records that an engine persists when it signs (key prefix `SAID`), since a word for the
+    replica itself is never sent. A replica that restarts without such a record may contradict itself, and counts as a
+    liar from then on. A safety proof assumes a bound on the liars, so the checks end if they exceed it.
     """
 
     def __init__(self, lemmas: Sequence[Lemma]) -> None:
         self._lemmas = lemmas
         self._history: RecordedHistory | None = None
-        # By node id: the record of its last word of each kind.
+        # Node id -> database key -> its last word of that kind, encoded.
         self._records: dict[bytes, dict[bytes, bytes]] = {}
         # By node id: the words that it holds. Only lemmas of finality need them.
         self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
@@ -139,17 +149,20 @@ class Lemmas(Checker):
         return [one.name for one in self._lemmas if not is_omitted(one.name) and _failure(one, word, history)]
 
     def booted(self, replica: Replica, records: Mapping[bytes, bytes]) -> None:
+        """Note a start from these stored records, and count the replica as faulty if one of its words is missing."""
         history, node_id = self.history_of(replica), replica.engine.node_id
         history.names.setdefault(node_id, replica.name)
         if not self._records.get(node_id, {}).items() <= records.items():
             history.faulty.add(node_id)
         if self._judges_finality and node_id not in self._received:
-            # A node may begin with the database of another key.
+            # A node may begin with the database of another key, and then holds stored messages (prefix `KEPT`) that it
+            # never received.
             for key, value in records.items():
                 if key.startswith(KEPT):
                     self._received[node_id].add(replica.engine.codec.decode_record(value))
 
     def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check an event that a crash cuts short like any other."""
         self.after(replica, event, effects)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -169,7 +182,7 @@ class Lemmas(Checker):
         received = self._received[node_id] if self._judges_finality else None
         if received is not None:
             received.add(_content_of(replica, event))
-        found: list[Violation] = []
+        violations: list[Violation] = []
         decided: Header | None = None
         for effect in effects:
             if isinstance(effect, Persist) and effect.key.startswith(SAID) and effect.value is not None:
@@ -178,18 +191,19 @@ class Lemmas(Checker):
                 if isinstance(word, BlockWord):
                     history.add_header(word.header)
                 if word not in history:
-                    found += self._check(replica, word, history)
+                    violations += self._check(replica, word, history)
                     history.add(word)
                 if received is not None:
                     received.add(word)
             elif isinstance(effect, Finalize) and received is not None:
                 headers = _headers_of(replica, effect)
+                # One proof finalises a block and its ancestors; check only the block that it decides, once.
                 if headers and headers[-1] != decided:
                     decided = headers[-1]
                     for header in headers:
                         history.add_header(header)
-                    found += self._check(replica, RecordedFinalBlock(decided, node_id, received, history), history)
-        return found
+                    violations += self._check(replica, RecordedFinalBlock(decided, node_id, received, history), history)
+        return violations
 
     def history_of(self, replica: Replica) -> RecordedHistory:
         """Return the history of the replica's world."""
@@ -199,6 +213,8 @@ class Lemmas(Checker):
         return self._history
 
     def _check(self, replica: Replica, subject: Word | FinalBlock, history: RecordedHistory) -> Iterator[Violation]:
+        """Yield a violation for each lemma that the subject breaks. `excuse` reports a skipped check to the user."""
+        # A protocol without `bears_liars` tolerates only crashes.
         tolerated = history.committee.faults if replica.engine.parameters.bears_liars else 0
         if history.weigh(history.faulty) > tolerated:
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
@@ -211,9 +227,9 @@ class Lemmas(Checker):
 def _content_of(replica: Replica, event: Event) -> object:
     """Return the messages, or the proof of finality, that an event delivers; None if it has neither."""
     match event:
-        case Gathered():
+        case Gathered():  # a batch of votes
             return event.votes
-        case Received(message=Decided() as decided):
+        case Received(message=Decided() as decided):  # the announcement of a final block
             return _proof_in(replica, decided.header, decided.certificate)
         case Received():
             return event.message
@@ -231,7 +247,8 @@ def _proof_in(replica: Replica, header: Header, certificate: bytes) -> object:
 def _headers_of(replica: Replica, effect: Finalize) -> tuple[Header, ...]:
     """Return the headers from a final block up to the one that its proof decides.
 
-    There are none for an ancestor that is too deep to have a certificate, since the decided block always gets one.
+    The result is empty for an ancestor that is too deep to have a certificate. No check is lost by that, since the
+    decided block gets its own effect with a certificate.
     """
     with suppress(DecodeError):
         return tuple(filter(None, (replica.chain.header(effect.block_hash), *descendants_in(effect.certificate))))
@@ -256,8 +273,8 @@ def _failure(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory,
             ran.add(lemma.name)
         holds: object = lemma.holds(subject, history)
         if not isinstance(holds, bool):
-            given = "None" if holds is None else f"a {type(holds).__name__}"
-            raise Misuse(f"it returned {given}; expected True if the lemma holds, and False if not")
+            returned = "None" if holds is None else f"a {type(holds).__name__}"
+            raise Misuse(f"it returned {returned}; expected True if the lemma holds, and False if not")
         return "" if holds else _explain(lemma, subject, history)
     except Exception as error:
         what = str(error) if isinstance(error, Misuse) else f"{type(error).__name__}: {error}"
