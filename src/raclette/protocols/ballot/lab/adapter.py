@@ -1,4 +1,10 @@
-"""Hunt adapter for `ballot`."""
+"""Adapter that describes `ballot` to the hunt (randomised testing with faults): parameters, checkers and liveness.
+
+The base class documents the hooks. A *world* is a simulated network of engines. It is *healed* when its faults have
+ended, and must then *settle*: agree and execute all transactions. A *liar* is a Byzantine replica, and `faults` is the
+share of the weight that liars may have. The *roll* is the validator registry. Voting version 1 weighs voters by their
+rank in stake, and version 2 by their stake. BAL-n are rules of spec/ballot.md.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -33,25 +39,26 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Evidence, FinalityKept, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
-_STREAM_PLAN = 154
+_STREAM_PLAN = 154  # selects the sequence of random numbers for `plan`
 INITIAL_DIFFICULTY = 1 << 20
 # From this many voters on, the heaviest has at most a third of the weight, which a two-thirds quorum tolerates.
 VOTERS_FOR_A_LIAR = 6
-# Windows, and full timeouts, within which a healed world agrees and executes all transactions.
+# A healed world has the time of this many voting windows, plus this many longest round timeouts, to settle.
 WINDOWS_TO_SETTLE, ROUNDS_TO_SETTLE = 40, 24
 # Quorums, each with the values of `faults` that are drawn for it.
 QUORUMS: Mapping[str, Sequence[str]] = {
     "1/3": ("0/1",),
     "1/2": ("0/1",),
-    # The last one of each allows no claim about progress, only about agreement.
+    # Repeated values are drawn more often. With the last value of each row, only agreement is promised, not progress.
     "2/3": ("1/9", "1/9", "1/9", "1/3"),
     "3/4": ("1/6", "1/6", "1/6", "1/2"),
     "4/5": ("1/5", "1/5", "1/5", "3/5"),
 }
-# Accounts with next to no money that enter the roll and never vote: drawn by `steady`, and everywhere else in voting
-# version 2.
+# Numbers of *names*: accounts on the roll that have next to no money and never vote. `promised` draws from `NAMES`;
+# `NAMES_ALWAYS` is the default in voting version 2.
 NAMES = (0, 0, 1, 3)
 NAMES_ALWAYS = 20
+# Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "quorum": ("1/3", "3/5", "2/3", "5/7"),
     "faults": ("0/1",),
@@ -79,12 +86,14 @@ class Ballot(Adapter):
     phases = ("candidate", "vote")
     adversary = BallotAdversary
     plans = PLANS
-    seals = True
-    # The reward gives each block another state; the roll of an equal state would be cached.
+    seals = True  # blocks are mined
+    # Settings of the test on a long chain. The reward gives each block a different state; otherwise a node would find
+    # the roll of an old block in its cache.
     shared_chain = SharedChain(
         {"block_interval_s": 1, "reward": 1, "window_ms": 100, "claim_bound_ms": 20}, old_block_messages
     )
     odd_values = ODD_VALUES
+    # Counters of `tally` that a full hunt must raise at least once.
     expected = ("final", "reorganisations", "repeated-votes", "questions", "evidence")
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
@@ -106,11 +115,11 @@ class Ballot(Adapter):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
-        given: dict[str, Any] = {"quorum": random.choice(("1/3", "2/3")), "block_interval_s": 1, "window_ms": 500}
-        given |= {"claim_bound_ms": 200, "time_refresh_ms": 200, "round_ms": 500, "round_cap_ms": 4_000}
+        drawn: dict[str, Any] = {"quorum": random.choice(("1/3", "2/3")), "block_interval_s": 1, "window_ms": 500}
+        drawn |= {"claim_bound_ms": 200, "time_refresh_ms": 200, "round_ms": 500, "round_cap_ms": 4_000}
         if not plain:
-            given |= {"window_ms": random.choice((200, 1_000)), "candidates": random.choice((2, 10))}
-        return given
+            drawn |= {"window_ms": random.choice((200, 1_000)), "candidates": random.choice((2, 10))}
+        return drawn
 
     def fit_nodes(self, config: SimConfig) -> SimConfig:
         """Make the Byzantine nodes the poorest voters, since a bound on their number ignores weight."""
@@ -121,14 +130,15 @@ class Ballot(Adapter):
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
+        """Build the roll for these node ids, and return `drawn` without the keys that only describe the roll."""
         pairs = list(zip(ids, stakes_of(len(ids)), strict=True))
         by_stake = drawn.get("voting_version") == 2
         if by_stake:  # about equal, so that one liar is within the bound
             pairs = [(node, 10**9 + stake) for node, stake in pairs]
-        # Accounts on the roll with one unit of money and no node.
+        # The names get made-up ids of 32 bytes, and a stake of 1.
         count = int(drawn.get("names", NAMES_ALWAYS if by_stake else 0))
         names = [(bytes((0xC0, number)) * 16, 1) for number in range(count)]
-        # The last member's stake, split evenly between its node and so many pseudonyms.
+        # Split the last member's stake evenly between its node and `split` pseudonyms, for which it can sign too.
         if split := int(drawn.get("pseudonyms", 0)):
             node, stake = pairs.pop()
             names += [(name, stake // (split + 1)) for name in (node, *map(pseudonym, range(split)))]
@@ -139,6 +149,7 @@ class Ballot(Adapter):
         return int(drawn["window_ms"]) + int(drawn["round_ms"])
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
+        """Return each replica's hashes per second."""
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def liars_max(self, nodes: int) -> int:
@@ -149,10 +160,10 @@ class Ballot(Adapter):
 
         The other invariants hold whatever the liar weighs.
         """
-        most = max(Fraction(0), 2 * Fraction(parameters["quorum"]) - 1)
+        limit = max(Fraction(0), 2 * Fraction(parameters["quorum"]) - 1)
         if parameters["faults"] or parameters["voting_version"] != 1:
             return parameters
-        return {**parameters, "faults": f"{most.numerator}/{most.denominator}"}
+        return {**parameters, "faults": f"{limit.numerator}/{limit.denominator}"}
 
     def checkers(self) -> list[Checker]:
         received = ReceivedVotes()
@@ -171,23 +182,24 @@ class Ballot(Adapter):
         if block is None or not block.number or not replica.honest:
             return None
         certificate = replica.chain.certificate(block.parent_hash)
-        told: Candidate = replica.engine.core.codec.make_candidate(block.header, certificate)
-        return told.with_block(block)
+        candidate: Candidate = replica.engine.core.codec.make_candidate(block.header, certificate)
+        return candidate.with_block(block)
 
     def promises_progress(self, world: EngineWorld) -> bool:
         """Return whether liveness is guaranteed (spec/ballot.md, "Liveness in version 1")."""
         quorum, faults, lying = quorum_of(world), faults_of(world), liar_weight(world)
         if 2 * quorum < 1:
             return lying < 1 - quorum
-        if weighs_by_stake(world):  # "No round stalls"
+        if weighs_by_stake(world):  # see "No round stalls" in the specification
             weights = shares_of_roll(self._roll)
             honest = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
             return lying <= faults and honest > quorum * sum(weights.values())
-        if len(world.ids) - len(world.liars) <= quorum * len(world.ids):  # BAL-22 counts heads, and liars may be silent
+        if len(world.ids) - len(world.liars) <= quorum * len(world.ids):  # BAL-22 counts voters; liars may be silent
             return False
         return 3 * faults <= 2 * quorum - 1 and lying <= faults and lying < 1 - quorum
 
     def unsettled(self, world: EngineWorld) -> str:
+        """Return why the world has not settled; empty if it has, or if the check is skipped (`excuse`)."""
         if not self.promises_progress(world):
             world.excuse("liveness: the quorum promises no progress with these liars and this value of faults")
             return ""
@@ -200,11 +212,11 @@ class Ballot(Adapter):
         return f"{missing} transactions are not executed everywhere" if missing else ""
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Keep more than the quorum of the stake online, and use voting version 2, which is live then."""
+        """Adjust a run's conditions so that progress is promised: version 2, with more than a quorum online."""
         drawn = {**conditions.parameters, "voting_version": 2}
         ids = [bytes((0xA0, number)) * 16 for number in range(conditions.nodes)]
         quorum, offline = Fraction(drawn["quorum"]), list[int]()
-        self.parameters(drawn, ids)
+        self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
         weights = shares_of_roll(self._roll)
         for place in conditions.offline:
             online = [weights[node] for number, node in enumerate(ids) if number not in (*offline, place)]
@@ -214,33 +226,36 @@ class Ballot(Adapter):
         return replace(conditions, offline=tuple(offline), parameters=drawn)
 
     def tolerates(self, schedule: EngineSchedule) -> bool:
-        """Return whether voting version 2 promises progress with these faulty members, and hops below the cap."""
+        """Return whether progress is promised although the schedule's faulty members and slow links stay so."""
         drawn = schedule.parameters
+        # The longest message delay in ms, among the link faults that have no end.
         hop = max(
             (step.high for step in schedule.steps if isinstance(step, LinkFaults) and not step.lasting), default=0
         )
         if drawn.get("voting_version") != 2 or hop >= drawn["round_cap_ms"]:
             return False
         ids = [bytes((0xA0, number)) * 16 for number in range(schedule.nodes)]
-        self.parameters(drawn, ids)
+        self.parameters(drawn, ids)  # sets `_roll`, with stand-ins for the node ids
         weights, quorum = shares_of_roll(self._roll), Fraction(drawn["quorum"])
         shares = [weights[node] / sum(weights.values()) for node in ids]
         honest = sum(share for number, share in enumerate(shares) if number not in schedule.faulty)
+        # Twins are two replicas with one key, which therefore equivocate.
         lying = sum(shares[number] for number in {*schedule.liars, *schedule.twins})
         return honest > quorum and (2 * quorum < 1 or lying <= Fraction(drawn["faults"]))
 
     def patience_ms(self, world: EngineWorld) -> int:
+        """Return the time within which a healed world must settle."""
         parameters = world.parameters
         pace: int = parameters["window_ms"] + parameters["claim_bound_ms"] + 1_000
         rounds: int = ROUNDS_TO_SETTLE * parameters["round_cap_ms"]
         return WINDOWS_TO_SETTLE * pace + rounds
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
-        status = [replica.engine.status() for replica in world.replicas]
+        statuses = [replica.engine.status() for replica in world.replicas]
         return {
             "blocks": max((replica.chain.head.number for replica in world.replicas), default=0),
             "final": max((replica.height for replica in world.replicas), default=0),
-            "reorganisations": sum(int(one["reorganisations"]) for one in status),
+            "reorganisations": sum(int(report["reorganisations"]) for report in statuses),
             "repeated-votes": world.messages["ballots"],
             "questions": world.messages["question"],
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),

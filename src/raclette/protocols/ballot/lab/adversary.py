@@ -1,7 +1,13 @@
-"""Byzantine behaviours of a `ballot` voter or miner, which signs with its own key only.
+"""Byzantine behaviours of a `ballot` voter or miner in simulations. It signs with its own key only.
 
-Honest nodes refuse its votes unless it is registered. Sealing two candidates is legitimate work, so only votes have
-rivals.
+In `ballot`, miners propose *candidate* blocks and stakeholders elect one. `Ballots` retransmits votes, and `Elected`
+announces a block's certificate. The base class documents the hooks, which make four kinds of false messages:
+
+- A *lie* replaces a message that the replica's unmodified engine sends.
+- A *retort* is an extra message in answer to a received one, and a *forgery* is one made on the simulator's request.
+- A *rival* conflicts with the replica's real message. Only votes have rivals, since mining two candidates is legal.
+
+Honest nodes refuse the adversary's votes unless it is a registered voter.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,6 +24,7 @@ from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Vote
 from raclette.protocols.ballot.rules import claimed_ms, extra_data
 from raclette.sim.harness.adversary import FAR, Adversary, Position, rival_hash
 
+# Each lie's name, with the kinds of messages that it can replace. The base class implements those not handled below.
 LIES: Mapping[str, Sequence[str]] = {
     "other-candidate": ("vote",),
     "both-candidates": ("vote",),
@@ -32,7 +39,8 @@ LIES: Mapping[str, Sequence[str]] = {
     "heavy-certificate": ("elected", "candidate"),
     "thin-certificate": ("elected",),
 }
-# Weights that a false certificate claims for one vote: more than the total, and that of an ordinary voter.
+# Weights that a false certificate claims for one vote. In voting version 1 the first exceeds the total weight, and the
+# second is that of an ordinary voter.
 HEAVY, LIGHT = 1_000_000, 10
 
 
@@ -41,7 +49,9 @@ class BallotAdversary(Adversary[Core]):
 
     LIES = LIES
     RETORTS = ("echo-vote", "counter-vote", "crown")
+    # Lies that need a new proof of work (a *seal*).
     SEALING = ("false-claim", "false-root")
+    # Forgeries that a node's checks of format and signatures refuse, and those that pass them and reach the engine.
     REFUSED = ("vote-in-anothers-name", "certificate-in-others-names", "repeated-signer")
     ACCEPTED = (
         "vote-of-a-far-round",
@@ -58,6 +68,7 @@ class BallotAdversary(Adversary[Core]):
             self.note_block(message)
 
     def intercept(self, message: Message) -> bool:
+        """Return whether an outgoing message may be replaced."""
         return isinstance(message, Ballots) or self.is_own(message)
 
     def position_of(self, message: Any) -> Position:
@@ -79,12 +90,14 @@ class BallotAdversary(Adversary[Core]):
             Block(header, block.transactions)
         )
 
-    def _alone(self, weight: int, height: int, block_hash: bytes) -> bytes:
-        """Forge a certificate of this node's vote alone that claims `weight`."""
+    def _single_vote_certificate(self, weight: int, height: int, block_hash: bytes) -> bytes:
+        """Forge a certificate that claims `weight` but holds only this node's vote, of round 0."""
         return encode_certificate(make_certificate(weight, 0, [self.core.own_vote(height, 0, block_hash)]))
 
     def _elected(self, weight: int, height: int, block_hash: bytes) -> Message:
-        return self.core.codec.make_elected(height, block_hash, self._alone(weight, height, block_hash))
+        return self.core.codec.make_elected(
+            height, block_hash, self._single_vote_certificate(weight, height, block_hash)
+        )
 
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
@@ -97,8 +110,8 @@ class BallotAdversary(Adversary[Core]):
             case "heavy-certificate", Candidate(header=header, block=block):
                 if not message.certificate or block is None:
                     return [message]
-                shown = self._alone(HEAVY, header.number - 1, header.parent_hash)
-                return [self.core.codec.make_candidate(header, shown).with_block(block)]
+                forged = self._single_vote_certificate(HEAVY, header.number - 1, header.parent_hash)
+                return [self.core.codec.make_candidate(header, forged).with_block(block)]
             case _, Elected():
                 weight = LIGHT if name == "thin-certificate" else HEAVY
                 return [self._elected(weight, message.number, message.block_hash)]
@@ -108,6 +121,7 @@ class BallotAdversary(Adversary[Core]):
         return super().lies(name, message)
 
     def _false_votes(self, name: str, vote: Vote) -> Sequence[Message]:
+        # `other_hashes` are the other candidates seen at this height. `changed` replaces fields and signs again.
         others = self.other_hashes(vote) or [self.random.bytes(32)]
         match name:
             case "other-candidate":
@@ -121,6 +135,7 @@ class BallotAdversary(Adversary[Core]):
         return super().lies(name, vote)
 
     def false_header(self, name: str, header: Header) -> Header:
+        """Falsify a candidate's header; "false-claim" shifts the time at which it claims to have been mined."""
         if name != "false-claim":
             return super().false_header(name, header)
         claimed = max(1, claimed_ms(header) + self.random.choice((-60_000, -500, 500)))
@@ -130,26 +145,30 @@ class BallotAdversary(Adversary[Core]):
         return super().mutate(message) if self.is_own(message) else None
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
-        """Return a vote for another (or an invented) candidate; `rivals` maps hashes to hashes here."""
+        """Return a vote for another candidate, or for an invented hash if no other is known.
+
+        `rivals` maps the hash in a real vote to its replacement. Byzantine replicas share it, so that they vote alike.
+        """
         if isinstance(message, Ballots):
             own = tuple(lie for vote in message.votes if isinstance(lie := self.rival(vote, rivals), Vote))
             return Ballots(own) if own else None
         if not self.is_own(message):
             return None
-        true = message.block_hash
-        if true not in rivals:
+        real_hash = message.block_hash
+        if real_hash not in rivals:
             others = self.other_hashes(message)
-            self.remember(rivals, true, self.random.choice(others) if others else rival_hash({}, true))
-        return self.changed(message, block_hash=rivals[true])
+            self.remember(rivals, real_hash, self.random.choice(others) if others else rival_hash({}, real_hash))
+        return self.changed(message, block_hash=rivals[real_hash])
 
     def with_other_proof(self, message: Message) -> Message | None:
-        """Vote for the latest candidate instead of the earliest, which leaves no evidence."""
+        """Vote for the other candidate that was seen last. A single vote for a wrong candidate leaves no evidence."""
         others = self.other_hashes(message) if self.is_own(message) else []
         return self.changed(message, block_hash=others[-1]) if others else None
 
     # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
+        """Answer a candidate by declaring it elected ("crown"), and a vote by the same or a different vote."""
         if name == "crown" and isinstance(message, Candidate):
             return [self._elected(HEAVY, message.header.number, message.header.hash)]
         if not isinstance(message, Vote) or self.is_own(message):
@@ -166,7 +185,8 @@ class BallotAdversary(Adversary[Core]):
             signers = (own, own) if name == "repeated-signer" else others or (own, sha256(own))
             votes = [_renamed(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
             certificate = encode_certificate(make_certificate(LIGHT * len(votes), 0, votes))
-            return Elected(head.number, head.hash, certificate, ())
+            return Elected(head.number, head.hash, certificate, proof=())
+        # A vote in round 0 of the next height. Unchanged, it is the forgery "vote-before-its-time".
         vote = core.own_vote(head.number + 1, 0, random.choice((*self.hashes(), random.bytes(32))))
         match name:
             case "vote-in-anothers-name":
@@ -180,6 +200,7 @@ class BallotAdversary(Adversary[Core]):
         return vote
 
     def junk(self) -> Message:
+        """Return a validly signed vote for an invented block. `FAR` exceeds every honest height and round."""
         random, head = self.random, self.core.chain.head.number
         height = random.choice((head + 1, head + 2, random.below(FAR)))
         return self.core.own_vote(height, random.choice((0, 1, random.below(FAR))), random.bytes(32))

@@ -1,6 +1,10 @@
-"""Plans of a Byzantine `ballot` voter that act on their own schedule, and its cheap messages about old blocks.
+"""Attacks of a Byzantine `ballot` voter (the *liar*) in simulations, and its cheap messages about old blocks.
 
-The liar sees all messages and timers, has its own links without delay, and signs for its node and its pseudonyms.
+A *plan* is a stateful attack that the hunt (randomised testing) selects by its name in `PLANS`. Its method `say` maps
+receivers to replacements for a message of the liar's own engine. The plans here also send messages periodically.
+
+The liar sees all messages and timers, and has its own links without delay. It signs for its node and its *pseudonyms*:
+registered voters without a node. A *candidate* is a mined block that stands for election (spec/ballot.md).
 """
 
 from abc import ABC, abstractmethod
@@ -27,32 +31,39 @@ from raclette.sim.harness.adversary import FAR, below
 from raclette.sim.harness.replica import Replica
 
 TIMED_VOTES, STOCKPILE = "timed-votes", "stockpile"
-# A timed vote arrives so long before (negative) or after a round timer fires, in ns.
+# Times in ns at which a timed vote may arrive, relative to the firing of a voter's round timer.
 OFFSETS = (-5 * MILLISECOND, -1, 1, 1)
-# Sizes of a stock, the depths of its parent below the head, and the number of stocks that a liar makes.
+# A *stock* is a batch of candidates on one parent. These are its possible sizes, the possible depths of the parent
+# below the head, and the number of stocks that a liar makes.
 STOCK_SIZES, STOCK_DEPTHS, STOCKS = (4, 12, 24), (0, 1, 2, 5, 9, 12), 5
 
 
 def signed_vote(codec: Codec, signer: Signer, height: int, round_number: int, block_hash: bytes) -> Vote:
     """Sign a vote."""
-    place = (height, round_number, block_hash, signer.public_key)
-    return codec.make_vote(*place, signer.sign(codec.make_vote(*place, b"").claim.digest))
+    fields = (height, round_number, block_hash, signer.public_key)
+    # A vote with an empty signature gives the digest to sign.
+    return codec.make_vote(*fields, signer.sign(codec.make_vote(*fields, b"").claim.digest))
 
 
 def cheap_candidate(chain: ChainView, parent: Header, difficulty: int, seal: IdealSeal, serial: int) -> Candidate:
     """Return a valid, empty candidate on `parent`; each `serial` gives another one."""
     claimed = claimed_ms(parent) + 1
+    # The serial number is the beneficiary's address, and the miner's tag in the extra data is zero.
     draft = Draft(
         claimed // MS_PER_S, serial.to_bytes(20, "big"), difficulty, extra_data(bytes(8), claimed), transactions=()
     )
     block = Block(seal.seal(chain.build(parent, draft).header))
-    return Candidate(block.header, b"", (), block)
+    return Candidate(block.header, certificate=b"", proof=(), block=block)
 
 
 def old_block_messages(
     chain: ChainView, parameters: Mapping[str, object], signer: Signer, seal: IdealSeal, old: Header
 ) -> Iterator[Message]:
-    """Yield a voter's cheap messages about the old block `old`: a candidate, votes and certificates."""
+    """Yield a voter's cheap messages about the old block `old`: a candidate, votes and certificates.
+
+    They test that no message makes a node do work in proportion to its chain's length (BAL-57). The candidate is
+    repeated after votes and certificates for it, since those may make the node admit it. All votes are of round 0.
+    """
     codec, head = Codec(chain.chain_id), chain.head
     candidate = cheap_candidate(chain, old, Parameters.model_validate(parameters).difficulty, seal, head.number)
     rival, height = candidate.header.hash, old.number + 1
@@ -62,7 +73,7 @@ def old_block_messages(
         yield candidate
     yield signed_vote(codec, signer, head.number + 1, 0, old.hash)
     yield codec.make_elected(old.number, old.hash, chain.certificate(old.hash))
-    alone = make_certificate(1, 0, [signed_vote(codec, signer, height, 0, rival)])
+    alone = make_certificate(weight=1, round_number=0, votes=[signed_vote(codec, signer, height, 0, rival)])
     yield codec.make_elected(height, rival, encode_certificate(alone))
     yield candidate
 
@@ -79,7 +90,7 @@ class _Attack(ABC):
         self._world.at(0, self._tick)
 
     def _tick(self) -> None:
-        if self._replica.up and self._world.voters:
+        if self._replica.up and self._world.voters:  # `voters` are the honest voters that are up
             self.act()
         self._world.at(self._period, self._tick)
 
@@ -101,9 +112,11 @@ class TimedVotes(_Attack):
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random, replica.world.parameters["round_ms"] // 4 + 1)
+        super().__init__(replica, random, period_ms=replica.world.parameters["round_ms"] // 4 + 1)
+        # Once honest voters are past `_last_round`, the liar votes in `_far` much higher rounds. Nodes keep only a
+        # voter's four highest rounds (BAL-52), so that can remove the votes on which earlier rounds were opened.
         self._last_round, self._far = random.between(1, 9), random.between(0, 6)
-        self._voted: set[tuple[int, int]] = set()
+        self._voted: set[tuple[int, int]] = set()  # (height, round)
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         return dict.fromkeys(receivers, ())
@@ -112,23 +125,25 @@ class TimedVotes(_Attack):
         voters = self._world.voters
         head = max((voter.chain.head for voter in voters), key=lambda header: header.number)
         height = head.number + 1
-        said = [(voter, one) for voter in voters for one in voter.sent[-64:] if isinstance(one, Vote)]
-        votes = [vote for voter, vote in said if vote.voter == voter.node_id and vote.height == height]
+        recent = [(voter, sent) for voter in voters for sent in voter.sent[-64:] if isinstance(sent, Vote)]
+        votes = [vote for voter, vote in recent if vote.voter == voter.node_id and vote.height == height]
+        # A vote for the head, which is the candidates' parent, is a blank vote.
         chosen = Counter(vote.block_hash for vote in votes if vote.block_hash != head.hash)
         if not chosen:
             return
-        top, favourite = max(vote.round for vote in votes), chosen.most_common(1)[0][0]
-        if top > self._last_round:
+        top_round, favourite = max(vote.round for vote in votes), chosen.most_common(1)[0][0]
+        if top_round > self._last_round:
             for far in range(self._far):
                 self._vote(0, height, self._last_round + 20 + far, favourite)
             return
         due = [voter.timers[ROUND] for voter in voters if ROUND in voter.timers]
         delay = self._random.choice(due) + self._random.choice(OFFSETS) - self._world.now if due else 0
-        if top % 2 and confirms(self._world):
-            self._vote(0, height, top + 1, favourite)
-            self._vote(max(0, delay), height, top, head.hash)
+        if top_round % 2 and confirms(self._world):
+            # This round confirms a choice (BAL-47). A blank vote adds to its turnout without helping to elect.
+            self._vote(0, height, top_round + 1, favourite)
+            self._vote(max(0, delay), height, top_round, head.hash)
         else:
-            self._vote(max(0, delay), height, top, favourite)
+            self._vote(max(0, delay), height, top_round, favourite)
 
     def _vote(self, delay: int, height: int, round_number: int, block_hash: bytes) -> None:
         if (height, round_number) not in self._voted:
@@ -140,24 +155,26 @@ class TimedVotes(_Attack):
 class Stockpile(_Attack):
     """Plan that mines stocks of cheap candidates on the head or below it, and replays them with or without votes.
 
-    The votes are of the candidates' height or a far one, each in a new place, by each identity in turn.
+    It tests the limits on stored candidates (BAL-57, BAL-58). The liar's identities take turns to sign. To avoid
+    equivocation, a vote names a new far height, or with two phases (`confirms`) a new round of its candidate's height.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random, 3 * replica.world.parameters["window_ms"])
+        super().__init__(replica, random, period_ms=3 * replica.world.parameters["window_ms"])
         self._stocks: list[list[Candidate]] = []
         self._serial = 0
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
-        return {}
+        return {}  # the engine's own messages go out unchanged
 
     def act(self) -> None:
         chain, random, world = self._replica.chain, self._random, self._world
         if len(self._stocks) < STOCKS:
             parent = below(chain, chain.head, random.choice(STOCK_DEPTHS))
+            # Each stock has its own range of 256 serial numbers.
             difficulty, first = Parameters.model_validate(world.parameters).difficulty, 256 * len(self._stocks)
             serials = range(first, first + random.choice(STOCK_SIZES))
-            self._stocks.append([cheap_candidate(chain, parent, difficulty, world.seal, one) for one in serials])
+            self._stocks.append([cheap_candidate(chain, parent, difficulty, world.seal, serial) for serial in serials])
         votes, messages = random.choice(("none", "own height", "far height")), list[Message]()
         for candidate in random.choice(self._stocks[-2:]):
             self._serial += 1

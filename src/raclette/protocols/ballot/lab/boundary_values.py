@@ -1,7 +1,11 @@
 """Boundary-value tests of `ballot`: voters and weights, elections, candidate times and timeouts.
 
-Source: spec/ballot.md. The head is checked after each single vote, at two heights, since a height's register is that of
-its parent and a block may change it.
+In `ballot`, miners propose *candidate* blocks, each with a *claimed* time, and stakeholders elect one. The hunt
+(randomised testing) calls `ask` with a `Case`: the parameters and stakes of one chain. Each `_ask_*` function drives a
+single engine and compares it with the rules BAL-n of spec/ballot.md, by `expect(description, actual, expected)`.
+
+Elections are checked after each single vote, and at two heights, because the voters come from the parent block's *roll*
+(validator registry), which a block may change.
 """
 
 from collections.abc import Mapping, Sequence
@@ -38,13 +42,14 @@ from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.rules import extra_data
 from raclette.sim.harness.replica import feed
 
-_STREAM = 123
+_STREAM = 123  # selects this module's sequence of random numbers
 PEER = b"\x0c" * 32
 HEIGHTS, CANDIDATES = 2, 3
-TRANSACTIONS_MAX = 12
-# For later rounds: voters of equal weight, and quorums with `faults` that their votes can meet exactly.
+TRANSACTIONS_MAX = 12  # only limits of transactions below this are tested
+# For `_ask_later_choice`: the number of equal voters, and pairs of (quorum, tolerated Byzantine share).
 VOTERS, QUORUMS = 10, (("2/3", "1/10"), ("4/5", "1/5"))
-# BAL-59: the multiples of `LED` have a leader, which chooses at the third timer; without it others do at the sixth.
+# BAL-59: rounds that are multiples of `LED` have a leader, which votes when its round timer fires for the third time. A
+# voter that lacks the leader's vote chooses for itself at the sixth time.
 LED, LEADER_TIMER, FOLLOWER_TIMER = 8, 3, 6
 
 
@@ -52,12 +57,12 @@ class Poll:
     """One engine under test, by default an observer, and the candidates delivered to it."""
 
     def __init__(self, case: Case, number: int | None = None) -> None:
-        self.case, self.given = case, case.read
+        self.case, self.given = case, case.read  # `given` holds the parsed genesis parameters
         self.engine, self.chain = case.engine(case.nodes if number is None else number)
-        self.builder = LightChain(CHAIN_ID, GENESIS)
-        self.now = GENESIS.timestamp * 1_000
+        self.builder = LightChain(CHAIN_ID, GENESIS)  # a second chain, on which the test builds its blocks
+        self.now = GENESIS.timestamp * 1_000  # ms
         self.by_stake = self.given.voting_version == 2
-        # The round whose votes elect.
+        # The first round whose votes elect. With two phases, round 0 only chooses and round 1 confirms (BAL-47).
         self.round = 1 if self.by_stake and 2 * Fraction(self.given.quorum) >= 1 else 0
         self._candidates: dict[bytes, Any] = {}
         self.handle(Started(self.now * MILLISECOND))
@@ -79,21 +84,25 @@ class Poll:
         return shares_of_roll(roll) if self.by_stake else weights_of_roll(roll)
 
     def candidate(self, parent: Header, place: int, transactions: int = 0, ago: int = 0) -> Block:
-        """Build, seal and deliver a block on `parent` that claims to be `ago` ms old."""
+        """Build, seal and deliver a block on `parent` that claims to be `ago` ms old.
+
+        `place` is the miner's number, which makes siblings differ.
+        """
         self.now = max(self.now, parent.timestamp * 1_000 + 2_000) + place
         claimed = max(self.now - ago, parent.timestamp * 1_000 + 1_001)
         for number in range(transactions):
             self.builder.submit(b"border %d" % number)
         draft = Draft(
-            claimed // 1_000,
-            bytes(20),
-            max(1, self.given.initial_difficulty // self.given.candidates),
-            extra_data(bytes((place,)) * 32, claimed),
+            timestamp=claimed // 1_000,
+            beneficiary=bytes(20),
+            difficulty=max(1, self.given.initial_difficulty // self.given.candidates),
+            extra_data=extra_data(bytes((place,)) * 32, claimed),
             transactions_max=transactions,
         )
         unsealed = self.builder.build(parent, draft)
         block = Block(SEAL.seal(unsealed.header), unsealed.transactions)
         self.builder.check(block)
+        # The empty bytes stand for the parent's certificate, which is left out.
         self._candidates[block.hash] = self.engine.core.codec.make_candidate(block.header, b"").with_block(block)
         self.show(self._candidates[block.hash])
         return block
@@ -104,8 +113,8 @@ class Poll:
 
     def vote_in(self, height: int, round_number: int, voter: bytes, block_hash: bytes) -> Vote:
         """Sign a vote of any round."""
-        made: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, b"")
-        signature = SIGNATURES.signer(voter).sign(made.claim.digest)
+        unsigned: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, b"")
+        signature = SIGNATURES.signer(voter).sign(unsigned.claim.digest)
         signed: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, signature)
         return signed
 
@@ -117,7 +126,7 @@ class Poll:
 
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
-    """Draw the quorum: fractions that heads and weights can meet exactly, and some that they cannot."""
+    """Draw the quorum: fractions that numbers or weights of voters can meet exactly, and some that they cannot."""
     return {"quorum": random.choice(("0/1", "1/5", "1/3", "1/2", "1/2", "3/5", "2/3", "2/3", "5/7", "4/5", "99/100"))}
 
 
@@ -140,6 +149,7 @@ def ask(case: Case) -> None:
 
 
 def _ask_numbers(poll: Poll) -> None:
+    """Check the list of voters, the block rewards, and that sync compares branches by length (BAL-39)."""
     voters = sorted(node_id for node_id, weight in poll.weights(poll.case.roll()).items() if weight)
     expect("validators", list(poll.engine.validators()), voters)
     rewards = [poll.engine.reward(number) for number in (0, 1, 1 << 40)]
@@ -149,42 +159,45 @@ def _ask_numbers(poll: Poll) -> None:
 
 def _ask_headers(poll: Poll, random: Random) -> None:
     """Check header validation (BAL-4 to BAL-8)."""
-    given, limit = poll.given, poll.given.future_limit_ms
-    first = GENESIS.timestamp * 1_000
-    now = first + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
-    difficulty = max(1, given.initial_difficulty // given.candidates)
+    parameters, limit = poll.given, poll.given.future_limit_ms
+    parent_ms = GENESIS.timestamp * 1_000
+    now = parent_ms + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
+    difficulty = max(1, parameters.initial_difficulty // parameters.candidates)
 
     def answer(claimed: int, difficulty: int, seconds: int = 0) -> str:
+        """Return TAKEN, EARLY or REFUSED for a header whose timestamp is `seconds` off its claimed time."""
         extra = extra_data(bytes(32), claimed)
         header = Header(GENESIS.hash, 1, claimed // 1_000 + seconds, difficulty=difficulty, extra_data=extra)
         return verdict(poll.engine, SEAL.seal(header), GENESIS, lambda block_hash: None, now * MILLISECOND)
 
-    for claimed in {first - 1, first, first + 1, first + 2, now + limit, now + limit + 1}:
-        wanted = REFUSED if claimed <= first else TAKEN if claimed == first + 1 or claimed <= now + limit else EARLY
-        says = f"a candidate {claimed - first} ms after its parent, {claimed - now} ms from now"
-        expect(says, answer(claimed, difficulty), wanted)
-    expect("a candidate that is easier", answer(first + 1, difficulty - 1), REFUSED)
+    for claimed in {parent_ms - 1, parent_ms, parent_ms + 1, parent_ms + 2, now + limit, now + limit + 1}:
+        wanted = (
+            REFUSED if claimed <= parent_ms else TAKEN if claimed == parent_ms + 1 or claimed <= now + limit else EARLY
+        )
+        description = f"a candidate {claimed - parent_ms} ms after its parent, {claimed - now} ms from now"
+        expect(description, answer(claimed, difficulty), wanted)
+    expect("a candidate that is easier", answer(parent_ms + 1, difficulty - 1), REFUSED)
     doubled = TAKEN if poll.by_stake else REFUSED  # BAL-53
-    expect("a candidate that is twice as hard", answer(first + 1, 2 * difficulty), doubled)
-    expect("a candidate that is three times as hard", answer(first + 1, 3 * difficulty), REFUSED)
-    expect("a candidate whose two times differ", answer(first + 1, difficulty, seconds=1), REFUSED)
+    expect("a candidate that is twice as hard", answer(parent_ms + 1, 2 * difficulty), doubled)
+    expect("a candidate that is three times as hard", answer(parent_ms + 1, 3 * difficulty), REFUSED)
+    expect("a candidate whose two times differ", answer(parent_ms + 1, difficulty, seconds=1), REFUSED)
 
 
 def _ask_size(poll: Poll) -> None:
     """Check the transaction limit (BAL-9)."""
-    most = poll.given.transactions_max
-    for place, (count, taken) in enumerate(((most, True), (most + 1, False)), 1):
-        block = poll.candidate(GENESIS, place, count)
-        expect(f"a candidate of {count} transactions", poll.chain.header(block.hash) is not None, taken)
+    limit = poll.given.transactions_max
+    for miner, (count, is_accepted) in enumerate(((limit, True), (limit + 1, False)), 1):
+        block = poll.candidate(GENESIS, miner, count)
+        expect(f"a candidate of {count} transactions", poll.chain.header(block.hash) is not None, is_accepted)
 
 
 def _ask_patience(poll: Poll) -> None:
     """Check that round timeouts double up to their cap and reset at the next head (BAL-13, BAL-31)."""
-    given, parent = poll.given, GENESIS
-    wanted = [min(given.round_cap_ms, given.round_ms * 2**number) for number in range(6)]
+    parameters, parent = poll.given, GENESIS
+    wanted = [min(parameters.round_cap_ms, parameters.round_ms * 2**number) for number in range(6)]
     for height in (0, 1):
         block, voters = poll.candidate(parent, 1).header, poll.weights(poll.case.roll(height))
-        poll.now += given.window_ms
+        poll.now += parameters.window_ms
         name, waits = "ballot/window", list[int]()
         for _ in wanted:
             effects = poll.handle(TimerFired(poll.now * MILLISECOND, name))
@@ -192,10 +205,11 @@ def _ask_patience(poll: Poll) -> None:
             timers = [effect for effect in effects if isinstance(effect, SetTimer) and effect.name == name]
             waits += [timer.delay // MILLISECOND for timer in timers]
             poll.now += waits[-1] if waits else 0
+        # No timer is shorter than 20 ms (spec/repetition.md).
         expect(f"how long each round at height {height + 1} lasts", waits, [max(20, ms) for ms in wanted])  # REP-9
         for voter in voters:
             poll.show(poll.vote(voter, block))
-        if poll.chain.head.hash != block.hash or poll.round:  # BAL-55: with two phases what was learnt is kept
+        if poll.chain.head.hash != block.hash or poll.round:  # BAL-55: with two phases the timeout is not reset
             return
         parent = block
 
@@ -205,53 +219,58 @@ def _ask_choice(case: Case, random: Random) -> None:
 
     A claimed time counts at most `claim_bound_ms` before the candidate's arrival.
     """
+    # An account with less than a trillionth of the stake has no vote (BAL-45).
     voters = [number for number, stake in enumerate(case.stakes) if 10**12 * stake >= sum(case.stakes) > 0]
     if not voters:
         return
-    poll, standing = Poll(case, random.choice(voters)), list[tuple[int, bytes]]()
+    poll, ranks = Poll(case, random.choice(voters)), list[tuple[int, bytes]]()
     bound = poll.given.claim_bound_ms
-    for place in range(1, CANDIDATES + 1):
-        block = poll.candidate(GENESIS, place, ago=random.choice((0, bound - 1, bound, bound + 1, 2 * bound)))
+    for miner in range(1, CANDIDATES + 1):
+        block = poll.candidate(GENESIS, miner, ago=random.choice((0, bound - 1, bound, bound + 1, 2 * bound)))
         claimed = int.from_bytes(block.header.extra_data[8:], "big")
-        standing.append((0 if poll.by_stake else max(claimed, poll.now - bound), block.hash))
+        ranks.append((0 if poll.by_stake else max(claimed, poll.now - bound), block.hash))
     chosen = [vote.block_hash for vote in poll.fire("ballot/window", poll.given.window_ms) if vote.round == 0]
-    expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(standing)[1]])
+    expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(ranks)[1]])
 
 
 def _ask_later_choice(case: Case, random: Random) -> None:
     """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59)."""
     quorum, faults = random.choice(QUORUMS)
-    given = {"voting_version": 2, "quorum": quorum, "faults": faults}
-    case = replace(case, nodes=VOTERS, parameters=given, stakes=(1,) * VOTERS, moved=())
-    number = random.choice((LED // 2, LED, 2 * LED))
+    parameters = {"voting_version": 2, "quorum": quorum, "faults": faults}
+    case = replace(case, nodes=VOTERS, parameters=parameters, stakes=(1,) * VOTERS, moved=())
+    number = random.choice((LED // 2, LED, 2 * LED))  # the round under test, without or with a leader
     total = int(sum(shares_of_roll(case.roll()).values()))
     point = int.from_bytes(sha256(GENESIS.hash + number.to_bytes(8))) % total
     leader = None if number % LED else case.ids[point * VOTERS // total]
     me = leader if leader and random.chance(1, 4) else random.choice(case.ids)
     poll, others = Poll(case, case.ids.index(me)), [voter for voter in case.ids if voter != me]
-    popular, confirmed, led = blocks = [poll.candidate(GENESIS, place).hash for place in range(1, CANDIDATES + 1)]
+    popular, confirmed, leaders_choice = blocks = [
+        poll.candidate(GENESIS, index).hash for index in range(1, CANDIDATES + 1)
+    ]
     poll.fire("ballot/window", poll.given.window_ms)
-    confirmations, bound = random.below(VOTERS // 2), Fraction(faults) * VOTERS
-    for place, voter in enumerate(others):
-        poll.show(poll.vote_in(1, number - 2, voter, (popular, confirmed, popular, led)[place % 4]))
-        poll.show(poll.vote_in(1, number - 1, voter, confirmed if place < confirmations else GENESIS.hash))
-    due = 1 if leader is None else LEADER_TIMER if leader == me else FOLLOWER_TIMER
-    choice = confirmed if confirmations > bound else popular
+    confirmations, faulty_voters = random.below(VOTERS // 2), Fraction(faults) * VOTERS
+    # Two rounds earlier, most weight goes to `popular`. In the round before, a minority confirms `confirmed`, and the
+    # others vote blank, which is a vote for the parent.
+    for index, voter in enumerate(others):
+        poll.show(poll.vote_in(1, number - 2, voter, (popular, confirmed, popular, leaders_choice)[index % 4]))
+        poll.show(poll.vote_in(1, number - 1, voter, confirmed if index < confirmations else GENESIS.hash))
+    due_timer = 1 if leader is None else LEADER_TIMER if leader == me else FOLLOWER_TIMER
+    choice = confirmed if confirmations > faulty_voters else popular
     if leader is not None and leader != me and random.chance(2, 3):
-        poll.show(poll.vote_in(1, number, leader, led))
-        due, choice = 1, confirmed if confirmations > 2 * bound else led
-    timers = ((timer, poll.fire("ballot/round", poll.given.round_ms)) for timer in range(1, due + 1))
+        poll.show(poll.vote_in(1, number, leader, leaders_choice))
+        due_timer, choice = 1, confirmed if confirmations > 2 * faulty_voters else leaders_choice
+    timers = ((timer, poll.fire("ballot/round", poll.given.round_ms)) for timer in range(1, due_timer + 1))
     cast = [(timer, blocks.index(vote.block_hash)) for timer, votes in timers for vote in votes if vote.round == number]
     what = f"timer and candidate of the choice in round {number}, after {confirmations} confirmations of candidate 1"
-    expect(what, cast, [(due, blocks.index(choice))])
+    expect(what, cast, [(due_timer, blocks.index(choice))])
 
 
 def elected_by(
     votes: Mapping[bytes, bytes], weights: Mapping[bytes, Fraction], quorum: Fraction, *, by_stake: bool = False
 ) -> bytes | None:
     """Return the block that registered voters' `votes` elect, if any (BAL-22 to BAL-24, BAL-46)."""
-    heads = {voter: Fraction(1) for voter in weights}
-    counted = weights if by_stake else heads
+    one_each = {voter: Fraction(1) for voter in weights}
+    counted = weights if by_stake else one_each
     if sum(counted[voter] for voter in votes) <= quorum * sum(counted.values()):
         return None
     support: dict[bytes, Fraction] = {}
@@ -265,14 +284,14 @@ def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Ra
     """Deliver votes one by one, some from non-voters, checking the head; return the elected header."""
     weights, quorum = poll.weights(roll), Fraction(poll.given.quorum)
     weights = {voter: weight for voter, weight in weights.items() if weight}
-    unit = 1 if poll.by_stake else 10
+    unit = 1 if poll.by_stake else 10  # certificates of voting version 1 count tenths
     blocks = [poll.candidate(parent, place).header for place in range(1, CANDIDATES + 1)]
     favourite = random.choice(blocks)
-    votes: dict[bytes, bytes] = {}
-    proved: dict[bytes, Fraction] = {}
+    votes: dict[bytes, bytes] = {}  # voter -> block hash
+    certified_weight: dict[bytes, Fraction] = {}
     cast: list[Vote] = []
     head = parent
-    signers = [*(member.node_id for member in roll), b"\x0d" * 32]
+    signers = [*(member.node_id for member in roll), b"\x0d" * 32]  # the last one is not on the roll
     for voter in random.sample(signers, len(signers)):
         block = favourite if random.chance(3, 4) else random.choice(blocks)
         poll.show(poll.vote(voter, block))
@@ -280,14 +299,15 @@ def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Ra
             votes[voter] = block.hash
             cast.append(poll.vote(voter, block))
         elected = elected_by(votes, weights, quorum, by_stake=poll.by_stake)
+        # From a quorum of 2/3 on, the first election is final (BAL-30). Below, a heavier certificate moves the head.
         if elected is not None and (3 * quorum < 2 or head is parent):
-            proved[elected] = sum((weights[one] for one in votes if votes[one] == elected), Fraction(0))
-            best = min(proved, key=lambda block_hash: (-proved[block_hash], block_hash))
+            certified_weight[elected] = sum((weights[one] for one in votes if votes[one] == elected), Fraction(0))
+            best = min(certified_weight, key=lambda block_hash: (-certified_weight[block_hash], block_hash))
             if head is parent:
-                _ask_proof(poll, parent, blocks, cast, elected, int(unit * proved[elected]))
+                _ask_proof(poll, parent, blocks, cast, elected, int(unit * certified_weight[elected]))
             head = next(one for one in blocks if one.hash == best)
-        said = f"the head after {len(votes)} of {len(weights)} votes with a quorum of {quorum}"
-        expect(said, poll.chain.head.hash.hex()[:8], head.hash.hex()[:8])
+        description = f"the head after {len(votes)} of {len(weights)} votes with a quorum of {quorum}"
+        expect(description, poll.chain.head.hash.hex()[:8], head.hash.hex()[:8])
     return None if head is parent else head
 
 
@@ -302,14 +322,14 @@ def _ask_proof(
         ("all but the last", cast[:-1], weight, False),
         ("all", cast, weight + 1, False),
     )
-    for what, votes, says, taken in offers:
+    for what, votes, claimed_weight, is_accepted in offers:
         newcomer = Poll(poll.case)
-        for place in range(1, CANDIDATES + 1):
-            newcomer.candidate(parent, place)
+        for miner in range(1, CANDIDATES + 1):
+            newcomer.candidate(parent, miner)
         try:
-            data = encode_certificate(make_certificate(says, poll.round, votes))
+            data = encode_certificate(make_certificate(claimed_weight, poll.round, votes))
             newcomer.show(newcomer.engine.core.codec.make_elected(1, elected, data))
         except PeerFault:
             pass  # not even a certificate
-        detail = f"a certificate with {what} of {len(cast)} votes that says {says}"
-        expect(detail, newcomer.chain.head.hash == elected, taken)
+        detail = f"a certificate with {what} of {len(cast)} votes that says {claimed_weight}"
+        expect(detail, newcomer.chain.head.hash == elected, is_accepted)

@@ -1,4 +1,12 @@
-"""Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice, rounds, floods."""
+"""Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice, rounds, floods.
+
+A *mutant* is the real code with one bug, which shows whether the simulator's checkers notice such a bug. Each
+`Swap(owner, name, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire. `source`
+says where the bug or its rule is described. BAL-n are rules of spec/ballot.md.
+
+The replacements keep the engine's signatures: `register` has the voters' weights, `needed` is the quorum, and `liars`
+is the tolerated Byzantine share. A *candidate* is a block that stands for election.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -14,60 +22,68 @@ from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.tree import BallotTree, Entry
 from raclette.protocols.ballot.weights import Register
 
+# The checkers that may notice almost any of these bugs. `SAFETY` names those of agreement and its preconditions.
 _CAUGHT = (*SAFETY, "fork-choice", "liveness")
 
 
 def _by_heads(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
-    """Count one vote per voter, ignoring weights."""
-    heads: dict[bytes, int] = {}
+    """Count one vote per voter, ignoring weights (breaks BAL-23 and BAL-24)."""
+    counts: dict[bytes, int] = {}
     for name, vote in votes.items():
         if name in register.weights:
-            heads[vote.block_hash] = heads.get(vote.block_hash, 0) + 1
-    if not needed.is_exceeded(sum(heads.values()), register.size):
+            counts[vote.block_hash] = counts.get(vote.block_hash, 0) + 1
+    if not needed.is_exceeded(sum(counts.values()), register.size):
         return None
-    elected = min(heads, key=lambda block_hash: (-heads[block_hash], block_hash))
-    if needed.is_at_least(1, 2) and not needed.is_exceeded(heads[elected], register.size):
+    elected = min(counts, key=lambda block_hash: (-counts[block_hash], block_hash))
+    if needed.is_at_least(1, 2) and not needed.is_exceeded(counts[elected], register.size):
         return None
     weight = sum(register.weights[name] for name, vote in votes.items() if vote.block_hash == elected)
     return Outcome(elected, weight)
 
 
 def _at_least(self: Fraction, amount: int, total: int) -> bool:
+    """Accept exactly the quorum, where BAL-22 and BAL-24 require more."""
     return amount * self.whole >= self.part * total
 
 
 def _always(own: Mapping[int, Any], height: int, round_number: int) -> bool:
+    """Permit a vote although the voter has voted in this round (breaks BAL-16)."""
     return True
 
 
 def _believed(
     shown: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
 ) -> None:
-    """Accept the weight that the certificate claims."""
+    """Accept a certificate and its claimed weight without a check (breaks BAL-26)."""
 
 
 def _none_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:
+    """Assume that no candidate can have been elected at another node (breaks BAL-33)."""
     return []
 
 
 def _heads_present(self: Register, voters: Iterable[bytes], needed: Fraction) -> bool:
+    """Measure turnout by the number of voters (breaks BAL-46)."""
     return needed.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
 
 
 def _none_locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> bytes | None:
+    """Let no confirmations of the previous round bind the voter (breaks BAL-50)."""
     return None
 
 
 def _longest(entry: Entry) -> tuple[int, bytes]:
+    """Rank a branch by height, with ties to the lower hash (breaks BAL-29)."""
     return entry.number, bytes(255 - byte for byte in entry.hash)
 
 
 def _none_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+    """Never join a round by copying other voters' votes in it (breaks BAL-56)."""
     return None
 
 
 def _no_fill_in(self: voter.Voter, register: Register) -> None:
-    """Leave skipped rounds without a vote."""
+    """Leave skipped rounds without a vote (breaks BAL-51)."""
 
 
 def _no_leader(register: Register, parent: bytes, round_number: int) -> bytes | None:
@@ -75,26 +91,31 @@ def _no_leader(register: Register, parent: bytes, round_number: int) -> bytes | 
 
 
 def _any_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+    """Copy a vote of the round however little weight it has (breaks BAL-56)."""
     return min(support(votes, register), default=None)
 
 
 def _any_depth(self: Admission, parent: Header) -> bool:
+    """Admit a candidate however far its parent is from the head (breaks BAL-57)."""
     return True
 
 
 def _decided_in_tree(self: Admission, parent: Header) -> bool:
+    """Ask only the block tree, which lacks the head's ancestors after a restart (breaks BAL-40)."""
     return self._tree.is_decided(parent.hash)
 
 
 def _voters_at_any_height(self: polls.Polls, header: Header) -> list[bytes]:
-    return [one.vote.voter for one in self._waiting.values() if one.vote.block_hash == header.hash]
+    """Let buffered votes admit a candidate even if they name another height (breaks BAL-58)."""
+    return [buffered.vote.voter for buffered in self._waiting.values() if buffered.vote.block_hash == header.hash]
 
 
 def _for_free(self: Admission, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
+    """Charge the voters none of their weight for admitting a candidate (breaks BAL-58)."""
     return dict.fromkeys(voters, 0)
 
 
-_certify = BallotTree.certify
+_certify = BallotTree.certify  # the original, saved before it is patched
 
 
 def _first_certificate_only(self: BallotTree, header: Header, weight: int) -> None:

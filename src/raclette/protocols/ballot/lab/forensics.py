@@ -1,14 +1,17 @@
-"""Forensics of `ballot`: finds voters with two votes for different candidates at one (height, round).
+"""Forensics of `ballot`: finds voters with two votes for different candidate blocks at one (height, round).
 
-If two honest nodes finalise different blocks at a height (which takes a quorum q of at least 2/3), such pairs convict
-more than `faults` of the total weight W. In one round, more than q W voted for each block, so more than (2q - 1) W,
-which is no less, voted for both. Across rounds, let X be elected in round r, and take the first honest vote for another
-candidate in a later round. If that is r + 1: by BAL-33 X's weight among the votes held, that of votes not held, and
-`faults` together did not exceed q W, so more than `faults` of X's voters sent another vote in round r.
+The simulator's checker `accountability` uses this to test that a fork leaves enough evidence. Let W be the total
+weight, q the quorum, and f the parameter `faults`: the tolerated Byzantine share, at most 2q - 1. If two honest nodes
+finalise different blocks at a height (which takes q >= 2/3), voters of more than f W have voted twice:
 
-Limit: a later vote carries no justification, so a vote in round r + 1 that breaks BAL-34 is no evidence. To deceive an
-honest voter in the round after that, Byzantine voters need the weight 1 - q + `faults`, more than is tolerated.
-With two phases, votes against BAL-48 to BAL-50 are no evidence either, and any weight above `faults` suffices.
+- In one round, more than q W voted for each block, so more than (2q - 1) W voted for both.
+- Across rounds, let X be elected in round r, and let an honest voter choose another candidate in round r + 1. By BAL-33
+  (spec/ballot.md), the votes for X that it held, the votes that it lacked, and f W together did not exceed q W. Yet X
+  got more than q W, so X's voters of more than f W must have shown this voter another vote of round r.
+
+Limit: a later vote carries no justification, so a vote for the wrong candidate in round r + 1 (BAL-34) is no evidence.
+To deceive an honest voter in the round after that, Byzantine voters need (1 - q + f) W, more than is tolerated. In
+two-phase voting, wrong choices (BAL-48 to BAL-50) are no evidence either, and any weight above f W can cause a fork.
 """
 
 from fractions import Fraction
@@ -28,7 +31,7 @@ from raclette.sim.checkers.fork import Fork, Reading
 
 
 class BallotForensics:
-    """Implementation of `Forensics` for `ballot`."""
+    """Collector of a run's votes; implements `Forensics` of `sim.checkers.forensics`."""
 
     def __init__(self, genesis: Genesis) -> None:
         """Raise ConfigError for invalid parameters."""
@@ -40,7 +43,7 @@ class BallotForensics:
         self._chain_id = genesis.chain_id
         # (height, round, voter) -> the candidates it voted for there.
         self._votes: dict[tuple[int, int, bytes], set[bytes]] = {}
-        self._read: set[tuple[int, bytes]] = set()
+        self._read: set[tuple[int, bytes]] = set()  # (height, certificate) of those already decoded
 
     def hear(self, content: Any) -> None:
         """Record the votes in a message."""
@@ -53,6 +56,7 @@ class BallotForensics:
             for vote in message.votes:
                 self._note(vote)
         elif isinstance(message, Candidate):
+            # A candidate carries its parent's certificate.
             self._certificate(message.header.number - 1, message.certificate)
         elif isinstance(message, Elected):
             self._certificate(message.number, message.certificate)
@@ -62,7 +66,7 @@ class BallotForensics:
         self._certificate(header.number, certificate)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify evidence by the protocol's rules."""
+        """Check the form of `evidence`, and return the one set of signatures that convicts its author if valid."""
         return (check_evidence(self._chain_id, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
@@ -74,19 +78,19 @@ class BallotForensics:
         return {voter: guilty[voter] for voter in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """Describe the shortfall unless culprits exceed `faults` of the weight at the fork's height."""
+        """Return "" if equivocators at the fork's height weigh more than `faults`; else the missing evidence."""
         register = register_of(fork.members(), by_stake=self._by_stake)
-        twice = {
+        equivocators = {
             voter for (height, _, voter), hashes in self._votes.items() if height == fork.height and len(hashes) > 1
         }
-        proved = sum(register.weights.get(voter, 0) for voter in sorted(twice))
+        proved = sum(register.weights.get(voter, 0) for voter in sorted(equivocators))
         return "" if proved > self.faults * register.total else f"against more than {self.faults} of the weight"
 
     def _certificate(self, height: int, certificate: bytes) -> None:
-        place = (height, certificate)
-        if not certificate or place in self._read:
+        key = (height, certificate)
+        if not certificate or key in self._read:
             return
-        self._read.add(place)
+        self._read.add(key)
         try:
             votes = decode_certificate(self._chain_id, height, certificate).votes
         except InvalidCertificate:
@@ -98,4 +102,5 @@ class BallotForensics:
         self._votes.setdefault((vote.height, vote.round, vote.voter), set()).add(vote.block_hash)
 
 
+# The simulator looks this name up in each protocol's `lab.forensics`.
 make_judge = BallotForensics

@@ -2,6 +2,8 @@
 
 A replica may drop messages, so each block has two bounds: the weight that the replica must have counted, and the most
 that it can know. The check fails if the lower bounds of another branch exceed the upper bounds of the head's.
+
+A block is *elected* by a quorum of votes, and weighs as much as the voters for it. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -27,14 +29,16 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 class _Known:
     """What one replica must know since its start."""
 
-    highest: int = 0
-    # Lower bounds of the weights of elected blocks; those of them without an elected child.
+    highest: int = 0  # the greatest height that its head has had
+    # Block hash -> lower bound of the weight, for elected blocks.
     least: dict[bytes, int] = field(default_factory=dict)
+    # The tips of branches: the blocks in `least` without an elected child.
     leaves: dict[bytes, Header] = field(default_factory=dict)
     # The greatest weight that a received certificate claims for a block.
     claimed: Counter[bytes] = field(default_factory=Counter)
     # parent -> voter -> the child for which its vote must have been counted.
     counted: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
+    # Whether the head or a lower bound has changed since the branches were last compared.
     has_changed: bool = False
 
 
@@ -44,7 +48,7 @@ def _decoded(chain_id: int, height: int, data: bytes) -> Certificate:
     try:
         return decode_certificate(chain_id, height, data)
     except InvalidCertificate:
-        return Certificate(0, 0, ())
+        return Certificate(weight=0, round=0, votes=())
 
 
 class ForkChoice(Checker):
@@ -52,7 +56,7 @@ class ForkChoice(Checker):
 
     def __init__(self, received: ReceivedVotes) -> None:
         self._received = received
-        self._known: dict[int, _Known] = {}
+        self._known: dict[int, _Known] = {}  # by `replica.place`, its index in the simulation
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -62,26 +66,33 @@ class ForkChoice(Checker):
         known, chain = self._known[replica.place], replica.chain
         known.highest = max(known.highest, chain.head.number)
         self._note_certificate(replica, known, event)
+        # Below a quorum of 1/2 there is only round 0, and several children of one parent can be elected.
         if 2 * quorum_of(replica.world) < 1:
             for vote in (*votes_in(event), *own_votes(replica, effects)):
                 self._count(replica, known, vote)
         for effect in effects:
             if type(effect) is Certify and (header := chain.header(effect.block_hash)) is not None:
-                weight = _decoded(chain.chain_id, header.number, effect.certificate).weight  # see `Certificates`
+                # The replica stores this certificate. The checker `Certificates` verifies the weight in it.
+                weight = _decoded(chain.chain_id, header.number, effect.certificate).weight
                 _raise_weight(known, header, weight)
         if invariants.adopted(effects):
-            known.has_changed = True  # a whole node's chain moves only after this call
+            # Compare at a later event: in a simulation of full nodes, the head moves only after this call.
+            known.has_changed = True
         elif known.has_changed:
             known.has_changed = False
             self._compare(replica, known)
         elif isinstance(event, TimerFired) and event.name == WINDOW:
+            # The timer for the next vote has fired; take this occasion to check the weight in the engine's status.
             reported, least = replica.engine.status()["head"]["weight"], known.least.get(chain.head.hash, 0)
             if reported < least:
                 detail = f"{replica.name} reports weight {reported} for its head, and has got votes of {least} for it"
                 raise Violation("fork-choice", detail, replica.number)
 
     def _note_certificate(self, replica: Replica, known: _Known, event: Event) -> None:
-        """Record a delivered certificate. One that comes alone for a known block must be counted."""
+        """Raise a block's upper bound by a delivered certificate.
+
+        A valid one that comes in its own message, for a known block, must be counted: it raises the lower bound too.
+        """
         match event:
             case Received(message=Candidate(header=child, certificate=data)):
                 number, block_hash = child.number - 1, child.parent_hash
@@ -115,38 +126,42 @@ class ForkChoice(Checker):
         ):
             return
         counted = known.counted.setdefault(header.parent_hash, {})
-        shown = self._received.of(replica, vote.height, 0)
-        if vote.voter in counted or sum(vote.voter in voters for voters in shown.values()) > 1:
+        received = self._received.of(replica, vote.height, 0)  # block hash -> voters, in round 0
+        if vote.voter in counted or sum(vote.voter in voters for voters in received.values()) > 1:
             return
         if vote.voter not in (weights_above(replica, header.parent_hash) or ()):
             return
         counted[vote.voter] = header
-        for child in {one.hash: one for one in counted.values()}.values():
-            own = {voter for voter, one in counted.items() if one.hash == child.hash}
-            _raise_weight(known, child, _elected_weight(replica, child, own, counted.keys(), shown))
+        for child in {choice.hash: choice for choice in counted.values()}.values():
+            supporters = {voter for voter, choice in counted.items() if choice.hash == child.hash}
+            _raise_weight(known, child, _elected_weight(replica, child, supporters, counted.keys(), received))
 
-    def _most(self, replica: Replica, known: _Known, header: Header) -> int | None:
+    def _upper_bound(self, replica: Replica, known: _Known, header: Header) -> int | None:
         """Return the greatest weight that the replica can know for a block; None if its voters are pruned."""
         chain, weights = replica.chain, weights_above(replica, header.parent_hash)
         if weights is None:
             return None
         rounds = self._received.at(replica, header.number).values()
         stored = _decoded(chain.chain_id, header.number, chain.certificate(header.hash)).weight
-        return max(stored, known.claimed[header.hash], *(weigh(weights, one.get(header.hash, ())) for one in rounds))
+        return max(
+            stored, known.claimed[header.hash], *(weigh(weights, votes.get(header.hash, ())) for votes in rounds)
+        )
 
     def _compare(self, replica: Replica, known: _Known) -> None:
+        """Raise Violation if a known branch must outweigh the head's. Forget branches that fork too far down."""
         chain = replica.chain
         for leaf in list(known.leaves.values()):
-            rival, fork = 0, leaf
+            # Walk down from the tip to the head's branch, and add up the lower bounds.
+            rival_weight, fork = 0, leaf
             while chain.canonical(fork.number) != fork and fork.hash in known.least:
-                rival += known.least[fork.hash]
+                rival_weight += known.least[fork.hash]
                 fork = chain.header(fork.parent_hash) or chain.genesis
             if fork.number < max(chain.finalized.number, known.highest - DEPTH):
                 del known.leaves[leaf.hash]
             elif (
-                rival
+                rival_weight
                 and chain.canonical(fork.number) == fork
-                and self._is_outweighed(replica, known, fork, rival, leaf)
+                and self._is_outweighed(replica, known, fork, rival_weight, leaf)
             ):
                 detail = f"{replica.name} follows block {chain.head.number}, but block {leaf.number} on another branch"
                 raise Violation("fork-choice", f"{detail} ranks higher above block {fork.number}", replica.number)
@@ -155,18 +170,21 @@ class ForkChoice(Checker):
         """Return whether the head's branch above `fork` must rank below `leaf`, whose branch weighs `rival` there."""
         head = cursor = replica.chain.head
         while cursor.number > fork.number:
-            most = self._most(replica, known, cursor)
-            if most is None or most > rival:
+            upper_bound = self._upper_bound(replica, known, cursor)
+            if upper_bound is None or upper_bound > rival:
                 return False
-            rival -= most
+            rival -= upper_bound
             cursor = replica.chain.header(cursor.parent_hash) or fork
-        return rival > 0 or leaf.hash < head.hash
+        return rival > 0 or leaf.hash < head.hash  # a tie goes to the lower hash
 
 
 def _elected_weight(
     replica: Replica, header: Header, own: Set[bytes], cast: Set[bytes], rivals: Mapping[bytes, Set[bytes]]
 ) -> int:
-    """Return the weight of the block's `own` voters if they elect it at a quorum below 1/2 without a tie; else 0."""
+    """Return the weight of the block's `own` voters if they elect it at a quorum below 1/2 without a tie; else 0.
+
+    `cast` are all voters that count as turnout. `rivals` maps each block hash of the round to its voters.
+    """
     weights = weights_above(replica, header.parent_hash)
     if weights is None or not cast <= weights.keys():
         return 0
@@ -178,6 +196,7 @@ def _elected_weight(
 
 
 def _raise_weight(known: _Known, header: Header, weight: int) -> None:
+    """Raise the block's lower bound to `weight`, if that is more."""
     if weight <= known.least.get(header.hash, 0):
         return
     if header.hash not in known.least:

@@ -2,6 +2,10 @@
 
 Weights come from `reference`, and what a replica knows from the messages that it got (`received`); no check reads the
 state of the engine under test. `fork_choice` has one more check.
+
+A *candidate* is a mined block that stands for election. `faults` is the tolerated share of Byzantine voters (*liars*).
+With two phases (`confirms`), even rounds *choose* a candidate, and odd rounds *confirm* it or are voted blank. A
+replica's `place` is its index in the simulation, and its `number` that of its key. BAL-n are rules of spec/ballot.md.
 """
 
 from collections import Counter
@@ -32,7 +36,8 @@ from raclette.sim.harness.quorum_rules import require_weight, signers_of
 from raclette.sim.harness.seats import weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
 
-# BAL-58: candidates of one height for which all voters together can pay.
+# BAL-58: votes can make a node store extra candidates. Each costs its voters 1 / `PAID_FOR` of the total weight, and a
+# voter can pay its weight once at each height.
 PAID_FOR = 64
 
 
@@ -43,6 +48,7 @@ class Agreement(invariants.Agreement):
         if liar_weight(replica.world) <= faults_of(replica.world):
             super().finalized(replica, block, certificate)
         else:
+            # `excuse` records that a check was skipped, and why.
             replica.world.excuse("agreement: a liar weighs more than the value of faults")
 
 
@@ -54,7 +60,7 @@ class Certificates(invariants.Certificates):
 
     def __init__(self) -> None:
         super().__init__()
-        self._elected: set[tuple[bytes, bytes]] = set()
+        self._elected: set[tuple[bytes, bytes]] = set()  # (block hash, certificate) of those already checked
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -64,10 +70,11 @@ class Certificates(invariants.Certificates):
                 header = replica.chain.header(effect.block_hash)
                 if header is None:
                     raise Violation("certificates", f"{replica.name} certifies a block that it lacks", replica.number)
-                self._count(replica, header, effect.certificate, None)
+                self._count(replica, header, effect.certificate, signers=None)
                 self._elected.add((effect.block_hash, effect.certificate))
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        """Check a final block's certificate, whose signatures the base class has verified."""
         return self._count(replica, header, certificate, signers)
 
     def _count(self, replica: Replica, header: Header, data: bytes, signers: Set[bytes] | None) -> bool:
@@ -96,21 +103,24 @@ class Certificates(invariants.Certificates):
             if vote.voter not in weights:
                 raise Violation("certificates", f"{what} has a signer without weight", replica.number)
             support[vote.block_hash] += weights[vote.voter]
-        own, total = support[header.hash], sum(weights.values())
+        block_weight, total = support[header.hash], sum(weights.values())
         if is_final or 2 * quorum >= 1:
             needed = int((max(quorum, Fraction(2, 3)) if is_final else quorum) * total) + 1
-            require_weight(replica, what, own, total, needed, "shares of the stake" if by_stake else "tenths of weight")
-        turnout, most = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
-        if turnout <= quorum * most or own < max(support.values()) or certificate.weight != own:
-            said = f"{len(certificate.votes)} votes, {own} of {total} for it, says {certificate.weight}"
-            raise Violation("certificates", f"{what} is elected by {said}", replica.number)
+            require_weight(
+                replica, what, block_weight, total, needed, "shares of the stake" if by_stake else "tenths of weight"
+            )
+        turnout, electorate = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
+        if turnout <= quorum * electorate or block_weight < max(support.values()) or certificate.weight != block_weight:
+            summary = f"{len(certificate.votes)} votes, {block_weight} of {total} for it, says {certificate.weight}"
+            raise Violation("certificates", f"{what} is elected by {summary}", replica.number)
         return True
 
 
 class Honesty(Checker):
-    """An honest voter never signs two votes for one place, crash or not."""
+    """Invariant: an honest voter never signs two different votes at one (height, round), even after a crash."""
 
     def __init__(self) -> None:
+        # (replica's number, height, round) -> the hash in the first vote that it sent there.
         self.said_hash: dict[tuple[int, int, int], bytes] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -159,9 +169,10 @@ class Rounds(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for vote in own_votes(replica, effects) if replica.honest else ():
-            place = (replica.number, vote.height, vote.round)
-            if vote.round and place not in self._judged:
-                self._judged.add(place)
+            key = (replica.number, vote.height, vote.round)
+            if vote.round and key not in self._judged:
+                self._judged.add(key)
+                # Skip old votes: those restored at a start, and own ones that a peer has sent back.
                 if (
                     not isinstance(event, Started)
                     and vote not in votes_in(event)
@@ -179,34 +190,40 @@ class Rounds(Checker):
         if weights is None:
             return ""
         quorum, faults = quorum_of(replica.world), faults_of(replica.world)
-        last = _Shares(self._received.of(replica, vote.height, vote.round - 1), weights)
+        previous = _Shares(self._received.of(replica, vote.height, vote.round - 1), weights)
+        # `is_free` says whether a quorum of the previous round's votes can have left the voter free to vote so.
         if confirms(replica.world) and vote.round % 2:
-            own = _Shares(self._received.of(replica, vote.height, vote.round), weights)
-            mine = Fraction(weights.get(vote.voter, 0), sum(weights.values()))
-            if own.turnout - mine > 2 * quorum - 1 and own.support(choice) - mine > faults:
+            current = _Shares(self._received.of(replica, vote.height, vote.round), weights)
+            own_share = Fraction(weights.get(vote.voter, 0), sum(weights.values()))
+            # BAL-56: it may copy a vote of this round that has too much weight to come from liars alone.
+            if current.turnout - own_share > 2 * quorum - 1 and current.support(choice) - own_share > faults:
                 return ""
-            if choice != parent:
-                return "" if 2 * last.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
-            is_excluded = 2 * last.least_opposition() > 2 * quorum - 1 - faults
+            if choice != parent:  # BAL-48: a confirmation needs more than (1 + faults) / 2 of the choices
+                return "" if 2 * previous.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
+            # BAL-49: a blank vote needs a quorum in which no candidate has that many choices.
+            is_free = 2 * previous.least_opposition() > 2 * quorum - 1 - faults
         elif confirms(replica.world):
+            # BAL-50: confirmations of more than `binding` force the choice. Every `LED`-th round has a leader.
             binding = faults if vote.round % LED else 2 * faults  # BAL-59
-            is_excluded = last.support(choice) > faults or last.least_opposition(choice, parent) > quorum - binding
+            is_free = previous.support(choice) > faults or previous.least_opposition(choice, parent) > quorum - binding
         else:
-            is_excluded = last.least_opposition(choice) >= 1 - quorum + faults
-        if last.turnout <= quorum:
+            # BAL-33: each other candidate has so many votes against it that no node can have elected it.
+            is_free = previous.least_opposition(choice) >= 1 - quorum + faults
+        if previous.turnout <= quorum:
             return "too few have voted in the round before"
-        return "" if is_excluded else "the round before binds it to another candidate"
+        return "" if is_free else "the round before binds it to another candidate"
 
 
 class StoredCandidates(Checker):
     """Invariant: blocks without a certificate are not stored on old parents, nor beyond what votes pay for.
 
-    The second bound is checked on ancestors of the head, where only votes admit a candidate (BAL-40, BAL-57, BAL-58).
+    The second bound is checked for siblings of canonical blocks. Their parent has an elected child already, so only
+    votes can admit them (BAL-40, BAL-57, BAL-58).
     """
 
     def __init__(self, received: ReceivedVotes) -> None:
         self._received = received
-        self._stored: set[tuple[int, bytes]] = set()
+        self._stored: set[tuple[int, bytes]] = set()  # (place, block hash)
         # place -> height -> blocks that only votes can have admitted since the replica's start.
         self._voted: dict[int, dict[int, list[bytes]]] = {}
 
@@ -219,28 +236,29 @@ class StoredCandidates(Checker):
                     is_elected = any(type(one) is Certify and one.block_hash == header.hash for one in effects)
                     if not (is_elected or invariants.adopted(effects) or replica.chain.certificate(header.hash)):
                         self._check(replica, header)
-            case Sealed(header=header):
+            case Sealed(header=header):  # the replica mined this block itself
                 self._stored.add((replica.place, header.hash))
             case Started():
                 self._voted.pop(replica.place, None)
 
     def _check(self, replica: Replica, header: Header) -> None:
-        depth, ours = replica.chain.head.number - header.number, replica.chain.canonical(header.number)
+        depth, canonical = replica.chain.head.number - header.number, replica.chain.canonical(header.number)
         if depth >= RECENT:
             detail = f"{replica.name} stores a candidate without a certificate {depth} blocks below its head"
             raise Violation("memory", detail, replica.number)
         weights = weights_above(replica, replica.chain.head.hash)
-        if ours is None or ours.parent_hash != header.parent_hash or weights is None:
+        if canonical is None or canonical.parent_hash != header.parent_hash or weights is None:
             return
         blocks = self._voted.setdefault(replica.place, {}).setdefault(header.number, [])
         blocks.append(header.hash)
         rounds = self._received.at(replica, header.number).values()
         voters = {voter for votes in rounds for block_hash in blocks for voter in votes.get(block_hash, ())}
-        # One more, since stakes may have changed since the first of them.
-        most = PAID_FOR * weigh(weights, voters) // sum(weights.values()) + 1
-        if len(blocks) > most:
+        # Allow one extra block, since stakes may have changed after the first of these blocks was admitted.
+        limit = PAID_FOR * weigh(weights, voters) // sum(weights.values()) + 1
+        if len(blocks) > limit:
             detail = f"{replica.name} stores {len(blocks)} candidates beside block {header.number}"
-            raise Violation("memory", f"{detail}; their votes pay for at most {most}", replica.number)
+            raise Violation("memory", f"{detail}; their votes pay for at most {limit}", replica.number)
 
 
+# The checks that also apply in simulations of full nodes, and not only of bare engines.
 ON_NODES = invariants.OnNodes(certificates=Certificates)

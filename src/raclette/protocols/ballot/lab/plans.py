@@ -1,11 +1,13 @@
-"""Planned schedules of ballot, for conditions that swarms rarely draw together.
+"""Hand-made fault schedules of `ballot`, for conditions that the hunt (randomised testing) rarely draws together.
 
 - Two branches that both win elections. A quorum of a third lets both sides of a partition elect blocks. One side has
   most of the weight and the other most of the miners, so that the longer branch is often the lighter one.
-- Absent voters that return, and whose votes are required. Meanwhile the others have a turnout only with a liar's votes.
-- A liar that stockpiles candidates on a chain of some length.
+- Voters that crash and return. Meanwhile the others reach a quorum only with a Byzantine voter (the *liar*).
+- A liar that floods nodes with cheaply mined blocks (a *stockpile*).
 
-In the last two, the liar's holding may be split over many identities.
+A *schedule* determines one simulated run. Its *steps* begin `at` a time in ms; one with `lasting=0` has no end of its
+own, but crashes and partitions end after the schedule's `duration`. A *place* is a replica's index. BAL-n are rules of
+spec/ballot.md.
 """
 
 from dataclasses import replace
@@ -17,16 +19,19 @@ from raclette.lab.hunt.engines.steps import Crash, Cut, Step, Submit
 from raclette.primitives.randomness import Random
 from raclette.protocols.ballot.lab.attacks import STOCKPILE, TIMED_VOTES
 
+# One in this many schedules is replaced by the one with two branches.
 _PLANS_PART = 16
-# Three of ten voters weigh 2.5 times as much as the others (BAL-3): with one more they are four, just above the quorum.
+# The `HEAVY` richest of ten voters weigh 2.5 times as much as the others (BAL-3). With one more voter they are four,
+# just above the quorum of a third. `STAKE_STEP` is the stride that shuffles the stakes.
 NODES, HEAVY, STAKE_STEP = 10, 3, 7
 # How long the sides are apart: several blocks of each.
 APART_MS = (6_000, 9_000, 12_000)
-_VERSION_OF_BANDS = 1
+_VERSION_OF_BANDS = 1  # the voting version with the weights of BAL-3
 # Of the other schedules, one in so many has returning voters, and one in so many a stockpile.
 _RETURNS_PART, _STOCKPILES_PART = 8, 16
-# Quorums with their `faults`; a liar among `NODES` equal voters stays within each.
+# Quorum -> tolerated Byzantine share. Where that is not zero, it covers one liar among `NODES` equal voters.
 FAULTS = {"1/3": "0/1", "2/3": "1/9", "3/4": "1/6"}
+# Choices for the number of extra identities over which the liar splits its stake.
 PSEUDONYMS = (0, 0, 3, 12)
 WINDOW_MS, ROUND_MS = 100, 200
 
@@ -38,12 +43,12 @@ def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     if random.chance(1, _RETURNS_PART):
         return _returning_voters(schedule, random)
     if random.chance(1, _STOCKPILES_PART):
-        return _with_liar(schedule, random, STOCKPILE, random.choice(("1/3", "1/3", "2/3")), 20 * WINDOW_MS)
+        return _with_liar(schedule, random, STOCKPILE, random.choice(("1/3", "1/3", "2/3")), duration=20 * WINDOW_MS)
     return schedule
 
 
 def stakes_of(nodes: int) -> list[int]:
-    """Return the members' stakes in the hunt's worlds: distinct and unsorted."""
+    """Return the simulated voters' stakes, unsorted. They are distinct unless `STAKE_STEP` divides `nodes`."""
     return [100 * (1 + place * STAKE_STEP % nodes) for place in range(nodes)]
 
 
@@ -52,21 +57,32 @@ def _two_branches(schedule: EngineSchedule, apart_ms: int) -> EngineSchedule:
     richest = sorted(range(NODES), key=lambda place: -stakes[place])
     heavy = {*richest[:HEAVY], richest[-1]}
     groups = tuple(int(place in heavy) for place in range(NODES))
-    given = {**schedule.parameters, "quorum": "1/3", "faults": "0/1", "voting_version": _VERSION_OF_BANDS}
-    given |= {"window_ms": 100, "claim_bound_ms": 20}
-    steps: list[Step] = [Cut(0, apart_ms, groups)]
+    parameters = {**schedule.parameters, "quorum": "1/3", "faults": "0/1", "voting_version": _VERSION_OF_BANDS}
+    parameters |= {"window_ms": 100, "claim_bound_ms": 20}
+    steps: list[Step] = [Cut(at=0, lasting=apart_ms, groups=groups)]  # the partition
+    # One transaction each second, sent to all replicas.
     steps += [Submit(1_000 * number, number, tuple(range(NODES))) for number in range(apart_ms // 1_000)]
-    alone = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0)
-    return replace(alone, parameters=given, duration=apart_ms + 1_000, steps=tuple(steps))
+    all_honest = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0)
+    return replace(all_honest, parameters=parameters, duration=apart_ms + 1_000, steps=tuple(steps))
 
 
 def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str, duration: int) -> EngineSchedule:
     """Return a schedule of voting version 2 whose only fault is the last member, which follows `plan`."""
-    given = {**schedule.parameters, "quorum": quorum, "faults": FAULTS[quorum], "voting_version": 2, "candidates": 40}
-    given |= {"window_ms": WINDOW_MS, "claim_bound_ms": 20, "round_ms": ROUND_MS, "round_cap_ms": ROUND_MS}
-    given |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
-    steps = (Plan(0, 0, NODES - 1, plan), Submit(0, 0, tuple(range(NODES))))
-    plain = EngineSchedule(schedule.protocol, schedule.seed, NODES, duration, given, (NODES - 1,), steps=steps)
+    parameters = {
+        **schedule.parameters,
+        "quorum": quorum,
+        "faults": FAULTS[quorum],
+        "voting_version": 2,
+        "candidates": 40,
+    }
+    parameters |= {"window_ms": WINDOW_MS, "claim_bound_ms": 20, "round_ms": ROUND_MS, "round_cap_ms": ROUND_MS}
+    # The adapter reads the last two keys. "names" counts registered accounts that never vote.
+    parameters |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
+    steps = (Plan(at=0, lasting=0, place=NODES - 1, plan=plan), Submit(at=0, number=0, to=tuple(range(NODES))))
+    plain = EngineSchedule(
+        schedule.protocol, schedule.seed, NODES, duration, parameters, liars=(NODES - 1,), steps=steps
+    )
+    # After `duration`, when progress is judged, the liar either stops or continues its attack.
     return replace(plain, silent_end=True) if random.chance(1, 2) else replace(plain, keeps_lying=True)
 
 
@@ -77,9 +93,10 @@ def _returning_voters(schedule: EngineSchedule, random: Random) -> EngineSchedul
     needed = int(Fraction(quorum) * NODES) + 1
     honest = random.sample(range(NODES - 1), NODES - 1)
     present, absent = honest[: needed - 1], honest[needed - 1 :]
-    crashes = [Crash(begin, 0, place) for place in absent]
+    crashes = [Crash(at=begin, lasting=0, place=place) for place in absent]
     if random.chance(1, 2):
-        crashes += [Crash(end - 1, 0, place) for place in present]
+        crashes += [Crash(at=end - 1, lasting=0, place=place) for place in present]
+    # These stay down after `end`. The remaining honest voters are still a quorum.
     leaving = present[: random.between(0, len(honest) - needed)]
     plain = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
     return replace(plain, steps=(*plain.steps, *crashes), absent_end=tuple(sorted(leaving)))

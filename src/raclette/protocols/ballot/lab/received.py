@@ -10,12 +10,15 @@ from raclette.sim.harness.world import Checker, Replica
 
 # The voters of each hash in one round.
 RoundVotes: TypeAlias = Mapping[bytes, Set[bytes]]
-# Heights below the head that are remembered.
+# Checks may rely on the votes of this many heights below the head. Votes are evicted at twice this depth.
 DEPTH = 128
 
 
 def votes_in(event: Event) -> Sequence[Vote]:
-    """Return the votes that an event delivers, without those in certificates."""
+    """Return the votes that an event delivers, without those in certificates.
+
+    `Ballots` is a message of retransmitted votes, and `Gathered` an event that delivers several votes at once.
+    """
     if isinstance(event, Received):
         message = event.message
         return message.votes if isinstance(message, Ballots) else (message,) if isinstance(message, Vote) else ()
@@ -24,15 +27,18 @@ def votes_in(event: Event) -> Sequence[Vote]:
 
 def own_votes(replica: Replica, effects: tuple[Effect, ...]) -> list[Vote]:
     """Return the replica's own votes that these effects publish."""
-    said = [effect.message for effect in effects if type(effect) is Publish]
-    return [vote for vote in said if isinstance(vote, Vote) and vote.voter == replica.node_id]
+    published = [effect.message for effect in effects if type(effect) is Publish]
+    return [vote for vote in published if isinstance(vote, Vote) and vote.voter == replica.node_id]
 
 
 class ReceivedVotes(Checker):
-    """All votes of an event are recorded before the checkers that follow this one see it. They outlive a restart."""
+    """Recorder of votes, which checks nothing itself. The record outlives a replica's restart.
+
+    List it before the checkers that read it, so that they see the votes of the current event.
+    """
 
     def __init__(self) -> None:
-        # place -> height -> round -> hash -> voters
+        # replica's index in the simulation (`place`) -> height -> round -> block hash -> voters
         self._votes: dict[int, dict[int, dict[int, dict[bytes, set[bytes]]]]] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:

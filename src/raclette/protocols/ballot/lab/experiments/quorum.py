@@ -1,9 +1,12 @@
-"""Experiment: forks and double spends of the ballot protocol by quorum.
+"""Experiment: how forks and double spends in the `ballot` protocol depend on its quorum q.
 
-Below one half, both sides of a partition elect chains, and one is reverted. From one half on, a new network (voting
-version 2) tolerates liars of (2q - 1) / 3 of the stake. Version 1 tolerates 2q - 1 of the weight if `faults` is raised
-to that, but a split vote can then stall it. Whole nodes run with a partition every minute and liars that vote and pay
-twice; each chain is then audited by re-execution from genesis.
+Below q = 1/2, both sides of a partition elect chains, and one is reverted. From 1/2 on, a new network (voting version
+2) tolerates Byzantine voters (*liars*) with (2q - 1) / 3 of the stake. Version 1 tolerates 2q - 1 of the weight if its
+parameter `faults` is raised to that, but a split vote can then stall it. BAL-n are rules of spec/ballot.md.
+
+`spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and returns one `Found`
+for each run. Each chain is then audited by re-execution from genesis. A `Row` of the result is one measurement with its
+verdict: `bound` and `compare` take its name, parameters, value and 95 % interval, and `grounds` explains the verdict.
 """
 
 from collections.abc import Sequence
@@ -19,32 +22,33 @@ from raclette.protocols.ballot.lab.experiments.spenders import Found, Spenders, 
 from raclette.protocols.ballot.weights import band_weight
 
 SAFETY = Paper("raclette docs ballot", "Safety by quorum")
-# Quorums are exact fractions in the protocol; a setting is taken for the nearest one of small terms.
+# Quorums are exact fractions in the protocol, so a setting is rounded to a fraction with at most this denominator.
 DENOMINATOR_MAX = 100
 HALF = Fraction(1, 2)
+# Names of the measured quantities.
 FORKS, AUDIT = "blocks given up, of all adopted", "faults found by the audit and the checkers of agreement"
 LOW_FORKS = "blocks given up under quorums below 1/2"
 
 
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every quorum."""
-    nodes, liars = settings.whole("nodes"), settings.whole("liars")
+    nodes, liars = settings.whole("nodes"), settings.whole("liars")  # `whole` reads an integer setting
     if 3 * liars > nodes:
         raise ConfigError(f"liars: {liars} of {nodes} nodes; accepted are at most a third")
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
     below_half: list[Found] = []
     stalled = 0
-    for place, quorum in enumerate(quorums):
-        found: list[Found] = []
+    for index, quorum in enumerate(quorums):
+        results: list[Found] = []
         for number in range(settings.whole("runs")):
-            done = (place + number / settings.whole("runs")) / len(quorums)
+            done = (index + number / settings.whole("runs")) / len(quorums)
             progress(done, f"quorum {quorum}, run {number + 1}")
-            found.append(_one(settings, quorum, number))
-        rows += _point(settings, quorum, found)
-        stalled += sum(1 for one in found if one.stalled)
+            results.append(_run_once(settings, quorum, number))
+        rows += _rows_of_quorum(settings, quorum, results)
+        stalled += sum(1 for result in results if result.stalled)
         if quorum < HALF:
-            below_half += found
+            below_half += results
     if below_half:
         rows.append(_low_forks(settings, below_half))
     notes = (_conditions(settings), f"Runs that did not go on to the end: {stalled}.")
@@ -62,8 +66,9 @@ def _conditions(settings: Settings) -> str:
     )
 
 
-def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
+def _run_once(settings: Settings, quorum: Fraction, number: int) -> Found:
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
+    # Version 1 assumes the liars' real share, up to the most that it accepts with this quorum.
     faults = min(liar_share(nodes, liars, 1), max(Fraction(0), 2 * quorum - 1))
     config = config_of(
         quorum,
@@ -78,8 +83,11 @@ def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
 
 
 def liar_share(nodes: int, liars: int, version: int) -> Fraction:
-    """Return the weight share of liars with middle stakes: by bands in voting version 1, and else by stake."""
-    weights = [band_weight(place, nodes) if version == 1 else 1 + place for place in range(nodes)]
+    """Return the liars' share of the weight. Stakes are as 1 : 2 : 3 and so on, and liars have the middle ones.
+
+    Voting version 1 gives a voter one of three weights (bands) by its rank; version 2 weighs by stake.
+    """
+    weights = [band_weight(rank, nodes) if version == 1 else 1 + rank for rank in range(nodes)]
     first = (nodes - liars) // 2
     return Fraction(sum(weights[first : first + liars]), sum(weights))
 
@@ -90,26 +98,27 @@ def safe_quorum(settings: Settings, version: int) -> Fraction:
     return (1 + (share if version == 1 else 3 * share)) / 2
 
 
-def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list[Row]:
+def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[Found]) -> list[Row]:
+    """Return the rows of one quorum: reverted (stale) blocks, double spends, and safety violations."""
     at = {"quorum": float(quorum)}
-    stale, adopted = [one.stale for one in found], [one.stale + one.blocks for one in found]
-    attempted = [one.attempted for one in found]
+    stale, adopted = [result.stale for result in results], [result.stale + result.blocks for result in results]
+    attempted = [result.attempted for result in results]
     rows = [_rate(settings, FORKS, at, stale, adopted, quorum)]
     for confirmations in settings.wholes("confirmations"):
-        hits = [one.succeeded[confirmations] for one in found]
+        hits = [result.succeeded[confirmations] for result in results]
         rows.append(_rate(settings, spends(confirmations), at, hits, attempted, quorum))
-    faults = sum(len(one.broken) for one in found)
-    details = "; ".join(detail for one in found for detail in one.broken[:1])
+    violations = sum(len(result.broken) for result in results)
+    details = "; ".join(detail for result in results for detail in result.broken[:1])
     rows.append(
         bound(
             AUDIT,
             at,
-            float(faults),
-            (float(faults), float(faults)),
+            float(violations),
+            (float(violations), float(violations)),
             at_most=0.0,
             tolerance=0.0,
             grounds=details or "every chain is executed again from genesis: validity, exactly once, supply",
-            trials=sum(one.blocks for one in found),
+            trials=sum(result.blocks for result in results),
             seed=settings.seed,
             source=str(SAFETY),
         )
@@ -117,9 +126,9 @@ def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list
     return rows
 
 
-def _low_forks(settings: Settings, found: Sequence[Found]) -> Row:
+def _low_forks(settings: Settings, results: Sequence[Found]) -> Row:
     """Return the row that requires a reverted block in these runs, whose quorums are below one half."""
-    stale = sum(one.stale for one in found)
+    stale = sum(result.stale for result in results)
     return bound(
         LOW_FORKS,
         {},
@@ -128,7 +137,7 @@ def _low_forks(settings: Settings, found: Sequence[Found]) -> Row:
         at_least=1.0,
         tolerance=0.0,
         grounds="both sides of a partition can elect; a short chain or a quorum near 1/2 may need more `runs`",
-        trials=stale + sum(one.blocks for one in found),
+        trials=stale + sum(result.blocks for result in results),
         seed=settings.seed,
         source=str(SAFETY),
     )
@@ -142,9 +151,9 @@ def spends(confirmations: int) -> str:
 def _rate(
     settings: Settings, quantity: str, at: dict[str, float], hits: list[int], tried: list[int], quorum: Fraction
 ) -> Row:
-    """Return the row of a share, bounded by 0 if the quorum is safe and otherwise unjudged.
+    """Return the row of the rate `hits` / `tried`. It must be 0 if the quorum is safe; otherwise any value passes.
 
-    Counts are per run. Hits come in bursts during partitions, so an interval needs two runs or more.
+    Both lists have one count for each run. Hits come in bursts during partitions, so an interval needs several runs.
     """
     trials = sum(tried)
     share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, tried)) if trials else (0.0, 1.0)
@@ -176,10 +185,10 @@ def _rate(
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
-    edges = {version: float(safe_quorum(settings, version)) for version in (2, 1)}
-    deep = [
-        points(f"paid twice after {confirmations}", having(rows, spends(confirmations)), "quorum", series=1 + place)
-        for place, confirmations in enumerate(settings.wholes("confirmations"))
+    safe_quorums = {version: float(safe_quorum(settings, version)) for version in (2, 1)}
+    spend_points = [
+        points(f"paid twice after {confirmations}", having(rows, spends(confirmations)), "quorum", series=1 + index)
+        for index, confirmations in enumerate(settings.wholes("confirmations"))
     ]
     intervals = "with 95 % intervals" if settings.whole("runs") > 1 else "from one run, which gives no intervals"
     return Figure(
@@ -189,10 +198,11 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("part of blocks, or of double spends", limits=(0, 0.5)),
         [
             points("blocks given up", having(rows, FORKS), "quorum", series=0),
-            *deep,
+            *spend_points,
+            # A vertical line at each version's safe quorum. `series` selects the colour.
             *(
                 Line(f"bound of version {version}", (edge, edge), (0, 0.5), dashed=True, series=6 - version)
-                for version, edge in edges.items()
+                for version, edge in safe_quorums.items()
             ),
         ],
         caption="Points: part of the adopted blocks that were given up, and of the double spends that succeed against "
@@ -207,6 +217,7 @@ EXPERIMENT = Experiment(
     claim="With Byzantine stake f, a quorum of (1 + 3f) / 2 prevents forks in a new network; one below 1/2 does not.",
     papers=(SAFETY,),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),
         Parameter("nodes", "voters, each with another stake", 12, 4, 100, whole=True),
         Parameter("liars", "of them, who vote twice and pay twice", 1, 1, 33, whole=True),

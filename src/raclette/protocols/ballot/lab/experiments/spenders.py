@@ -1,7 +1,8 @@
-"""Simulation for `ballot-quorum`: a ballot network with periodic partitions and double spenders.
+"""Simulation for the experiment `ballot-quorum`: a `ballot` network with periodic partitions and double spenders.
 
-Liars vote twice, and send two transactions with one nonce to different sides. A double spend succeeds if an honest node
-had one of them with the required confirmations and the surviving chain has the other.
+Byzantine nodes (*liars*) vote twice, and send two transactions with one nonce to different sides. A double spend
+succeeds if an honest node had one of them with the required confirmations and the surviving chain has the other. A
+`raw` is an encoded, signed transaction.
 """
 
 from dataclasses import dataclass, field
@@ -23,7 +24,7 @@ from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import World
 
-# The network is whole for a while, then in two parts, again and again. Times in ns.
+# From `FIRST_APART` on, the network is split in two for the time `APART` in every `PERIOD`. Times in ns.
 PERIOD, APART, FIRST_APART = 60 * SECOND, 30 * SECOND, 20 * SECOND
 # How often each liar pays twice, and each honest node once.
 SPEND_EVERY, PAY_EVERY = 10 * SECOND, 15 * SECOND
@@ -31,6 +32,7 @@ SPEND_EVERY, PAY_EVERY = 10 * SECOND, 15 * SECOND
 SECONDS_PER_BLOCK = 8
 # Liveness checkers; the others check safety.
 PROGRESS = ("liveness", "progress")
+# Ids of two independent sequences of random numbers, for the partitions and the payments.
 _STREAM_PARTS, _STREAM_PAYMENTS = 901, 902
 
 
@@ -48,6 +50,10 @@ class Found:
 
     `blocks` are on the surviving chain; `stale` ones were adopted and reverted. `succeeded[c]` counts double spends
     after c confirmations. `broken` lists safety violations, `stalled` liveness violations.
+
+    `deepest` is the most blocks that one reorganisation removed. `attempted` counts the double spends with a
+    transaction on the surviving chain. `convicted` is the most pieces of evidence at one node. `minutes` is virtual
+    time.
     """
 
     blocks: int
@@ -66,9 +72,10 @@ def config_of(
 ) -> SimConfig:
     """Configure a run that cuts off `apart` random nodes in each period.
 
-    With `faults`, the assumed Byzantine weight, it has voting version 1; otherwise a new network's parameters.
+    If `faults`, the assumed Byzantine share of the weight, is given, the chain uses the older voting rules (version 1
+    in spec/ballot.md). Otherwise it uses those of a new genesis file.
     """
-    earlier = {} if faults is None else {"faults": f"{faults.numerator}/{faults.denominator}", "voting_version": 1}
+    version_1 = {} if faults is None else {"faults": f"{faults.numerator}/{faults.denominator}", "voting_version": 1}
     random = Random(seed, _STREAM_PARTS)
     horizon = blocks * SECONDS_PER_BLOCK * SECOND
     cuts: list[Fault] = []
@@ -77,22 +84,22 @@ def config_of(
         rest = tuple(node for node in range(nodes) if node not in small)
         cuts.append(Partition(at=start, groups=(small, rest), lasting=APART))
     # Liars have middle stakes, neither negligible nor decisive.
-    first = (nodes - liars) // 2
+    first_liar = (nodes - liars) // 2
     return SimConfig(
         protocol="ballot",
         nodes=nodes,
         seed=seed,
         network="wan",
-        parameters={"quorum": f"{quorum.numerator}/{quorum.denominator}", **earlier},
+        parameters={"quorum": f"{quorum.numerator}/{quorum.denominator}", **version_1},
         accounts=nodes,
-        balances=tuple(SAMPLE_BALANCE * (1 + place) for place in range(nodes)),
+        balances=tuple(SAMPLE_BALANCE * (1 + index) for index in range(nodes)),
         workload=Workload(count=0),
         faults=tuple(cuts),
-        liars={node: LiarSpec.of("equivocate") for node in range(first, first + liars)},
+        liars={node: LiarSpec.of("equivocate") for node in range(first_liar, first_liar + liars)},
         duration=horizon,
         blocks=blocks,
         limit=4 * HOUR,
-        beyond=True,
+        beyond=True,  # declares that the liars may exceed what the protocol tolerates
     )
 
 
@@ -102,9 +109,9 @@ class Spenders(Simulation):
     def __init__(self, config: SimConfig, confirmations: tuple[int, ...]) -> None:
         self.confirmations = confirmations
         self.spends: list[Spend] = []
-        self._lawful: set[bytes] = set()
+        self._lawful: set[bytes] = set()  # all transactions signed here
         self._by_raw: dict[bytes, Spend] = {}
-        self._adopted: dict[bytes, int] = {}
+        self._adopted: dict[bytes, int] = {}  # hash -> height, of every block that an honest node adopted
         self._deepest = 0
         super().__init__(config)
         self._decode_raw = ledger_of(self.genesis).decode
@@ -112,6 +119,7 @@ class Spenders(Simulation):
         self._plan()
 
     def _sent(self, raw: bytes) -> bool:
+        """Return whether a client signed this transaction, so that the checkers do not take it for a forgery."""
         return raw in self._lawful or super()._sent(raw)
 
     # --- payments -------------------------------------------------------------------------------------------------
@@ -120,13 +128,13 @@ class Spenders(Simulation):
         """Schedule all payments."""
         config, random = self.config, Random(self.config.seed, _STREAM_PAYMENTS)
         for node in range(config.nodes):
-            lies = node in config.liars
-            every = SPEND_EVERY if lies else PAY_EVERY
-            for nonce, time in enumerate(range(SECOND + node * SECOND // 4, config.duration, every)):
-                to = [other for other in range(config.nodes) if other != node]
-                merchant, friend = random.sample(to, 2)
+            is_liar = node in config.liars
+            period = SPEND_EVERY if is_liar else PAY_EVERY
+            for nonce, time in enumerate(range(SECOND + node * SECOND // 4, config.duration, period)):
+                others = [other for other in range(config.nodes) if other != node]
+                merchant, friend = random.sample(others, 2)
                 raws = [self._payment(node, nonce, receiver) for receiver in (merchant, friend)]
-                if lies:
+                if is_liar:
                     self._plan_double(time, (merchant, friend), (raws[0], raws[1]), random)
                 else:
                     self._submit_at(time, node, raws[0])
@@ -143,26 +151,27 @@ class Spenders(Simulation):
         self._lawful.add(raw)
         return raw
 
-    def _plan_double(self, time: int, places: tuple[int, int], raws: tuple[bytes, bytes], random: Random) -> None:
+    def _plan_double(self, time: int, entry_nodes: tuple[int, int], raws: tuple[bytes, bytes], random: Random) -> None:
         """Schedule a double spend, across the partition if there is one."""
-        apart = [fault for fault in self.config.faults if isinstance(fault, Partition)]
-        now = [fault for fault in apart if fault.at <= time < fault.at + fault.lasting]
-        if now:
-            places = (random.choice(now[0].groups[0]), random.choice(now[0].groups[1]))
+        partitions = [fault for fault in self.config.faults if isinstance(fault, Partition)]
+        active = [fault for fault in partitions if fault.at <= time < fault.at + fault.lasting]
+        if active:
+            entry_nodes = (random.choice(active[0].groups[0]), random.choice(active[0].groups[1]))
         spend = Spend(raws)
         self.spends.append(spend)
-        for place, raw in zip(places, raws, strict=True):
+        for node, raw in zip(entry_nodes, raws, strict=True):
             self._by_raw[raw] = spend
-            self._submit_at(time, place, raw)
+            self._submit_at(time, node, raw)
 
-    def _submit_at(self, time: int, place: int, raw: bytes) -> None:
-        content = int.from_bytes(raw[-8:], "big") >> 1
-        self.world.plan(time, Kind.CLIENT, place, content, self._hand_in, (place, raw))
+    def _submit_at(self, time: int, node: int, raw: bytes) -> None:
+        # This number stands for the event in the run's digest, the hash of all its events.
+        fingerprint = int.from_bytes(raw[-8:], "big") >> 1
+        self.world.plan(time, Kind.CLIENT, node, fingerprint, self._hand_in, (node, raw))
 
-    def _hand_in(self, order: tuple[int, bytes]) -> None:
-        place, raw = order
+    def _hand_in(self, submission: tuple[int, bytes]) -> None:
+        node, raw = submission
         try:
-            self.world.submit(place, self._decode_raw(raw))
+            self.world.submit(node, self._decode_raw(raw))
         except Refused:
             return
 
@@ -178,10 +187,12 @@ class Spenders(Simulation):
             self._adopted[header.hash] = header.number
         lowest = min((header.number for header in notice.added), default=0)
         for confirmations in self.confirmations:
+            # These heights may have reached that depth through the new blocks. The head itself has one confirmation.
             for number in range(max(1, lowest - confirmations + 1), view.head.number - confirmations + 2):
                 self._deliver(view.canonical(number), confirmations, host)
 
     def _deliver(self, header: Header | None, confirmations: int, host: Host) -> None:
+        """Record that merchants accept the block's payments after that many confirmations."""
         block = view_of(host).block(header.hash) if header is not None else None
         for raw in block.transactions if block is not None else ():
             spend = self._by_raw.get(raw)
@@ -189,7 +200,7 @@ class Spenders(Simulation):
                 spend.seen.setdefault(confirmations, set()).add(raw)
 
     def found(self) -> Found:
-        """Run the simulation and count, on the chain of the lowest honest node."""
+        """Run the simulation and return its results. The first honest node's chain counts as the surviving one."""
         report = self.run()
         host = next(host for host in self.world.hosts if host.honest)
         view = view_of(host)
@@ -206,7 +217,7 @@ class Spenders(Simulation):
             c: sum(1 for spend in attempted if any(raw not in raws for raw in spend.seen.get(c, ())))
             for c in self.confirmations
         }
-        told = [f"{one['checker']}: {one['detail']}" for one in report.violations]
+        violations = [f"{violation['checker']}: {violation['detail']}" for violation in report.violations]
         return Found(
             blocks=view.head.number,
             stale=sum(1 for block_hash in self._adopted if block_hash not in main),
@@ -214,7 +225,7 @@ class Spenders(Simulation):
             attempted=len(attempted),
             succeeded=succeeded,
             convicted=report.evidence,
-            broken=tuple(text for text in told if not text.startswith(PROGRESS)),
-            stalled=tuple(text for text in told if text.startswith(PROGRESS)),
+            broken=tuple(text for text in violations if not text.startswith(PROGRESS)),
+            stalled=tuple(text for text in violations if text.startswith(PROGRESS)),
             minutes=report.virtual_ms / 60_000,
         )
