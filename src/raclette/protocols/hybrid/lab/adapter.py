@@ -1,12 +1,17 @@
-"""Hunt adapter for `hybrid`.
+"""Adapter that describes `hybrid` to the hunt (randomised testing with faults). The base class documents the hooks.
+
+In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain* get the *seats* of a committee, which orders the
+*log* with an *inner* BFT protocol for one *day*. A day that fails to end is *closed by force* by the snail chain. A
+*schedule* lists the faults (*steps*) of one run in a *world*, a simulated network of engines. The world is *healed*
+when they have ended. A *liar* is a Byzantine replica, and a *place* a replica's index.
 
 Snail blocks come about once a second and committees have three to six seats, so a schedule spans several days. The
-assumptions about the snail chain mostly hold, and are checked in every run (`claim`): `fit` shortens faults that
-partition miners, and draws `stable_depth` and `patience` above their length. Byzantine nodes get little hash power, so
-they seldom win a third of a committee.
+protocol's assumptions are checked in every run (`claim`), and mostly hold: `fit` shortens faults that partition miners,
+and draws the depths `stable_depth` and `patience` above their length. Liars get little hash power, so they seldom win a
+third of a committee.
 
-In some runs all committee messages are lost while mining continues, until the day is closed by force; members with a
-short timeout then complain. Half of the runs follow a plan instead (`plans`).
+In some runs all committee messages are lost while mining continues, until the day is closed by force. Half of the runs
+follow a hand-made schedule instead (`plans`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -42,25 +47,30 @@ from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
+# Ids of independent sequences of random numbers.
 _STREAM_FIT, _STREAM_PLAN, _STREAM_ARCHIVE = 106, 152, 186
 INITIAL_DIFFICULTY = 1 << 20
 # Maximum durations (ms) of a fault that withholds snail blocks.
 PARTED_MS_MAX = (500, 1_500, 3_000)
-# Percent of the hash power that liars own together: at the larger one they own a seat of six now and then.
+# Choices for the liars' total percentage of the hash power. With the larger one they sometimes win one of six seats.
 LIARS_PERCENT = (1, 8)
 # The same in runs of whole nodes, where they should own next to no seat.
 NODE_LIARS_PERCENT = 4
-# Days that a healed world goes on for.
+# Changes of committee that a healed world must still complete.
 CALM_DAYS = 2
 # Extra snail intervals, since block times are random.
 LUCK = 20
-# Depths from which snail blocks are archived in one schedule of so many: no run reaches the real depth (HYB-5).
+# No run reaches the depth at which a real node moves snail blocks to its archive (HYB-5). So one schedule in
+# `ARCHIVED_ONE_IN` uses one of these depths instead.
 ARCHIVED_DEPTHS, ARCHIVED_ONE_IN = (1, 3, 10), 8
+# Kinds of messages: of the snail chain; of the log; those that keep miners up to date (`_NEWS`); and those of all inner
+# protocols (`_INSIDE`).
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
 _NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
 _INNER = {name: find_adapter(name) for name in inner_protocols()}
 _INSIDE = tuple(dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.kinds))
+# Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "timeout_ms": (130, 333),
     "half_life_s": (61, 301),
@@ -79,15 +89,15 @@ class Hybrid(Adapter):
     kinds = (*_INSIDE, *_LOG, *_SNAIL)
     phases = (*dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.phases), "entry")
     adversary = HybridAdversary
-    # The log's final blocks survive a crash, as in a BFT protocol; the snail chain is among the engine's records.
+    # The log's blocks are not mined, so replicas store them as in a BFT protocol. The engine stores the snail chain.
     seals = False
     odd_values = ODD_VALUES
-    rotates = True
+    rotates = True  # committees change during a run
     plans = STRATEGIES
 
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
-        self._shares: Sequence[int] = ()
+        self._shares: Sequence[int] = ()  # relative hash power by replica
         self._archived_depth = 0
         self._claim = AssumptionMonitor()
 
@@ -98,13 +108,13 @@ class Hybrid(Adapter):
         def make(setup: EngineSetup) -> Engine:
             engine = honest(setup)
             assert isinstance(engine, HybridEngine)
-            engine.snail.chain._recent = depth
+            engine.snail.chain._recent = depth  # the number of heights that stay in memory
             return engine
 
         return make if depth else honest
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
-        """Draw parameters; elections follow complaints, or in a third of the worlds a timetable."""
+        """Draw parameters; elections have a fixed interval in a third of the worlds, and else follow complaints too."""
         inner, size = random.choice(tuple(_INNER)), random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
@@ -116,18 +126,19 @@ class Hybrid(Adapter):
             **random.choice(elections),
             "difficulty_rule": random.choice(("fixed", "asert", "ema")),
             "future_limit_s": random.choice((2, 15)),
+            # These two are no genesis parameters; `fit` consumes them.
             "parted_ms": random.choice(PARTED_MS_MAX),
             "liars_percent": random.choice(LIARS_PERCENT),
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
         timeout = random.choice((500, 1_000))
-        given: dict[str, Any] = {"inner": random.choice(tuple(_INNER)), "timeout_ms": timeout}
-        given |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
+        drawn: dict[str, Any] = {"inner": random.choice(tuple(_INNER)), "timeout_ms": timeout}
+        drawn |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
         if not plain:
             stable = random.between(5, 8)
             size = random.between(3, 7)
-            given |= {
+            drawn |= {
                 "committee_size": size,
                 "stable_depth": stable,
                 "patience": random.between(8, 12),
@@ -136,15 +147,15 @@ class Hybrid(Adapter):
                 **random.choice(({"complain_ms": 2_000}, {"election_interval": size})),
                 "half_life_s": random.choice((60, 300)),
             }
-        return given
+        return drawn
 
     def fit_nodes(self, config: SimConfig) -> SimConfig:
         """Give the liars little hash power: seats are won by work, so a bound on the number of nodes is not enough."""
         liars, nodes = config.liars, config.nodes
         if not liars:
             return config
-        theirs = max(1, NODE_LIARS_PERCENT * (nodes - len(liars)) // len(liars))
-        return replace(config, hash_shares=tuple(theirs if node in liars else 100 for node in range(nodes)))
+        liar_share = max(1, NODE_LIARS_PERCENT * (nodes - len(liars)) // len(liars))
+        return replace(config, hash_shares=tuple(liar_share if node in liars else 100 for node in range(nodes)))
 
     def fit(self, schedule: EngineSchedule) -> EngineSchedule:
         """Shorten partitions of miners, and draw `stable_depth` and `patience` above their length.
@@ -152,42 +163,45 @@ class Hybrid(Adapter):
         One schedule in six loses all committee messages; some others lose one phase of the inner protocol for a while.
         """
         random = Random(schedule.seed, _STREAM_FIT)
-        given = dict(schedule.parameters)
-        parted = int(given.pop("parted_ms"))
-        steps = [_shortened(step, parted) for step in schedule.steps]
-        blocks = -(-parted // (1_000 * INTERVAL_S))
+        parameters = dict(schedule.parameters)
+        parted_ms = int(parameters.pop("parted_ms"))
+        steps = [_shortened(step, parted_ms) for step in schedule.steps]
+        blocks = -(-parted_ms // (1_000 * INTERVAL_S))
         stable, patience = random.between(blocks + 2, blocks + 5), random.between(blocks + 3, blocks + 9)
-        given |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
-        given["shares"] = _shares(schedule, int(given.pop("liars_percent")))
+        parameters |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
+        parameters["shares"] = _shares(schedule, int(parameters.pop("liars_percent")))
         archive = Random(schedule.seed, _STREAM_ARCHIVE)
         if archive.chance(1, ARCHIVED_ONE_IN):
-            given["archived_depth"] = archive.choice(ARCHIVED_DEPTHS)
+            parameters["archived_depth"] = archive.choice(ARCHIVED_DEPTHS)
         duration = schedule.duration
         if random.chance(1, 6):
-            lasting = (given["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
+            lasting = (
+                (parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
+            )
             at = random.below(duration)
             steps.append(KindLoss(at, lasting, (*_INSIDE, "entry"), tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
             # Withhold one phase of the inner protocol, possibly at the end of a day.
-            phases = (*_INNER[given["inner"]].phases, "entry")
+            phases = (*_INNER[parameters["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
-            lasting = random.between(1, given["committee_size"] + stable) * 1_000 * INTERVAL_S
+            lasting = random.between(1, parameters["committee_size"] + stable) * 1_000 * INTERVAL_S
             steps.append(KindLoss(random.below(duration), lasting, (random.choice(phases),), tuple(sorted(deaf))))
-        return replace(schedule, parameters=given, steps=tuple(steps), duration=duration)
+        return replace(schedule, parameters=parameters, steps=tuple(steps), duration=duration)
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        given = {key: value for key, value in drawn.items() if key not in ("shares", "parted_ms", "liars_percent")}
-        if given.pop("new_depths", False):
-            given |= new_depths()
-        self._archived_depth = given.pop("archived_depth", 0)
+        """Return the genesis parameters, and take out the keys of `drawn` that only configure the simulation."""
+        values = {key: value for key, value in drawn.items() if key not in ("shares", "parted_ms", "liars_percent")}
+        if values.pop("new_depths", False):
+            values |= new_depths()
+        self._archived_depth = values.pop("archived_depth", 0)
         self._shares = drawn.get("shares", [1] * len(ids))
-        given = {"half_life_s": 300, "ancestor_proofs": True, **given}
-        given |= {"initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
-        return {**given, "validators": ["0x" + node_id.hex() for node_id in ids]}
+        values = {"half_life_s": 300, "ancestor_proofs": True, **values}
+        values |= {"initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
+        return {**values, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return 2_000 * INTERVAL_S
@@ -219,6 +233,7 @@ class Hybrid(Adapter):
         return next((number for adapter in _INNER.values() if (number := adapter.round_of(inner)) is not None), None)
 
     def unsettled(self, world: EngineWorld) -> str:
+        """Return why the honest nodes are not done yet; empty if they are, or if an assumption has failed."""
         if not self._claim.holds:
             return ""
         miners = world.voters
@@ -234,7 +249,7 @@ class Hybrid(Adapter):
         )
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Keep hops short against the snail interval, and all members online.
+        """Adjust a run so that progress is promised: delays of at most a tenth of the interval, and no node offline.
 
         Seats are random, and a day with too few of them online can only be closed by force.
         """
@@ -242,9 +257,9 @@ class Hybrid(Adapter):
 
     def patience_ms(self, world: EngineWorld) -> int:
         """Allow time for a stalled day to be closed by force and for the next days to begin."""
-        given = world.parameters
-        days: int = given["committee_size"] + 2 * (given["stable_depth"] + given["patience"])
-        return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * days + 2 * LUCK) + 60 * int(given["timeout_ms"])
+        parameters = world.parameters
+        blocks_per_day: int = parameters["committee_size"] + 2 * (parameters["stable_depth"] + parameters["patience"])
+        return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * blocks_per_day + 2 * LUCK) + 60 * int(parameters["timeout_ms"])
 
     def finish(self, world: EngineWorld) -> None:
         """Check that without faults the committee rotates and the log grows."""
@@ -270,15 +285,15 @@ class Hybrid(Adapter):
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         claim = self._claim
-        status = [replica.engine.status() for replica in world.replicas if replica.engine is not None]
+        statuses = [replica.engine.status() for replica in world.replicas if replica.engine is not None]
         return {
             "blocks": max((replica.height for replica in world.replicas), default=0),
-            "snail-blocks": max((int(one["snail"]["number"]) for one in status), default=0),
-            "snail-reorganisations": max((int(one["snail_reorganised"]) for one in status), default=0),
+            "snail-blocks": max((int(report["snail"]["number"]) for report in statuses), default=0),
+            "snail-reorganisations": max((int(report["snail_reorganised"]) for report in statuses), default=0),
             "rotations": claim.rotations,
             "forced-closings": int(claim.forced > 0),
             "complaints": world.messages["complaint"],
-            "abandoned": sum(int(one["abandoned"]) for one in status),
+            "abandoned": sum(int(report["abandoned"]) for report in statuses),
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),
             "accusations": len(world.accusations),
             "out-of-claim": int(not claim.holds),
@@ -290,6 +305,7 @@ def _shortened(step: Step, parted: int) -> Step:
     """Limit a step to `parted` ms if it withholds snail blocks or log announcements; mere delays are exempt."""
     if isinstance(step, LinkFaults) and not step.loss and step.high <= max(LONG_HOPS):
         return step
+    # A step with `lasting` 0 has no end, so it is shortened too.
     if not isinstance(step, Cut | LinkFaults | Crash | KindLoss) or 0 < step.lasting <= parted:
         return step
     if isinstance(step, KindLoss) and _NEWS.isdisjoint(step.kinds):
@@ -298,7 +314,7 @@ def _shortened(step: Step, parted: int) -> Step:
 
 
 def _shares(schedule: EngineSchedule, percent: int) -> list[int]:
-    """Return hash shares that give the Byzantine instances, twins included, `percent` together."""
+    """Return hash shares that give the liars `percent` together. A *twin* is a liar that runs twice with one key."""
     liars = set(schedule.liars)
     honest = schedule.nodes - len(liars)
     running = sum(2 if liar in schedule.twins else 1 for liar in schedule.liars)

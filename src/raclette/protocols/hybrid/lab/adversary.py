@@ -4,6 +4,15 @@ As a member it uses the inner protocol's own adversary on the inner engine, prop
 election or day, never ends its day, signs conflicting or false entries, and complains without cause. As a follower it
 sends proofs of one signer, of non-members, or of a repeated signer. As a miner it withholds blocks, or records invalid
 or old entries, false complaints, and stale or repeated fruits; the world seals its blocks at no cost.
+
+In `hybrid` (spec/hybrid.md), miners of the proof-of-work *snail chain*, or of easier *fruits*, form a committee for one
+*day*. An *election* is the hash of the snail block that chose it. The committee orders the *log* with an *inner* BFT
+engine, whose messages travel in `Daily` and `DailyBlock`. Members sign an *entry* for each log block (`Signed`), and
+signatures of a third of the votes are its *proof* (`Logged`). Snail blocks *record* proofs, complaints and fruits.
+
+The base class documents the hooks. A *lie* replaces an own message, a *retort* answers a received one, a *forgery* is
+made on request, and a *rival* conflicts with an own message. To *seal* is to add a proof of work, which the simulated
+network (`world`) does.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -51,8 +60,9 @@ _PROPOSALS = ("pre-prepare", "proposal")
 _ENTRY, _LOGGED, _SNAIL = ("entry",), ("logged",), ("snail-block",)
 
 
+# Each lie's name, with the kinds of messages that it can replace.
 LIES: Mapping[str, Sequence[str]] = {
-    # Merged by name; the kinds of an inner protocol that does not run never match.
+    # The lies of all inner protocols. Those of a protocol that is not running never meet a message of their kinds.
     **{
         name: tuple(kind for inner in _INNER for kind in inner.LIES.get(name, ()))
         for name in sorted({name for inner in _INNER for name in inner.LIES})
@@ -104,6 +114,7 @@ class HybridAdversary(Adversary[Core]):
     LIES = LIES
     RETORTS = RETORTS
     SEALING = (*(name for name in LIES if name.startswith("records-")), "false-successor", "stale-fruit")
+    # Forgeries that a node's signature check refuses, and those that pass it and reach the engine.
     REFUSED = ("entry-in-anothers-name",)
     ACCEPTED = ("entry-out-of-thin-air", "complaint-without-cause")
     PROPOSALS = (DailyBlock,)
@@ -111,9 +122,10 @@ class HybridAdversary(Adversary[Core]):
     mined = ("snail-block", "snail-blocks")
 
     def prepare(self) -> None:
+        # The latest entries (as an ordered set) and proofs that were received, as material for lies.
         self.entries: dict[Entry, None] = {}
         self.proofs: dict[Entry, Proof] = {}
-        # The adversary of the inner engine under its day's number and election; at most one.
+        # (day's number, election) -> the adversary of that day's inner engine. It holds at most one.
         self._inner_of_day: dict[tuple[int, bytes], Adversary[Any]] = {}
 
     @property
@@ -148,8 +160,8 @@ class HybridAdversary(Adversary[Core]):
     def _inside(self, message: Any, lie: Callable[[Adversary[Any], Message], Message | None]) -> Message | None:
         """Apply `lie` to the inner adversary and the inner message, and wrap the result."""
         inner = self._inner(message)
-        made = None if inner is None else lie(inner, message.inner)
-        return None if made is None else self._wrapped(made)
+        falsified = None if inner is None else lie(inner, message.inner)
+        return None if falsified is None else self._wrapped(falsified)
 
     # --- memory -------------------------------------------------------------------------------------------------------
 
@@ -164,7 +176,7 @@ class HybridAdversary(Adversary[Core]):
             inner.overhear(message.inner)
 
     def intercept(self, message: Message) -> bool:
-        """Accept the messages of a member; other liars cover false work."""
+        """Let only a member's messages be replaced, and no wrapper whose payload is undecoded (`is_closed`)."""
         return isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
 
     def position_of(self, message: Any) -> Position:
@@ -173,14 +185,14 @@ class HybridAdversary(Adversary[Core]):
             return Position(message.kind, message.entry.day, message.entry.number)
         inner = self._inner(message)
         if inner is None:
-            return Position(message.kind, 0, 0)
+            return Position(message.kind, view=0, height=0)
         kind, view, height = inner.position_of(message.inner)
-        return Position(kind, view + (message.day << 32), height)
+        return Position(kind, view + (message.day << 32), height)  # views restart each day
 
     # --- as a member --------------------------------------------------------------------------------------------------
 
     def with_block(self, proposal: Any, block: Block) -> Message:
-        return self._inside(proposal, lambda inner, said: inner.with_block(said, block)) or proposal
+        return self._inside(proposal, lambda inner, unwrapped: inner.with_block(unwrapped, block)) or proposal
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
         match name, message:
@@ -196,7 +208,7 @@ class HybridAdversary(Adversary[Core]):
         if inner is None:
             return [message]
         if name == "keeps-its-day":
-            # From its next proposal on it goes on with payments instead of ending the day.
+            # `due` tells a proposer that the next committee is ready. Without it, its blocks never end the day.
             self._run.frame.due = lambda: None  # type: ignore[method-assign]
             return [message]
         if name in ("false-mark", "false-day"):
@@ -204,12 +216,13 @@ class HybridAdversary(Adversary[Core]):
         return [self._wrapped(lie) for lie in inner.lies(name, message.inner)]
 
     def false_header(self, name: str, header: Header) -> Header:
-        """Return the header with a false day or election."""
+        """Falsify the day (in `nonce`) or the *mark* (in `mix_hash`): the election in charge of the next block."""
         snail, random = self.replica.engine.snail.chain, self.random
         if name == "false-day":
             return replace(header, nonce=nonce_of(max(1, self._run.day.number + random.choice((-1, 1)))))
-        some = snail.canonical(random.between(0, snail.head.number))
-        marks = (snail.schedule().day.snail_hash, snail.head.hash, some.hash if some else ZERO_HASH)
+        random_block = snail.canonical(random.between(0, snail.head.number))
+        # `schedule()` has the days that the snail chain has elected, and its `day` is the newest.
+        marks = (snail.schedule().day.snail_hash, snail.head.hash, random_block.hash if random_block else ZERO_HASH)
         return replace(header, mix_hash=random.choice(marks))
 
     def mutate(self, message: Any) -> Message | None:
@@ -217,24 +230,26 @@ class HybridAdversary(Adversary[Core]):
         if isinstance(message, Signed):
             name = random.choice(("day", "number", "block_hash", "ends"))
             known = [entry.block_hash for entry in self.entries] if name == "block_hash" else ()
-            value = step(getattr(message.entry, name), random, known)
+            value = step(getattr(message.entry, name), random, known)  # a nearby value, or a known hash
             mutant = message.entry._replace(**{name: value})
             return self._entry(mutant) if mutant != message.entry and mutant.day and mutant.number else None
         if self.is_proposal(message) and self.is_own(message) and random.chance(1, 3):
             return self.lies(random.choice(("false-mark", "false-day")), message)[0]
-        return self._inside(message, lambda inner, said: inner.mutate(said))
+        return self._inside(message, lambda inner, unwrapped: inner.mutate(unwrapped))
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
         if isinstance(message, Signed):
             return self._entry(message.entry._replace(block_hash=rival_hash(rivals, message.entry.block_hash)))
         if self.is_proposal(message) and self._inner(message) is not None:
-            return super().rival(message, rivals)  # the block that ends a day may be empty
-        return self._inside(message, lambda inner, said: inner.rival(said, rivals))
+            # Build the rival on the log's chain, not by the inner adversary: the block that ends a day may be empty.
+            return super().rival(message, rivals)
+        return self._inside(message, lambda inner, unwrapped: inner.rival(unwrapped, rivals))
 
     def with_other_proof(self, message: Message) -> Message | None:
-        return self._inside(message, lambda inner, said: inner.with_other_proof(said))
+        return self._inside(message, lambda inner, unwrapped: inner.with_other_proof(unwrapped))
 
     def _entries(self, name: str, message: Signed) -> Sequence[Message]:
+        """Return the replacements for a signed entry. `ends` marks the last entry of a day."""
         entry = message.entry
         others = [known for known in self.entries if known.number == entry.number and known != entry]
         other = self.random.choice(others) if others else entry._replace(block_hash=self.random.bytes(32))
@@ -254,12 +269,13 @@ class HybridAdversary(Adversary[Core]):
                 return [self._entry(entry._replace(election=self.random.bytes(32))), message]
             case "entry-far-ahead":
                 return [message, self._entry(entry._replace(number=entry.number + self.random.between(1, 1_000)))]
-        return []
+        return []  # "silent-entry"
 
     def _entry(self, entry: Entry) -> Signed:
         return Signed(entry, self.core.sign(entry_digest(self._chain_id, entry)))
 
     def _logged(self, name: str, message: Logged) -> Sequence[Message]:
+        """Return the log block with a false proof; for "thin-proof", one with this node's signature alone."""
         proof = decode_proof(message.certificate)
         if name == "repeated-signer":
             proof = Proof(proof.entry, proof.signers[:1] * max(2, len(proof.signers)))
@@ -276,23 +292,26 @@ class HybridAdversary(Adversary[Core]):
     # --- as a miner -----------------------------------------------------------------------------------------------
 
     def _snail_blocks(self, name: str, message: SnailBlock) -> Sequence[Message]:
+        """Return the replacements for a snail block that this node mined. Its `transactions` hold its records."""
         block = message.block
         if decode_records(self._chain_id, block.transactions).claim.node_id != self.replica.node_id:
             return [message]
         if name == "withheld":
             return []
         if name == "false-body":
+            # An extra record, to which the header does not commit.
             return [SnailBlock(Block(block.header, (*block.transactions, b"\x09")), message.proof)]
         return [self._falsified(name, block)]
 
     def _falsified(self, name: str, block: Block) -> SnailBlock:
         """Return the block with false records, sealed again."""
         body = decode_records(self._chain_id, block.transactions)
-        proof, complaints, ripe = body.proof, list(body.complaints), list(body.fruits)
-        newest = max(self.proofs.values(), key=lambda known: known.entry[:2], default=None)
+        proof, complaints, fruits = body.proof, list(body.complaints), list(body.fruits)
+        newest = max(self.proofs.values(), key=lambda known: known.entry[:2], default=None)  # by (day, number)
         day = self.replica.engine.snail.chain.schedule().day
         match name:
             case "records-a-stranger":
+                # An invented log block with the number 1,000.
                 proof = self._own_proof(day.entry(1_000, self.random.bytes(32), ends=False))
             case "records-below-threshold" if newest is not None:
                 proof = Proof(newest.entry, newest.signers[:1])
@@ -305,9 +324,10 @@ class HybridAdversary(Adversary[Core]):
             case "records-a-complaint" | "records-itself-twice":
                 complaints += [self._complaint(day.snail_hash)] * (2 if name == "records-itself-twice" else 1)
             case "records-a-stale-fruit" | "records-a-fruit-again":
-                ripe += self._stale() if name == "records-a-stale-fruit" else self._again()
-        records = encode_records(body.claim, proof, complaints, ripe)
+                fruits += self._stale() if name == "records-a-stale-fruit" else self._again()
+        records = encode_records(body.claim, proof, complaints, fruits)
         header = self.replica.world.seal.seal(replace(block.header, transactions_root=body_root(records)))
+        # The message lists the signatures (claims) in its records, which the receiver verifies.
         claims = claims_of(self._chain_id, proof) if proof is not None else ()
         claims += tuple(complaint.claim for complaint in complaints)
         return SnailBlock(Block(header, records), claims)
@@ -315,14 +335,14 @@ class HybridAdversary(Adversary[Core]):
     def _successor(self) -> Sequence[Message]:
         """Forge a sealed child of the head with invalid records."""
         snail = self.replica.engine.snail
-        parent, rule = snail.chain.head, snail._engine._rule
+        parent, rule = snail.chain.head, snail._engine._rule  # `rule.after` gives a child's difficulty
         draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], rule.after(parent, snail.chain.header), b"liar")
         block = snail.chain.build(parent, draft)
-        false = self._falsified(self.random.choice(_NEVER_VALID), block)
-        return [false] if false.block.transactions != block.transactions else []
+        forged = self._falsified(self.random.choice(_NEVER_VALID), block)
+        return [forged] if forged.block.transactions != block.transactions else []
 
     def _stale(self) -> list[Fruit]:
-        """Forge a sealed fruit that points to a block before the freshness window."""
+        """Forge a sealed fruit that points to a block too old for its inclusion (HYB-42), if there is one."""
         engine = self.replica.engine
         snail, window = engine.snail.chain, engine.core.parameters.freshness
         old = snail.canonical(snail.head.number - window - self.random.below(3))
@@ -358,7 +378,7 @@ class HybridAdversary(Adversary[Core]):
                 return self._successor()
             case "unasked-blocks":
                 block = snail.block(snail.head.hash)
-                return [SnailBlocks((block,), False, ())] if block is not None and block.number else []
+                return [SnailBlocks((block,), more=False, proof=())] if block is not None and block.number else []
             case "stop-by-a-stranger" | "echo-entry" if isinstance(message, Signed):
                 ends = name == "stop-by-a-stranger" or message.entry.ends
                 return [self._entry(message.entry._replace(ends=ends))]
@@ -369,7 +389,10 @@ class HybridAdversary(Adversary[Core]):
             return []
 
     def forgeries(self, *, refused: bool) -> Sequence[str]:
-        """Draw the own or the inner names. Inner forgeries never count as refused: other nodes cannot decode them."""
+        """Return at random the names of this class's forgeries, or those of the inner adversary.
+
+        Inner forgeries are never offered as `refused`: a node that does not run that day leaves them undecoded.
+        """
         inner = None if refused else self._inner()
         if inner is not None and self.random.chance(1, 2):
             return inner.forgeries(refused=self.random.chance(1, 4))
@@ -378,8 +401,8 @@ class HybridAdversary(Adversary[Core]):
     def forge(self, name: str) -> Message | None:
         engine, random = self.replica.engine, self.random
         if name not in (*self.REFUSED, *self.ACCEPTED):
-            made = None if (inner := self._inner()) is None else inner.forge(name)
-            return None if made is None else self._wrapped(made)
+            forged = None if (inner := self._inner()) is None else inner.forge(name)
+            return None if forged is None else self._wrapped(forged)
         schedule = engine.snail.chain.schedule()
         if name == "complaint-without-cause":
             return self._complaint(schedule.day.snail_hash)
@@ -393,11 +416,12 @@ class HybridAdversary(Adversary[Core]):
         return Signed(own.entry, own.claim._replace(author=random.choice(others))) if others else None
 
     def junk(self) -> Message:
+        """Return a validly signed but useless message. `FAR` exceeds every honest day and height."""
         inner, random = self._inner(), self.random
         if inner is not None and random.chance(1, 2) and (made := inner.junk()) is not None:
             return self._wrapped(made)
         day, number = 1 + random.below(random.choice((3, FAR))), 1 + random.below(FAR)
-        return self._entry(Entry(day, number, random.bytes(32), False, random.bytes(32)))
+        return self._entry(Entry(day, number, block_hash=random.bytes(32), ends=False, election=random.bytes(32)))
 
 
 ADVERSARY = HybridAdversary

@@ -2,6 +2,13 @@
 
 The `reference` model of HYB-10 to HYB-20 is compared with a snail chain of some dozen blocks with drawn records:
 entries with exactly enough seats or one less, ends and complaints.
+
+The proof-of-work *snail chain* gives its miners the *seats* (votes) of a committee, which orders the *log* of
+transactions for one *day*. An *entry* names a log block, and needs signatures of a third of the seats (the
+*threshold*). A *complaint* says that a committee has stalled. HYB-n are rules of spec/hybrid.md.
+
+The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `given` are its parsed parameters.
+Each `_ask_*` function checks some rules by `expect(description, actual, expected)`.
 """
 
 from collections.abc import Sequence
@@ -39,11 +46,11 @@ from raclette.protocols.hybrid.records import Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, snail_genesis
 from raclette.sim.harness.replica import feed
 
-_STREAM = 125
+_STREAM = 125  # selects this module's sequence of random numbers
 BLOCKS = 60
-# Longer days than this would never end within so many blocks.
+# Days are tested only if no length or depth among the parameters exceeds this, so that they can end within `BLOCKS`.
 STEPS_MAX = 20
-# Three such blocks exceed the mebibyte that is held of a deep branch (HYB-9).
+# A node buffers 1 MiB of a branch that forks far below its head (HYB-9). Three blocks with this body exceed that.
 _LARGE_BODY = (bytes(400 * KIBIBYTE),)
 
 
@@ -60,7 +67,7 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
     random, given = Random(case.seed, _STREAM), case.read
-    engine, _ = case.engine(random.below(case.nodes + 1))
+    engine, _ = case.engine(random.below(case.nodes + 1))  # the highest number gives a non-member
     status = engine.status()
     expect("validators", list(engine.validators()), case.ids)
     expect("seats and threshold", (status["seats"], status["threshold"]), (case.nodes, -(-case.nodes // 3)))
@@ -75,28 +82,32 @@ def ask(case: Case) -> None:
 
 
 def _ask_headers(engine: Any, given: Any, random: Random) -> None:
-    """Check the timestamps and days of headers (HYB-29)."""
-    limit, at, day = given.future_limit_s, EPOCH_S, random.between(1, 3)
-    parent = Header(bytes(32), 5, at, nonce=day.to_bytes(8, "big"))
-    now = at + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
+    """Check the timestamps of log headers, and their days, which are in the field `nonce` (HYB-29)."""
+    limit, parent_time, day = given.future_limit_s, EPOCH_S, random.between(1, 3)
+    parent = Header(bytes(32), number=5, timestamp=parent_time, nonce=day.to_bytes(8, "big"))
+    now = parent_time + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
 
-    def answer(time: int, of: int) -> str:
-        header = Header(parent.hash, 6, time, nonce=of.to_bytes(8, "big"))
+    def answer(time: int, child_day: int) -> str:
+        header = Header(parent.hash, number=6, timestamp=time, nonce=child_day.to_bytes(8, "big"))
         return verdict(engine, header, parent, lambda block_hash: None, now * SECOND)
 
-    for time in {at - 1, at, at + 1, now + limit, now + limit + 1}:
-        wanted = REFUSED if time < at else TAKEN if time == at or time <= now + limit else EARLY
-        expect(f"a block {time - at} s after its parent, {time - now} s from now", answer(time, day), wanted)
-    for of in (day - 1, day, day + 1):
-        expect(f"a block of day {of} after one of day {day}", answer(at, of), REFUSED if of < day else TAKEN)
+    for time in {parent_time - 1, parent_time, parent_time + 1, now + limit, now + limit + 1}:
+        wanted = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + limit else EARLY
+        expect(f"a block {time - parent_time} s after its parent, {time - now} s from now", answer(time, day), wanted)
+    for child_day in (day - 1, day, day + 1):
+        expect(
+            f"a block of day {child_day} after one of day {day}",
+            answer(parent_time, child_day),
+            REFUSED if child_day < day else TAKEN,
+        )
 
 
 def _ask_age(engine: Any, given: Any) -> None:
     """Check that a snail chain stops counting as current after 3 * `patience` empty intervals (HYB-18)."""
-    longest = 3 * given.patience * given.block_interval_s
-    for late in (0, 1):
-        engine.handle(Pending((EPOCH_S + longest) * SECOND + late))
-        expect(f"does a chain without blocks tell after {longest} s", engine.status()["current"], not late)
+    longest_s = 3 * given.patience * given.block_interval_s
+    for late_ns in (0, 1):
+        engine.handle(Pending((EPOCH_S + longest_s) * SECOND + late_ns))  # this event only serves to advance the clock
+        expect(f"does a chain without blocks tell after {longest_s} s", engine.status()["current"], not late_ns)
 
 
 class Scribe:
@@ -104,12 +115,13 @@ class Scribe:
 
     def __init__(self, case: Case, given: Any) -> None:
         genesis = snail_genesis(GENESIS, given.initial_difficulty)
-        rules, fruit_rules = Rules(given, GENESIS.hash), FruitRules(0, given.freshness, SEAL)
+        rules, fruit_rules = Rules(given, GENESIS.hash), FruitRules(expected=0, freshness=given.freshness, seal=SEAL)
         self.records: tuple[bytes, ...] = ()
         self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._fill)
         self._counter, self._difficulty = 0, given.initial_difficulty
 
     def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
+        """Supply the records of the block that the chain is building."""
         return self.records
 
     def write(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
@@ -129,20 +141,22 @@ class Scribe:
 def _ask_days(case: Case, given: Any, random: Random) -> None:
     """Compare the chain's schedule with the model after each block."""
     scribe, reference, parameters = Scribe(case, given), Reference(), {**given.model_dump(), "fruits": 0}
-    chain, log = scribe.chain, 0
+    chain, log_height = scribe.chain, 0
     head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
     for _ in range(BLOCKS):
         proof, complaints, newest = None, list[Complaint](), head.days[-1]
         if random.chance(1, 3):
-            day = random.choice(head.days[len(head.ends) :])
-            log += 1
-            entry = Entry(day.number, log, bytes(32), day != newest and random.chance(1, 2), day.snail_hash)
-            enough, short = _signers(day, random)
-            if short:
-                refused = not scribe.write(case.ids[0], Proof(entry, short), ())
+            day = random.choice(head.days[len(head.ends) :])  # a day that has not ended yet
+            log_height += 1
+            # The fourth field marks the day's last entry, which the newest day cannot have yet (HYB-13).
+            entry = Entry(day.number, log_height, bytes(32), day != newest and random.chance(1, 2), day.snail_hash)
+            enough, too_few = _signers(day, random)
+            if too_few:
+                refused = not scribe.write(case.ids[0], Proof(entry, too_few), ())
                 expect(f"an entry of one seat less than a third of {len(day.seats)} is refused", refused, True)
             proof = Proof(entry, enough)
         elif random.chance(1, 4) and (author := random.choice(newest.seats)) not in head.complaints:
+            # Signatures are zeros here: a node verifies them before they reach the snail chain.
             complaints.append(Complaint(newest.snail_hash, Claim(author, bytes(32), bytes(SIGNATURE_BYTES))))
         miner = random.choice(case.ids)
         expect("a snail block with what it may record is taken", scribe.write(miner, proof, complaints), True)
@@ -162,11 +176,12 @@ def _ask_recorded_proof(case: Case, random: Random) -> None:
     block = chain.build(GENESIS, Draft(EPOCH_S, mix_hash=day.snail_hash, nonce=nonce_of(day.number)))
     chain.check(block)
     feed(engine, chain, Started(EPOCH_S * SECOND))
-    proof = Proof(Entry(day.number, 1, block.hash, False, day.snail_hash), _signers(day, random)[0])
+    proof = Proof(Entry(day.number, 1, block.hash, ends=False, election=day.snail_hash), _signers(day, random)[0])
+    # Record the proof in snail block 1, and mine on until the day is closed by force and that closing is stable.
     while head.stable.end_of(day.number) is None:
         scribe.write(case.ids[0], None if head.number else proof, ())
         head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
-        news = SnailBlock(cast(Block, scribe.chain.block(head.hash)), ())
+        news = SnailBlock(cast(Block, scribe.chain.block(head.hash)), proof=())
         feed(engine, chain, Received(head.header.timestamp * SECOND, case.ids[0], news))
     expect(f"the final block of a closed day at snail block {head.number}", chain.finalized.number, 1)
 
@@ -177,18 +192,24 @@ def _ask_deep_branch(random: Random) -> None:
     for number in range(1, random.between(2, 10)):
         blocks.append(Block(Header(blocks[-1].hash, number, EPOCH_S, difficulty=1), _LARGE_BODY))
     length, peer = len(blocks) - 1, bytes(32)
-    ours, taken = length - random.below(2), list[Block]()
-    branches, branch = deep_branches.Branches(), deep_branches.Branch(GENESIS, 0)
+    head_work, taken = length - random.below(2), list[Block]()
+    branches, branch = deep_branches.Branches(), deep_branches.Branch(GENESIS, work=0)
+    # A long branch is fed twice: once to sum its work, and again after `take` has moved its tip back to the fork.
+    # `take` returns the blocks that may enter the tree of the fork choice.
     for _ in range(2 * length):
         if branch.tip.number == length or branches.add(peer, blocks[branch.tip.number + 1], branch) is None:
             break
-        taken += branch.take(ours) or ()
-    wanted = range(1, length + 1) if length > ours else ()
-    expect(f"the blocks taken of a branch with work {length} against {ours}", [one.number for one in taken], [*wanted])
+        taken += branch.take(head_work) or ()
+    wanted = range(1, length + 1) if length > head_work else ()
+    expect(
+        f"the blocks taken of a branch with work {length} against {head_work}",
+        [block.number for block in taken],
+        [*wanted],
+    )
 
 
 def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
-    """Return signers with just a third of the seats (HYB-20), and the same without the last one."""
+    """Return (node id, signature) pairs that just reach a third of the seats (HYB-20), and the same with one fewer."""
     chosen: list[bytes] = []
     members = sorted(set(day.seats))
     for member in random.sample(members, len(members)):
@@ -200,6 +221,7 @@ def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes],
 
 
 def _compare(schedule: Schedule, head: Branch) -> None:
+    """Compare the engine's newest day, and the end of the day before it, with those of the model's `head`."""
     day, newest = schedule.day, head.days[-1]
     expect(
         f"the newest day after snail block {head.number}",
@@ -208,5 +230,5 @@ def _compare(schedule: Schedule, head: Branch) -> None:
     )
     expect(f"the threshold of day {newest.number}", day.threshold, -(-len(newest.seats) // 3))
     end = schedule.end_of(newest.number - 1)
-    told = End(end.number, end.block_hash, end.forced) if end is not None else None
-    expect(f"the end of day {newest.number - 1}", told, head.end_of(newest.number - 1))
+    actual_end = End(end.number, end.block_hash, end.forced) if end is not None else None
+    expect(f"the end of day {newest.number - 1}", actual_end, head.end_of(newest.number - 1))

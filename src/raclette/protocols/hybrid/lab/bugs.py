@@ -1,7 +1,14 @@
-"""Planted bugs of `hybrid`, each breaking one rule of committee rotation.
+"""Planted bugs (*mutants*) of `hybrid`, which show whether the simulator's checkers notice a broken rule.
 
-The rules: seats come from a stable prefix, all nodes rotate at the same block, a proof holds a third of the seats, and
-a fruit is fresh and counts once.
+Each `Swap(owner, name, value)` monkey-patches one name, and one of the checkers in `invariants` must then fire.
+`source` says where the bug or its rule is described. HYB-n are rules of spec/hybrid.md, whose terms are:
+
+- The proof-of-work *snail chain* gives the *seats* (votes) of a committee to recent miners of blocks or of *fruits*
+  (easier proofs of work). A snail block is *stable* when it is too deep to be replaced.
+- The committee orders the *log* of transactions for one *day*. Its members sign an *entry* for each log block, and the
+  signatures of a third of the seats are a *proof*, which snail blocks *record*.
+- A day that fails to hand over is *cut* (its members stop signing), and `patience` snail blocks later *closed by force*
+  at its highest recorded entry.
 """
 
 from collections import deque
@@ -30,10 +37,12 @@ from raclette.protocols.hybrid.snail import Snail
 from raclette.protocols.hybrid.snail_chain import SnailChain
 from raclette.protocols.hybrid.snail_freshness import Growth
 
-# Deeper than anything stable.
+# A depth, in snail blocks, beyond every limit.
 DEEP = 1 << 40
-EARLY_KEPT = 256
+EARLY_KEPT = 256  # future-dated headers that `_Balance` remembers
+# The checkers that may notice a wrong change of committee; "almanac" checks the schedule of days.
 ROTATION = ("days", "stable-seats", "seats", "almanac", "cut", *SAFETY)
+# The original functions, saved before they are patched.
 _add = Branches.add
 _depth_of = SnailChain.depth_of
 _init = Day.__init__
@@ -44,11 +53,12 @@ _written_out = Parameters.written_out
 
 
 def _every_depth_is_stable(self: SnailChain, block_hash: bytes) -> int | None:
+    """Report every block of the head's branch as stable (breaks HYB-17)."""
     return None if _depth_of(self, block_hash) is None else DEEP
 
 
 def _due_at_once(self: DayFrame) -> Day | None:
-    """Return the next election as soon as it is seen, stable or not."""
+    """Return the next day as soon as it is elected, stable or not (breaks HYB-32)."""
     return self._snail.schedule().find(self._day.number + 1)
 
 
@@ -57,13 +67,13 @@ def _any_handover(chain: SnailChain, day: Day, snail_hash: bytes, depth: int) ->
 
 
 def _whole_path(self: Log, day: Day, header: Header) -> list[Header]:
-    """Return all blocks ordered above the tip, even past the day's end."""
+    """Return all blocks ordered above the log's tip, even past the day's end (breaks HYB-33)."""
     path: list[Header] = []
-    step: Header | None = header
-    while step is not None and step.number > self.tip.number:
-        path.append(step)
-        step = self._core.chain.header(step.parent_hash)
-    return path[::-1] if step is not None and step.hash == self.tip.hash else []
+    ancestor: Header | None = header
+    while ancestor is not None and ancestor.number > self.tip.number:
+        path.append(ancestor)
+        ancestor = self._core.chain.header(ancestor.parent_hash)
+    return path[::-1] if ancestor is not None and ancestor.hash == self.tip.hash else []
 
 
 def _never_cut(self: Log, day: Day) -> bool:
@@ -71,17 +81,18 @@ def _never_cut(self: Log, day: Day) -> bool:
 
 
 def _cut_for_a_day(self: Log, day: Day) -> bool:
-    """Treat a day as cut only until the day after next is elected."""
+    """Treat a day as cut only until the day after next is elected (breaks HYB-15)."""
     schedule = self.snail.schedule()
     return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
 
 
 def _never_overdue(self: DayFrame) -> bool:
+    """Let members vote for blocks that continue a day long after its successor is stable (breaks HYB-32)."""
     return False
 
 
 def _default_patience(cls: type[Parameters], chosen: Mapping[str, Any]) -> dict[str, Any]:
-    """Write a new genesis without `patience`, unless its creator chose one."""
+    """Omit `patience` from a new genesis unless its creator chose one, so that it is 8 and not 20 (breaks HYB-61)."""
     return {name: value for name, value in _written_out(chosen).items() if name != "patience" or name in chosen}
 
 
@@ -90,21 +101,28 @@ def _closed_early(self: Rules, day: Day) -> int:
 
 
 def _own_finals(self: Log, schedule: Schedule) -> Proof | None:
-    """Record a proof only if its block is final at this node."""
-    found = _proof_for(self, schedule)
-    return found if found is not None and found.entry.number <= self.final.number else None
+    """Record a proof only if its block is final at this node (breaks HYB-6)."""
+    proof = _proof_for(self, schedule)
+    return proof if proof is not None and proof.entry.number <= self.final.number else None
 
 
 def _counts_itself(self: Log, day: Day, signers: list[bytes]) -> bool:
+    """Finalise with a proof that needs this node's own signature, and that its crash would lose (breaks HYB-22)."""
     return True
 
 
 def _always_grown(self: Snail) -> bool:
+    """Sign after a restart without waiting for a newly mined snail block (breaks HYB-18)."""
     return True
 
 
 class _Balance(Growth):
-    """Count of new blocks, less the early ones that are not among the last `EARLY_KEPT`."""
+    """Faulty `Growth`, the test of whether a restarted node has seen a newly mined block and so may sign (HYB-18).
+
+    It keeps a score, and permits signing while that is positive. A new block (`_found`) adds 1 when it joins the head's
+    branch. A future-dated header off that branch subtracts 1, unless it is among the last `EARLY_KEPT` of them. So a
+    peer that replays more such headers than that in a cycle holds the score at 0.
+    """
 
     def __init__(self, on_branch: Lookup, parameters: Parameters, *, is_new: bool) -> None:
         super().__init__(on_branch, parameters, is_new=False)
@@ -113,7 +131,7 @@ class _Balance(Growth):
         self._early: deque[bytes] = deque(maxlen=EARLY_KEPT)
 
     def note(self, header: Header, clock: int) -> None:
-        self.is_proved()
+        self.is_proved()  # counts the previous block before `_found` is overwritten
         if header.timestamp <= clock // SECOND + self._parameters.future_limit_s:
             self._found = header.hash
         elif header.hash not in self._early and self._on_branch(header.parent_hash) is None:
@@ -127,25 +145,28 @@ class _Balance(Growth):
 
 
 def _never_early(self: Growth, header: Header, clock: int) -> None:
-    """Ignore a block that is ahead of the clock, although it may continue a chain that is."""
+    """Do not count a future-dated block as newly mined, although the whole chain may be ahead of the clock."""
     if header.timestamp <= clock // SECOND + self._age_max:
         _note(self, header, clock)
 
 
 def _reads_no_record(self: Log) -> None:
-    """Ignore the proofs recorded in the snail chain."""
+    """Ignore the proofs recorded in the snail chain (breaks HYB-25)."""
 
 
 def _own_proofs_only(self: Log, header: Header) -> bool:
+    """Never let a block's proof finalise its ancestors (breaks HYB-25)."""
     return False
 
 
 def _one_seat_short(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
+    """Require one seat less than a third for a proof (breaks HYB-20)."""
     _init(self, number, elected, snail_hash, seats)
     self.threshold = max(1, self.threshold - 1)
 
 
 def _third_of_heads(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
+    """Require a third of the members instead of the seats (breaks HYB-20)."""
     _init(self, number, elected, snail_hash, seats)
     self.threshold = (len(self.members) + 2) // 3
 
@@ -156,11 +177,12 @@ def _heads(self: Day, nodes: Iterable[bytes]) -> int:
 
 
 def _in_any_order(signers: Iterable[Any]) -> Iterable[tuple[Any, Any]]:
-    """Return pairs that always pass the check for repeated signers."""
+    """Pair each signer with an id above all real ones, so that the test of ascending order passes (breaks HYB-23)."""
     return ((first, (b"\xff" * 33,)) for first, _ in pairwise(signers))
 
 
 def _ever_fresh(distance: int, freshness: int) -> bool:
+    """Accept a fruit however old the block is that it points to (breaks HYB-42)."""
     return distance >= 1
 
 
@@ -169,22 +191,24 @@ def _all_ancestors(parent: Header, freshness: int, lookup: Lookup) -> dict[bytes
 
 
 def _same_work(self: SnailChain, fruit: Fruit) -> int:
+    """Give all fruits the same chance of a seat (breaks HYB-44)."""
     return 1
 
 
 def _nothing_included(
     self: FruitRules, behind: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
 ) -> frozenset[bytes]:
+    """Forget which fruits the branch has included (breaks HYB-42)."""
     return frozenset()
 
 
 def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
-    """Discard a branch that is too long to be kept in memory."""
-    kept = _add(self, peer, block, branch)
-    if kept is not None and kept.noted:
+    """Discard a branch that is too long to be kept in memory, instead of fetching it again (breaks HYB-9)."""
+    extended = _add(self, peer, block, branch)
+    if extended is not None and extended.noted:  # `noted` has a hash for each part that was dropped from memory
         self.forget(peer)
         return None
-    return kept
+    return extended
 
 
 MUTANTS: tuple[Mutant, ...] = (

@@ -1,15 +1,17 @@
-"""Run-time check of the assumptions under which `hybrid` gives guarantees.
+"""Run-time check of the assumptions under which `hybrid` claims its guarantees.
 
-spec/hybrid.md makes three assumptions, and a drawn run may break each by chance:
+The proof-of-work *snail chain* gives its miners the *seats* (votes) of a committee, which orders the *log* for one
+*day*. A day that fails to end is *cut* (its members stop signing), and `patience` snail blocks later *closed by force*
+at the highest log block that miners have recorded. A random run may break each assumption of spec/hybrid.md by chance:
 
-- honest nodes agree on every snail block that is `stable_depth` - 1 deep (a long partition breaks that);
-- less than a third of every committee's seats are Byzantine (seats are random);
-- what an honest node publishes reaches every honest miner within `patience` snail blocks. This is checked only if a day
-  is closed by force. Whether the receivers accept and record it is left to the invariants. Liars that mine all
-  blocks from the cut to the closing break this assumption only if `patience` is below that of a new genesis.
+- Honest nodes agree on every *stable* snail block: one that is `stable_depth` - 1 deep. A long partition breaks that.
+- Less than a third of every committee's seats belong to Byzantine nodes (*liars*).
+- What an honest node publishes reaches every honest miner within `patience` snail blocks. This matters only if a day is
+  closed by force. Whether the receivers accept and record it is left to the invariants. Liars that mine all blocks from
+  the cut to the closing break this assumption only if `patience` is below that of a new genesis file.
 
-After an assumption fails the run is out of claim, and nothing later counts as a finding. The hunt counts such runs by
-reason, and draws parameters that keep them rare.
+After an assumption fails, the checkers that depend on it report nothing more. The hunt (randomised testing) counts such
+runs by reason, and draws parameters that keep them rare. A *place* is a replica's index in the simulation.
 """
 
 from collections.abc import Set
@@ -38,29 +40,29 @@ class AssumptionMonitor(Checker):
     `broken` describes the failed assumption and `reason` names it in one word; both are empty while all hold.
     """
 
-    shared = True
+    shared = True  # one object watches all nodes of a run
 
     def __init__(self) -> None:
         self.broken = self.reason = ""
-        self.forced = 0
-        self.rotations = 0
+        self.forced = 0  # the number of the latest day that was closed by force; 0 if none
+        self.rotations = 0  # days whose end is stable
         self.reference = Reference()
-        # Hashes of the log blocks whose days are checked; here, because all nodes share this checker.
+        # Hashes of the log blocks that the checker `Days` has seen. It keeps them here to share them between nodes.
         self.final_blocks: set[bytes] = set()
-        # place -> the head that was looked at last.
+        # place -> hash of its snail head at the last check.
         self._heads: dict[int, bytes] = {}
-        # place -> the block that was stable at the replica when it was looked at last.
+        # place -> its highest stable snail block at the last check.
         self._stable: dict[int, Branch] = {}
-        # Blocks of the log that honest replicas published and not all have: hash -> number, and the height of the snail
-        # chain at that time.
+        # Log blocks that an honest replica has published and that are not final everywhere yet: hash -> (block's
+        # number, publisher's snail height at that time).
         self._news: dict[bytes, tuple[int, int]] = {}
-        # place -> height of the snail chain when the replica started last: what was published before then never came.
+        # place -> the network's snail height at the replica's last start. It need not have received earlier messages.
         self._back: dict[int, int] = {}
-        # place -> highest block that reached the replica with its proof, accepted or not. Recording that block also
-        # settles those below it.
+        # place -> number of the highest log block that reached the replica with its proof, accepted or not. That one
+        # suffices, since a day is never closed below a recorded block.
         self._heard: dict[int, int] = {}
-        self._finals: dict[int, int] = {}
-        self._late = ""
+        self._finals: dict[int, int] = {}  # place -> its greatest final log height
+        self._late = ""  # describes a delivery that took too long; empty if none did
 
     @property
     def holds(self) -> bool:
@@ -72,7 +74,7 @@ class AssumptionMonitor(Checker):
         return self.reference.head_of(replica.engine, replica.world.parameters)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if isinstance(event, Received) and isinstance(event.message, Logged):
+        if isinstance(event, Received) and isinstance(event.message, Logged):  # a log block with its proof
             self._hear(replica, event.message.header.number)
         elif isinstance(event, BlockReceived) and event.certificate:
             self._hear(replica, event.block.number)
@@ -114,16 +116,17 @@ class AssumptionMonitor(Checker):
     def _check_stable(self, replica: Replica, head: Branch) -> None:
         """Check that the stable prefix is unchanged, and equal at all replicas that have it that deep."""
         before = self._stable.get(replica.place)
+        # The model has one object for each snail block, so `is` compares blocks.
         if before is not None and before.number <= head.number and head.at(before.number) is not before:
             self._break("unstable", f"{replica.name} left a stable snail block {before.number}")
-        deep = head.stable
-        if not deep.number:
+        stable = head.stable
+        if not stable.number:
             return
-        self._stable[replica.place] = deep
+        self._stable[replica.place] = stable
         for other in replica.world.alive:
             theirs = self.head_of(other).stable
-            if theirs.number >= deep.number and theirs.at(deep.number) is not deep:
-                detail = f"{replica.name} and {other.name} disagree about the stable snail block {deep.number}"
+            if theirs.number >= stable.number and theirs.at(stable.number) is not stable:
+                detail = f"{replica.name} and {other.name} disagree about the stable snail block {stable.number}"
                 self._break("unstable", detail)
 
     def _check_pace(self, replica: Replica, head: Branch) -> None:
@@ -132,25 +135,27 @@ class AssumptionMonitor(Checker):
             return
         patience: int = replica.world.parameters["patience"]
         honest = replica.world.replicas
-        mine = replica.height
-        heard = self._heard.get(replica.place, 0)
-        for block_hash, (number, since) in list(self._news.items()):
+        final_height = replica.height
+        highest_received = self._heard.get(replica.place, 0)
+        for block_hash, (number, published_at) in list(self._news.items()):
             if all(self._finals.get(other.place, 0) >= number for other in honest):
                 del self._news[block_hash]
-            elif number <= heard or since <= self._back.get(replica.place, 0):
+            elif number <= highest_received or published_at <= self._back.get(replica.place, 0):
                 continue
-            elif number > mine and head.number >= since + patience:
+            elif number > final_height and head.number >= published_at + patience:
                 self._late = f"{replica.name} has not heard of block {number}"
         for other in replica.world.alive:
-            # A clock that stood still keeps a replica behind. That is no excuse: HYB-18 is there for it.
+            # A replica whose clock is far behind lags because it refuses new blocks as future-dated. The protocol must
+            # stay safe then (HYB-18), so that lag breaks no assumption.
             is_stopped = other.skew < -replica.world.parameters["future_limit_s"] * SECOND
-            told = max(self.head_of(other).number, self._back.get(other.place, 0))
-            if head.number - told > patience and not is_stopped:
+            other_height = max(self.head_of(other).number, self._back.get(other.place, 0))
+            if head.number - other_height > patience and not is_stopped:
                 self._late = f"{other.name} has not heard of the last {patience} snail blocks"
 
     def _check_days(self, replica: Replica, stable: Branch) -> None:
+        """Check the seats of the days that have not ended, and the circumstances of a closing by force."""
         world = replica.world
-        # A liar may claim its work for any node id.
+        # Count every seat that is not an honest node's as Byzantine, since a liar may mine under any node id.
         honest = {one.node_id for one in world.instances} - {world.ids[number] for number in world.liars}
         for day in stable.days[len(stable.ends) :]:
             if day.has_third(set(day.seats) - honest):
@@ -168,5 +173,6 @@ class AssumptionMonitor(Checker):
         if patience >= new_depths()["patience"]:
             return
         last = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
+        # A snail block's `claim` is the record that names its miner.
         if honest.isdisjoint(branch.body.claim.node_id for branch in last if branch.body is not None):
             self._break("run", f"a day was closed by force after liars had mined {patience} snail blocks in a row")

@@ -1,22 +1,27 @@
-"""Forensics of `hybrid`: evidence against the members of a day's committee.
+"""Forensics of `hybrid`: finds evidence against committee members, so that the simulator can explain a fork.
+
+The proof-of-work *snail chain* elects a committee for each *day*; an *election* is the electing block's hash. The
+committee orders the *log* with an *inner* BFT protocol, which tolerates f of its *seats* (votes). Members sign an
+*entry* for each log block, and the signatures of more than f seats are its *proof*. A day that does not end in time is
+*cut* (its members must stop signing), and later *closed by force*. HYB-n are rules of spec/hybrid.md. Evidence is:
 
 1. Two entries of one member for one position of its day (HYB-27).
-2. An entry that contradicts its block's header: another day, or a false end (HYB-21).
+2. An entry that contradicts its block's header: another day, or a false end of the day (HYB-21).
 3. Any evidence of the inner protocol in that day's signing domain (HYB-30).
 
-Entries alone prove little: a third of the seats makes a block final, so two proofs need not share a signer. Suppose two
-honest nodes finalise different blocks on one parent, both of one day and election. If each proof has an honest signer,
-the inner protocol ordered both, and its theorem convicts more than f seats of that day (3). If a proof has none, its
-signers own more than f seats and signed a block that was never ordered. That is provable only if they also signed the
-other block (1); otherwise the signers of one of the proofs are suspected, and none is convicted.
+Entries alone prove little, since two proofs need not share a signer. Suppose two honest nodes finalise different blocks
+on one parent, both of one day and election. If each proof has an honest signer, the inner protocol ordered both, and
+its forensics convict more than f seats of that day (3). If a proof has none, its signers signed a block that was never
+ordered. That is provable only if they also signed the other block (1); otherwise the signers of one of the proofs are
+suspected, and none is convicted.
 
-If the blocks are of different days, one node's branch closed the earlier day after the common parent. If it did so by a
-recorded end, the parent carries none, and the signers of that end own more than f seats (2). If it did so by force, all
-members may be honest: an assumption about the snail chain failed (`snail_watch`), or the code accepted a block that no
-longer counted. Signatures carry no time, so signing after the cut cannot be proved.
+If the blocks are of different days, one node's snail chain ended the earlier day with the common parent. If it did so
+by a signed end, that entry contradicts the parent's header, which convicts more than f seats (2). If it did so by
+force, all members may be honest: an assumption about the snail chain failed (`snail_watch`), or the code accepted a
+block that no longer counted. Signatures carry no time, so signing after the cut cannot be proved.
 
-Once honest nodes disagree about the stable snail prefix, signatures prove nothing: a committee may honestly begin one
-day on two blocks. So messages are recorded only after all honest nodes were seen to agree on that prefix.
+Once honest nodes disagree about the *stable* (deep) snail blocks, signatures prove nothing: a committee may honestly
+begin one day on two blocks. So messages are recorded only after all honest nodes were seen to agree on those blocks.
 """
 
 from typing import Any
@@ -42,26 +47,31 @@ from raclette.sim.harness.seats import faults_of, weigh
 
 
 class HybridForensics:
-    """Implementation of `Forensics` and `Attending` for `hybrid`."""
+    """Collector of a run's signatures; implements `Forensics` and `Attending` of `sim.checkers.forensics`.
+
+    The simulator calls `hear` with messages. From time to time it calls `attend` for each honest node, and then
+    `looked`.
+    """
 
     def __init__(self, genesis: Genesis) -> None:
         """Raise ConfigError for invalid parameters."""
         self._chain_id = genesis.chain_id
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
+        # `snail.broken` describes a disagreement about stable snail blocks, and is empty while there is none.
         self.snail = SnailWatch(parameters)
         self._inner_forensics = find_protocol(parameters.inner).lab("forensics")
         # By election; created when an honest node starts that day's inner engine.
         self._inner: dict[bytes, Forensics] = {}
-        # (election, number, member) -> its entries for that place.
+        # (election, log height, member) -> the entries that it signed there, as an ordered set.
         self._entries: dict[tuple[bytes, int, bytes], dict[Entry, None]] = {}
-        # What blocks of the log say of their day, by hash: its number, and the election in charge after them.
+        # Log block's hash -> (the day that ordered it, the election in charge of the next block), from its header.
         self._marks: dict[bytes, tuple[int, bytes]] = {}
-        # number -> what honest nodes hold final there, and who signed it.
+        # Log height -> the entries that are final there at honest nodes -> their signers.
         self._final: dict[int, dict[Entry, set[bytes]]] = {}
-        self._read: set[bytes] = set()
-        # What has been heard since all honest nodes were looked at.
+        self._read: set[bytes] = set()  # certificates, and hashes of snail blocks, that are already recorded
+        # The messages since the last call of `looked`.
         self._waiting: list[ConsensusMessage] = []
-        # How the snail chain had failed when the log forked: what fails later explains nothing.
+        # `snail.broken` at the time when the log forked; None before. A later failure cannot explain the fork.
         self._excuse: str | None = None
 
     # --- recording ----------------------------------------------------------------------------------------------------
@@ -82,16 +92,16 @@ class HybridForensics:
 
     def looked(self, *, forked: bool) -> None:
         """Record the queued messages if all honest nodes still agree on the stable prefix."""
-        heard, self._waiting = self._waiting, []
+        queued, self._waiting = self._waiting, []
         if forked and self._excuse is None:
             self._excuse = self.snail.broken
         if not self.snail.broken:
-            for content in heard:
-                self._write_down(content)
+            for content in queued:
+                self._record_message(content)
 
-    def _write_down(self, content: ConsensusMessage) -> None:
+    def _record_message(self, content: ConsensusMessage) -> None:
         message = content.message
-        if isinstance(message, Daily | DailyBlock):
+        if isinstance(message, Daily | DailyBlock):  # wrappers of the inner protocol's messages
             inner = self._inner.get(message.election)
             if inner is not None and message.inner is not None:
                 inner.hear(content._replace(message=message.inner))
@@ -99,7 +109,7 @@ class HybridForensics:
                 self._mark(message.header)
         elif isinstance(message, Signed):
             self._note(message.entry, message.signer)
-        elif isinstance(message, Logged):
+        elif isinstance(message, Logged):  # a log block with its proof
             self._mark(message.header)
             if message.certificate not in self._read:
                 self._read.add(message.certificate)
@@ -143,7 +153,7 @@ class HybridForensics:
     # --- verdicts -----------------------------------------------------------------------------------------------------
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Verify two conflicting entries, or evidence of the inner protocol."""
+        """Check two conflicting entries, or inner evidence; return the sets of signatures that convict if valid."""
         try:
             election, inner = decode_inner(evidence)
         except DecodeError:
@@ -163,7 +173,7 @@ class HybridForensics:
 
     def _crimes(self) -> dict[bytes, dict[bytes, str]]:
         """Return the offences by election and node id."""
-        found: dict[bytes, dict[bytes, str]] = {}
+        offences: dict[bytes, dict[bytes, str]] = {}
         for (election, number, node_id), entries in self._entries.items():
             day = next(iter(entries)).day
             if len(entries) > 1:
@@ -172,61 +182,66 @@ class HybridForensics:
                 crime = f"an entry that belies block {number} of day {day}"
             else:
                 continue
-            found.setdefault(election, {})[node_id] = crime
+            offences.setdefault(election, {})[node_id] = crime
         for election, inner in self._inner.items():
             known = self.snail.days.get(election)
             name = f"day {known.number}" if known is not None else "a day"
             for node_id, crime in inner.culprits().items():
-                found.setdefault(election, {}).setdefault(node_id, f"{crime}, of {name}")
-        return found
+                offences.setdefault(election, {}).setdefault(node_id, f"{crime}, of {name}")
+        return offences
 
     def _is_false(self, entry: Entry) -> bool:
         """Return whether the entry contradicts its block, if that is known (rule 2)."""
         mark = self._marks.get(entry.block_hash)
+        # A block ends its day exactly if it puts another election in charge of the next block.
         return mark is not None and (entry.day != mark[0] or entry.ends != (mark[1] != entry.election))
 
     def lacking(self, fork: Fork) -> str:
-        """Describe the shortfall where more than f seats of a forked day should be convicted."""
-        found = self._final.get(fork.height, {})
-        if self._most_guilty(found) or self._excuse:
+        """Return which evidence the fork should have left but did not; empty if none is missing or can be expected."""
+        finals = self._final.get(fork.height, {})
+        if self._convicts_enough(finals) or self._excuse:
             return ""
-        if self._days(found) > 1:
-            late = [self.snail.late[entry.block_hash] for entry in found if entry.block_hash in self.snail.late]
+        if self._count_days(finals) > 1:
+            # `late` has the blocks that an honest node finalised although their day was cut, which is a bug.
+            late = [self.snail.late[entry.block_hash] for entry in finals if entry.block_hash in self.snail.late]
             return f"against any member, and {late[0]}" if late else ""
-        if not all(fork.honest & signers for signers in found.values()):
+        if not all(fork.honest & signers for signers in finals.values()):
             return ""
-        seats = min((len(day.seats) for day in self._known(found)), default=0)
+        seats = min((len(day.seats) for day in self._known(finals)), default=0)
         return f"against the owners of {faults_of(seats) + 1} seats of its day"
 
     def remark(self, fork: Fork) -> str:
         """Explain a fork that convicts too few members; empty if there is nothing to add."""
-        found = self._final.get(fork.height, {})
-        if self._most_guilty(found):
+        finals = self._final.get(fork.height, {})
+        if self._convicts_enough(finals):
             return ""
         if self._excuse:
             return f"all members may be honest, since an assumption of the protocol failed: {self._excuse}"
-        if self._days(found) > 1:
+        if self._count_days(finals) > 1:
             return (
                 "all members may be honest, since an assumption of the protocol failed: a published block was not "
                 "recorded in time, and its day was closed by force below it"
             )
-        if all(fork.honest & signers for signers in found.values()):
+        if all(fork.honest & signers for signers in finals.values()):
             return ""
         return "all signers of one of its blocks are suspected, without proof, of signing an unordered block"
 
-    def _most_guilty(self, found: dict[Entry, set[bytes]]) -> bool:
+    def _convicts_enough(self, finals: dict[Entry, set[bytes]]) -> bool:
         """Return whether more than f seats of one of these days are convicted."""
         crimes = self._crimes()
         return any(
-            weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats)) for day in self._known(found)
+            weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats))
+            for day in self._known(finals)
         )
 
-    def _known(self, found: dict[Entry, set[bytes]]) -> list[Committee]:
+    def _known(self, finals: dict[Entry, set[bytes]]) -> list[Committee]:
+        """Return the committees of these entries, as far as their elections were stable at an honest node."""
         days = self.snail.days
-        return [days[election] for election in dict.fromkeys(entry.election for entry in found) if election in days]
+        return [days[election] for election in dict.fromkeys(entry.election for entry in finals) if election in days]
 
-    def _days(self, found: dict[Entry, set[bytes]]) -> int:
-        return len({entry.election for entry in found})
+    def _count_days(self, finals: dict[Entry, set[bytes]]) -> int:
+        return len({entry.election for entry in finals})
 
 
+# The simulator looks this name up in each protocol's `lab.forensics`.
 make_judge = HybridForensics

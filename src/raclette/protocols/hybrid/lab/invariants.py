@@ -1,6 +1,14 @@
-"""Invariants of `hybrid` engines, which apply while the assumptions in `claim` hold.
+"""Invariants of simulated `hybrid` engines. Most apply only while the protocol's assumptions hold (`claim.holds`).
 
-Days, seats, records, cuts and closings come from the `reference` model, and signers from the proofs.
+Expectations come from the independent model in `reference`: `head_of` returns its `Branch` for a replica's snail chain.
+A replica's `place` is its index in the simulation. HYB-n are rules of spec/hybrid.md, whose terms are:
+
+- The proof-of-work *snail chain* gives the *seats* (votes) of a committee to miners of blocks or of *fruits* (easier
+  proofs of work). An *election* is the electing block's hash; it is *stable* when it is too deep to be replaced.
+- The committee orders the *log* for one *day*, with an *inner* BFT engine. A log header's `nonce` is its day, and its
+  `mix_hash` is the election in charge of the next block, which differs from the day's own only at the day's end.
+- Members sign an *entry* for each log block. Signatures of a third of the seats (more than f) are its *proof*.
+- Snail blocks *record* proofs. A day whose end is not recorded in time is *cut*: its members must stop signing.
 """
 
 from collections.abc import Sequence, Set
@@ -38,7 +46,7 @@ class _Claimed(Checker):
     def __init__(self, claim: AssumptionMonitor) -> None:
         super().__init__()
         self.claim = claim
-        self._shown: set[bytes] = set()
+        self._shown: set[bytes] = set()  # hashes of the blocks already passed to the invariant
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if self.claim.holds:
@@ -53,13 +61,13 @@ class _Claimed(Checker):
 
 def _new_ancestors(replica: Replica, block: Block, shown: set[bytes]) -> list[Block]:
     """Return the block's ancestors that are not in `shown`, oldest first; add them and the block to it."""
-    found: list[Block] = []
-    step = replica.chain.block(block.parent_hash)
-    while step is not None and step.number and step.hash not in shown:
-        found.append(step)
-        step = replica.chain.block(step.parent_hash)
-    shown.update(one.hash for one in (block, *found))
-    return found[::-1]
+    ancestors: list[Block] = []
+    ancestor = replica.chain.block(block.parent_hash)
+    while ancestor is not None and ancestor.number and ancestor.hash not in shown:
+        ancestors.append(ancestor)
+        ancestor = replica.chain.block(ancestor.parent_hash)
+    shown.update(added.hash for added in (block, *ancestors))
+    return ancestors[::-1]
 
 
 class ClaimedAgreement(_Claimed, Agreement):
@@ -82,6 +90,7 @@ class Certificates(invariants.Certificates):
         self._reference = reference or Reference()
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        """Check a final block's proof, whose verified signers are `signers`. Return True: it can always be checked."""
         what, proof = f"final block {header.number}", decode_proof(certificate)
         day = self._reference.head_of(replica.engine, replica.world.parameters).day(day_number(header))
         if day is None:
@@ -91,7 +100,8 @@ class Certificates(invariants.Certificates):
             raise Violation("certificates", f"{what} has a proof for {proof.entry}", replica.number)
         if any(first >= second for first, second in pairwise(proof.nodes)):
             raise Violation("certificates", f"{what} has repeated signers", replica.number)
-        # The engine's claims could be about another digest, and a node verifies no signature that they omit.
+        # Verify the signatures again, against a digest computed here. A node verifies only those that its engine lists,
+        # and a faulty engine could omit some or name another digest.
         digest = entry_digest(replica.chain.chain_id, entry)
         signed = [Claim(node_id, digest, signature) for node_id, signature in proof.signers]
         _require_seats(replica, what, day, signers_of(replica, signed, what) & signers)
@@ -130,15 +140,18 @@ class Days(Checker):
             raise Violation("agreement", detail, replica.number)
 
     def _check_committee(self, replica: Replica) -> None:
-        told = replica.engine.day
-        if self._compared.get(replica.place) == told.snail_hash:
+        """Compare the engine's committee with the model's. The invariant "almanac" concerns the schedule of days."""
+        engine_day = replica.engine.day
+        if self._compared.get(replica.place) == engine_day.snail_hash:
             return
-        self._compared[replica.place] = told.snail_hash
-        day = self.claim.reference.elected_by(told.snail_hash)
-        if day is None or day.number != told.number:
-            detail = f"{replica.name} follows day {told.number}, which snail block {told.elected} does not elect"
+        self._compared[replica.place] = engine_day.snail_hash
+        day = self.claim.reference.elected_by(engine_day.snail_hash)
+        if day is None or day.number != engine_day.number:
+            detail = (
+                f"{replica.name} follows day {engine_day.number}, which snail block {engine_day.elected} does not elect"
+            )
             raise Violation("almanac", detail, replica.number)
-        if day.seats != told.seats:
+        if day.seats != engine_day.seats:
             raise Violation("seats", f"{replica.name} seats the wrong miners on day {day.number}", replica.number)
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -160,9 +173,9 @@ class Days(Checker):
             raise Violation("days", f"{what}, which has no election", replica.number)
         if day.elected > head.stable.number:
             raise Violation("stable-seats", f"{what}, elected {head.number - day.elected} deep", replica.number)
-        due = head.in_charge(parent)
-        if due != day:
-            expected = f"day {due.number}" if due is not None else "no day"
+        in_charge = head.in_charge(parent)
+        if in_charge != day:
+            expected = f"day {in_charge.number}" if in_charge is not None else "no day"
             raise Violation("days", f"{what}, but {expected} is in charge after its parent", replica.number)
         if not head.counts(block.header):
             raise Violation("cut", f"{what}, which is cut, without a stable record", replica.number)
@@ -171,12 +184,13 @@ class Days(Checker):
 class Honesty(Checker):
     """Invariant on what an honest member signs.
 
-    It signs one entry per position, nothing new after its day is cut or has ended, an end only for an election that is
-    stable at some node, and no complaint about a future day.
+    It signs one entry per position, nothing new after its day is cut or has ended, and an end only for an election that
+    is stable at some node. It complains of a stalled committee only if that was really elected.
     """
 
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
+        # (day, log height, replica's number) -> the first entry that it signed there.
         self.entries: dict[tuple[int, int, int], Entry] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -199,7 +213,7 @@ class Honesty(Checker):
         header = replica.chain.header(entry.block_hash)
         if header is None:
             return
-        # A lagging member signs what a quorum has seen to be stable.
+        # Any node's view suffices: a lagging member signs an end that a quorum has ordered, before it sees that depth.
         stable = (self.claim.head_of(other).stable for other in replica.world.alive)
         if entry.ends and not any(branch.elected_by(header.mix_hash) for branch in stable):
             detail = f"{replica.name} ends day {entry.day} for an election that is stable at no node"
@@ -207,7 +221,7 @@ class Honesty(Checker):
         parent, day = replica.chain.header(header.parent_hash), head.day(entry.day)
         if parent is None or day is None or not parent.number or parent.nonce != header.nonce:
             return
-        if parent.mix_hash != day.snail_hash:
+        if parent.mix_hash != day.snail_hash:  # the parent is of the same day, and has ended it
             detail = f"{replica.name} signs block {entry.number} of day {entry.day} above that day's end"
             raise Violation("days", detail, replica.number)
 
@@ -218,11 +232,12 @@ class Signing(Checker):
     A restarted member is exempt until a recent, newly found snail block has become its head (HYB-18).
     """
 
-    shared = True
+    shared = True  # one object watches all nodes of a run
 
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
-        # place -> the core of the engine that must sign; each start makes a new one.
+        # place -> the `core` object of the engine that is obliged to sign. A restart creates a new one, which ends that
+        # obligation. An engine has it from the beginning on its first start.
         self._ready: dict[int, object] = {}
         self._heads: dict[int, Branch] = {}
 
@@ -239,6 +254,7 @@ class Signing(Checker):
             self._ready[place] = core
 
     def _check(self, replica: Replica, effects: tuple[Effect, ...]) -> None:
+        """Require a broadcast signature for each ordered block, which shows as a write under the prefix `RECORD`."""
         for effect in effects:
             if type(effect) is Persist and effect.value is not None and effect.key.startswith(RECORD):
                 sent = (one.message for one in effects if isinstance(one, Broadcast))
@@ -258,6 +274,7 @@ def _found_in(event: Event) -> Header | None:
 class Evidence(_Claimed, invariants.Evidence):
     """Invariant: evidence about entries is sound, and that of an inner engine names a known day."""
 
+    # The accusations whose evidence the base class verifies. Other evidence is (election, inner engine's evidence).
     proven_reasons = ("equivocation-entry",)
 
     def check(self, replica: Replica, effect: Accuse) -> None:
@@ -306,15 +323,15 @@ def _check_entry(replica: Replica, parent: Branch, proof: Proof) -> None:
 
 def _check_fruits(replica: Replica, parent: Branch, fruits: Sequence[Fruit]) -> None:
     """Check the fruits that the child of `parent` includes (HYB-42)."""
-    window, what = list(islice(parent.downwards(), replica.world.parameters["freshness"])), parent.number + 1
+    window, height = list(islice(parent.downwards(), replica.world.parameters["freshness"])), parent.number + 1
     pointers = {branch.hash for branch in window}
     included = {fruit.hash for branch in window if branch.body is not None for fruit in branch.body.fruits}
     for fruit in fruits:
         if fruit.pointer not in pointers:
-            detail = f"snail block {what} holds a fruit that hangs from none of its last {len(window)} ancestors"
+            detail = f"snail block {height} holds a fruit that hangs from none of its last {len(window)} ancestors"
             raise Violation("freshness", detail, replica.number)
         if fruit.hash in included:
-            raise Violation("freshness", f"snail block {what} holds an old fruit again", replica.number)
+            raise Violation("freshness", f"snail block {height} holds an old fruit again", replica.number)
         included.add(fruit.hash)
 
 
@@ -325,6 +342,8 @@ class Memory(Checker):
         if not replica.honest:
             return
         log, snail, size = replica.engine.log, replica.engine.snail, len(replica.world.ids)
+        # (size, limit) of: log blocks that cannot be validated yet; proofs that wait for a lower one; heights with
+        # signatures; signers at one height; complaints and fruits to record; own blocks being mined; sync requests.
         bounds = {
             "held": (len(log._held), HELD_MAX),
             "ready": (len(log._ready), AHEAD_MAX),
@@ -335,9 +354,10 @@ class Memory(Checker):
             "candidates": (len(snail._candidates), CANDIDATES_MAX),
             "asked": (len(snail._questions), len(replica.world.instances)),
         }
-        for name, (found, bound) in bounds.items():
-            if found > bound:
-                raise Violation("memory", f"{replica.name} keeps {found} {name}, at most {bound}", replica.number)
+        for name, (count, bound) in bounds.items():
+            if count > bound:
+                raise Violation("memory", f"{replica.name} keeps {count} {name}, at most {bound}", replica.number)
 
 
+# The checks that also apply in simulations of full nodes, and not only of bare engines.
 ON_NODES = invariants.OnNodes(certificates=Certificates)

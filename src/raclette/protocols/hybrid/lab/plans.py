@@ -4,6 +4,15 @@ In most, a day is closed by force (HYB-14) while one of its blocks is final or p
 first leader that never ends its day, members that are killed or vanish, or a majority of the committee that returns
 with stopped clocks. Others give one liar a strategy (`strategies`) in a network without faults, correct clocks that
 were ahead, or part the committee from most miners.
+
+A *schedule* determines one simulated run. Its *steps* (faults and payments) take their start and their duration in ms
+first; a duration of 0 sets no end. A *place* is a replica's index, and a *liar* a Byzantine replica. The step `Cut` is
+a partition, `KindLoss` drops some kinds of messages to some places, and `Skew` shifts a clock. The parameter "shares"
+lists the relative hash powers.
+
+In spec/hybrid.md, the miners of *snail blocks* or easier *fruits* get the *seats* of a committee, which orders the
+*log* for one *day*. Signed *entries* of a third of the seats are a log block's *proof*. A day that fails to end is
+*cut* (its members stop signing), and `patience` snail blocks later *closed* at the highest proof in the snail chain.
 """
 
 from collections.abc import Callable
@@ -19,18 +28,19 @@ from raclette.protocols.hybrid.parameters import DEFAULT_INNER, STABLE_DEPTH
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import FINAL
 
-# Between two snail blocks.
+# Mean time between two snail blocks.
 INTERVAL_S = 1
 _BLOCK_MS = 1_000 * INTERVAL_S
-# Hops in milliseconds that part no miners: short beside the time between two snail blocks.
+# Range of message delays (ms) that slow the committee, but are short compared with that interval.
 LONG_HOPS = (20, 200)
-# With such a half-life the difficulty changes by a third within a few blocks. A calm minute, and its payments' numbers.
+# For `_changing_work`: a half-life with which the difficulty changes by a third within a few blocks, the length of the
+# fault-free end, and the number of its first payment.
 QUICK_HALF_LIFE_S, CALM_S, CALM_NUMBERS = 10, 60, 10_000
-# Members where one of them lies: so many that it seldom wins a third of the next committee.
+# Members in `_kept_day`: enough that its one liar seldom wins a third of the next committee.
 KEPT_NODES = 7
-# Snail blocks between cut and closing, and seconds around the cut, where proofs come late: the latter are fewer.
+# For `_late_proof`: its `patience`, and the number of snail intervals before the cut from which proofs are lost.
 LATE_PATIENCE, LATE = 8, 6
-# Members where each one's signature is a proof.
+# Members in `_lone_block`: so few that each one's signature alone is a proof.
 LONE_NODES = 3
 # Members, those that stop together, and the hash share of each other member relative to a stopped one.
 STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
@@ -40,9 +50,10 @@ PATIENCE = 3
 LUCK = 20
 # Seats where a liar mines a run: the longest run and its usual share together stay below a third.
 RUN_SEATS = 64
-_PROOFS = ("entry", "logged")
+_PROOFS = ("entry", "logged")  # the kinds of messages that carry entries and proofs
+# One schedule in `_PLANS_PART` gets a fixed plan, and one in `_DRAWN_PART` of the others a randomised one.
 _PLANS_PART, _DRAWN_PART = 4, 3
-_STREAM_DRAWN = 180
+_STREAM_DRAWN = 180  # selects a separate sequence of random numbers for the latter
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
@@ -50,13 +61,13 @@ def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     plans = (_kept_day, _late_proof, _lone_block, _stopped_clocks)
     if random.chance(1, _PLANS_PART):
         return random.choice(plans)(schedule)
-    own = Random(schedule.seed, _STREAM_DRAWN)
-    if own.chance(1, _DRAWN_PART):
+    plan_random = Random(schedule.seed, _STREAM_DRAWN)
+    if plan_random.chance(1, _DRAWN_PART):
         drawn = (_vanishing_members, _lasting_strategy, _corrected_clocks, _overdue_run, _parted_committee)
-        return own.choice(drawn)(schedule, own)
-    has_work = schedule.parameters["fruits"] and schedule.parameters["difficulty_rule"] != "fixed"
+        return plan_random.choice(drawn)(schedule, plan_random)
+    has_varying_work = schedule.parameters["fruits"] and schedule.parameters["difficulty_rule"] != "fixed"
     is_quick = schedule.nodes < KEPT_NODES
-    return _changing_work(schedule) if has_work and is_quick and random.chance(1, 2) else schedule
+    return _changing_work(schedule) if has_varying_work and is_quick and random.chance(1, 2) else schedule
 
 
 def _plan(
@@ -67,25 +78,27 @@ def _plan(
     every_ms: int = 100,
     paying_from: int = 0,
 ) -> EngineSchedule:
-    """Build a schedule in which `nodes` nodes elect as many seats by timetable, with a payment `every_ms`.
+    """Build a schedule in which `nodes` nodes elect as many seats at fixed intervals, with a payment `every_ms`.
 
-    `steps` returns its length in snail blocks and its faults. Payments begin after `paying_from` snail intervals.
+    `steps` gets the parameters, and may change them in place. It returns the run's length in snail blocks, and its
+    faults. `liars` are places. Payments begin after `paying_from` snail intervals.
     """
     given = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
     given |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
     given |= {"idle_interval_ms": 0, "committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
-    blocks, found = steps(given)
+    blocks, all_steps = steps(given)
     duration = _BLOCK_MS * blocks
-    # Blocks final only at members that are killed together would be lost, so nothing is ordered just before.
-    quiet = min((step.at for step in found if isinstance(step, Skew)), default=duration)
+    # Pause the payments around the first clock shift, when `_stopped_clocks` kills most members. A block that was final
+    # only at those members would be lost.
+    quiet = min((step.at for step in all_steps if isinstance(step, Skew)), default=duration)
     times = [
         at
         for at in range(_BLOCK_MS * paying_from, duration, every_ms)
         if not quiet - 2 * _BLOCK_MS < at < quiet + _BLOCK_MS
     ]
-    found += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]
-    alone = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)
-    return replace(alone, parameters=given, duration=duration, steps=tuple(found))
+    all_steps += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]
+    resized = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)
+    return replace(resized, parameters=given, duration=duration, steps=tuple(all_steps))
 
 
 def _closing(given: dict[str, Any]) -> int:
@@ -108,10 +121,11 @@ def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["timeout_ms"] = 1_000
-        lie = Lie(0, 0, 0, "keeps-its-day", tuple(range(KEPT_NODES)))
+        lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
+        # The links are slow for the whole run, without loss or duplicates.
         return KEPT_NODES + _closing(given), [LinkFaults(0, 0, 0, 0, *LONG_HOPS), lie]
 
-    return _plan(schedule, KEPT_NODES, steps, 0)
+    return _plan(schedule, KEPT_NODES, steps, 0)  # place 0, the first leader, is the liar
 
 
 def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
@@ -126,9 +140,9 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
         given["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
         cut = KEPT_NODES + given["stable_depth"] + LATE_PATIENCE
         others = tuple(place for place in range(KEPT_NODES) if place != 1)
-        hush = KindLoss(_BLOCK_MS * (cut - LATE), _BLOCK_MS * (LATE + 2), _PROOFS, others)
-        lie = Lie(0, 0, 0, "keeps-its-day", tuple(range(KEPT_NODES)))
-        return KEPT_NODES + _closing(given), [hush, lie]
+        lost_proofs = KindLoss(_BLOCK_MS * (cut - LATE), _BLOCK_MS * (LATE + 2), _PROOFS, others)
+        lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
+        return KEPT_NODES + _closing(given), [lost_proofs, lie]
 
     return _plan(schedule, KEPT_NODES, steps, 0, every_ms=500)
 
@@ -138,9 +152,15 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
-        unsure = KindLoss(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
-        untold = KindLoss(_BLOCK_MS, _BLOCK_MS, _PROOFS, others)
-        return away + LUCK, [unsure, untold, Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL)]
+        # `deciding` are the kinds of messages by which a member of the BFT protocol learns that a block is ordered.
+        lost_decisions = KindLoss(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
+        lost_proofs = KindLoss(_BLOCK_MS, _BLOCK_MS, _PROOFS, others)
+        # Place 0 crashes just after it next finalises a block, and keeps all its writes.
+        return away + LUCK, [
+            lost_decisions,
+            lost_proofs,
+            Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL),
+        ]
 
     return _plan(schedule, LONE_NODES, steps)
 
@@ -153,13 +173,14 @@ def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["shares"] = [1] * STOPPED + [STAYING_SHARE] * (STOPPED_NODES - STOPPED)
+        # In snail intervals: they stop at 3, and return at `back` with clocks that are `away` behind.
         away, back = _closing(given) + LUCK, 3 + _closing(given) + LUCK
         groups = tuple(int(place < STOPPED) for place in range(STOPPED_NODES))
-        found: list[Step] = [Cut(_BLOCK_MS * back - 1, 2 * _BLOCK_MS, groups)]
+        faults: list[Step] = [Cut(_BLOCK_MS * back - 1, 2 * _BLOCK_MS, groups)]
         for place in range(STOPPED):
-            found.append(Skew(3 * _BLOCK_MS + 1, 0, place, -_BLOCK_MS * away))
-            found.append(Crash(3 * _BLOCK_MS, _BLOCK_MS * away, place, kept=ALL_WRITES))
-        return back + LUCK // 2, found
+            faults.append(Skew(3 * _BLOCK_MS + 1, lasting=0, place=place, ms=-_BLOCK_MS * away))
+            faults.append(Crash(3 * _BLOCK_MS, _BLOCK_MS * away, place, kept=ALL_WRITES))
+        return back + LUCK // 2, faults
 
     return _plan(schedule, STOPPED_NODES, steps)
 
@@ -173,6 +194,7 @@ def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedu
     liar, *honest = random.sample(range(nodes), nodes)
     # Those that stay have too few seats for a proof.
     gone = honest[random.between(1, (nodes - 1) // 3) :]
+    # Usually all of them stay down to the end; sometimes one returns, or all do.
     absent = tuple(sorted(gone[random.choice((0, 0, 0, 1, len(gone))) :]))
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
@@ -180,11 +202,11 @@ def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedu
         given["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
         given |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
         at, lasting = random.between(500, 3_000), random.between(300, 1_500)
-        found: list[Step] = [Plan(at, 0, liar, "late-proofs"), KindLoss(at, lasting + 100, _PROOFS, tuple(honest))]
-        return _closing(given), [*found, *(Crash(at + lasting, 0, place, kept=ALL_WRITES) for place in gone)]
+        faults: list[Step] = [Plan(at, 0, liar, "late-proofs"), KindLoss(at, lasting + 100, _PROOFS, tuple(honest))]
+        return _closing(given), [*faults, *(Crash(at + lasting, 0, place, kept=ALL_WRITES) for place in gone)]
 
-    made = _plan(schedule, nodes, steps, liar, every_ms=250)
-    return replace(made, absent_end=absent, observers=random.below(2))
+    plan = _plan(schedule, nodes, steps, liar, every_ms=250)
+    return replace(plan, absent_end=absent, observers=random.below(2))
 
 
 def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedule:
@@ -194,7 +216,10 @@ def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedul
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given |= {name: schedule.parameters[name] for name in ("inner", "patience", "fruits", "difficulty_rule")}
-        given |= {"committee_size": 10, "shares": [10 * (nodes - 1) if one == liar else 100 for one in range(nodes)]}
+        given |= {
+            "committee_size": 10,
+            "shares": [10 * (nodes - 1) if place == liar else 100 for place in range(nodes)],
+        }
         return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), 0, liar, strategy)]
 
     return replace(_plan(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
@@ -208,9 +233,9 @@ def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedul
         given |= {name: schedule.parameters[name] for name in ("inner", "patience", "difficulty_rule")}
         at, lasting = random.between(1_000, 5_000), random.between(3_000, 20_000)
         ahead = 1_000 * random.choice((30, 480, 480, 3_600))
-        found: list[Step] = [Skew(at, lasting, place, ahead) for place in range(nodes)]
-        found += [Crash(at + lasting - 1, random.between(2, 2_000), place, kept=ALL_WRITES) for place in range(nodes)]
-        return (at + lasting) // _BLOCK_MS + 5, found
+        faults: list[Step] = [Skew(at, lasting, place, ahead) for place in range(nodes)]
+        faults += [Crash(at + lasting - 1, random.between(2, 2_000), place, kept=ALL_WRITES) for place in range(nodes)]
+        return (at + lasting) // _BLOCK_MS + 5, faults
 
     return _plan(schedule, nodes, steps, every_ms=500)
 
@@ -220,11 +245,12 @@ def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     nodes = random.between(4, 5)
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        # The depths are filled in when the schedule runs, so that it tests those of the code that replays it.
+        # With "new_depths", the adapter fills in both values when the schedule runs. A saved schedule thus tests the
+        # defaults of the code that replays it.
         del given["stable_depth"], given["patience"]
         given |= {"new_depths": True, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
         given |= {"election_interval": 8, "shares": [1, *[100] * (nodes - 1)]}
-        return RUN_SEATS + 2 * STABLE_DEPTH + LUCK, [Plan(0, 0, 0, "overdue-run")]
+        return RUN_SEATS + 2 * STABLE_DEPTH + LUCK, [Plan(at=0, lasting=0, place=0, plan="overdue-run")]
 
     return _plan(schedule, nodes, steps, 0, every_ms=700, paying_from=RUN_SEATS)
 

@@ -2,6 +2,13 @@
 
 The checkers take their expectations from here. Of a node the model reads only which snail block is its head, and the
 blocks below it; it shares the encoding of records with the engine, and no rule.
+
+- The *snail chain* is a proof-of-work chain. Its recent miners, or finders of *fruits* (easier proofs of work), get the
+  *seats* (votes) of a committee. That committee orders the *log* of transactions for one *day*, its term.
+- An *entry* names a log block, and is *proved* by the signatures of a third of the seats. Snail blocks *record* proved
+  entries, and members' *complaints* that their committee has stalled.
+- A day is *settled* when its last entry is recorded. If that is late, the day is *cut* (its members stop signing), and
+  `patience` snail blocks later it is *closed by force* at its highest recorded entry.
 """
 
 from collections import Counter
@@ -17,7 +24,8 @@ from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Body, decode_records
 
-# HYB-10: freshness windows whose fruits take part in an election.
+# HYB-10: an election draws from the fruits in the last `WINDOWS` * `freshness` snail blocks. The parameter `freshness`
+# is the number of blocks within which a fruit must be included.
 WINDOWS = 10
 
 
@@ -77,7 +85,7 @@ class Branch:
         if parent is None or body is None:
             validators = tuple(bytes.fromhex(text[2:]) for text in given["validators"])
             self.days = (Committee(1, 0, header.hash, validators),)  # HYB-11
-            self._log_genesis: bytes = header.transactions_root  # HYB-2
+            self._log_genesis: bytes = header.transactions_root  # HYB-2: the hash of the log's genesis
             return
         self.days, self.ends, self.records = parent.days, parent.ends, parent.records
         self._since, self._log_genesis = parent._since, parent._log_genesis
@@ -99,8 +107,10 @@ class Branch:
         if forced:
             if self.number < self.cut_height(day) + self._given["patience"]:
                 return
+            # The newest day's length counts from when this closing is stable.
             self._since = self.number + self._given["stable_depth"]
-        last = record or (self.ends[-1] if self.ends else End(0, self._log_genesis, True))
+        # A day without a recorded entry ends where the day before it ended.
+        last = record or (self.ends[-1] if self.ends else End(0, self._log_genesis, forced=True))
         self.ends = (*self.ends, End(last.number, last.block_hash, forced))
         self.records = {number: entry for number, entry in self.records.items() if number > day}
 
@@ -108,26 +118,29 @@ class Branch:
         """Elect the next day if one is due (HYB-10, HYB-12, HYB-16, HYB-19)."""
         size, interval, newest = self._given["committee_size"], self._given["election_interval"], self.days[-1]
         if interval:
-            is_due, least = self.number % interval == 0 and self.number >= self._since, size
+            is_due, seats_min = self.number % interval == 0 and self.number >= self._since, size
         else:
             is_due = self.number >= self._since + size or newest.has_third(self.complaints)
-            least = min(size, len(newest.seats))
-        if is_due and len(self.ends) == newest.number - 1 and len(seats := self._seats(size)) >= least:
+            seats_min = min(size, len(newest.seats))
+        # All days before the newest must be settled, and a young chain may not have enough miners yet.
+        if is_due and len(self.ends) == newest.number - 1 and len(seats := self._seats(size)) >= seats_min:
             self.days = (*self.days, Committee(newest.number + 1, self.number, self.hash, seats))
             self.complaints, self._since = frozenset(), self.number
 
     def _seats(self, size: int) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
-        given = self._given
-        length = WINDOWS * given["freshness"] if given["fruits"] else size
-        last = [(branch, branch.body) for branch in islice(self.downwards(), length) if branch.body is not None]
-        if not given["fruits"]:
-            return tuple(body.claim.node_id for _, body in reversed(last))
+        parameters = self._given
+        length = WINDOWS * parameters["freshness"] if parameters["fruits"] else size
+        recent = [(branch, branch.body) for branch in islice(self.downwards(), length) if branch.body is not None]
+        if not parameters["fruits"]:
+            # `claim` is the record that names the miner.
+            return tuple(body.claim.node_id for _, body in reversed(recent))
         seed = b"raclette/fruit/seat" + self.number.to_bytes(8, "big")
         lots: list[tuple[Fraction, bytes]] = []
-        for branch, body in last:
+        for branch, body in recent:
             for fruit in body.fruits:
-                pointer = branch.find(fruit.pointer) if given["fruit_lots"] == "work" else None
+                # A lot is a hash. With "work" it is divided by the difficulty of the block that the fruit points to.
+                pointer = branch.find(fruit.pointer) if parameters["fruit_lots"] == "work" else None
                 work = pointer.header.difficulty if pointer is not None else 1
                 lots.append((Fraction(int.from_bytes(sha256(seed + fruit.hash), "big"), work), fruit.claim.node_id))
         return tuple(finder for _, finder in sorted(lots)[:size])
@@ -136,21 +149,21 @@ class Branch:
 
     def downwards(self) -> Iterator["Branch"]:
         """Yield this block and its ancestors, newest first."""
-        step: Branch | None = self
-        while step is not None:
-            yield step
-            step = step.parent
+        branch: Branch | None = self
+        while branch is not None:
+            yield branch
+            branch = branch.parent
 
     def at(self, number: int) -> "Branch":
         """Return the ancestor at this height: genesis for a negative one, this block for a greater one."""
-        step = self
-        while step.number > number and step.parent is not None:
-            step = step.parent
-        return step
+        branch = self
+        while branch.number > number and branch.parent is not None:
+            branch = branch.parent
+        return branch
 
     def find(self, block_hash: bytes) -> "Branch | None":
         """Return this block or the ancestor with this hash."""
-        return next((step for step in self.downwards() if step.hash == block_hash), None)
+        return next((branch for branch in self.downwards() if branch.hash == block_hash), None)
 
     @property
     def stable(self) -> "Branch":
@@ -192,7 +205,9 @@ class Branch:
 
         None if `last` names no election of this branch, or if its day ended below it or with another block.
         """
+        # A log block's `mix_hash` is the hash of the snail block that elected the next block's committee (HYB-31).
         day, stable = self.elected_by(last.mix_hash) if last.number else self.days[0], self.stable
+        # Skip the days that ended with `last`; several in a row may have been closed without a block.
         while day is not None and (end := stable.end_of(day.number)) is not None and end.number <= last.number:
             day = self.day(day.number + 1) if end.block_hash == last.hash else None
         return day
@@ -224,7 +239,7 @@ class Reference:
                 tip = block.parent_hash
             else:
                 defaults = {name: field.default for name, field in Parameters.model_fields.items()}
-                self._branches[tip] = Branch({**defaults, **parameters}, block.header, None, None)
+                self._branches[tip] = Branch({**defaults, **parameters}, block.header, body=None, parent=None)
         branch = self._branches[tip]
         for block in reversed(path):
             body = decode_records(chain_id, block.transactions)
@@ -232,6 +247,6 @@ class Reference:
         return branch
 
     def elected_by(self, snail_hash: bytes) -> Committee | None:
-        """Return the day that this snail block elected, on any branch that was a node's."""
+        """Return the day that this snail block elected, searching all branches that any node has followed."""
         branch = self._branches.get(snail_hash)
         return branch.days[-1] if branch is not None and branch.days[-1].snail_hash == snail_hash else None

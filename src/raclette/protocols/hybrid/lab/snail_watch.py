@@ -10,6 +10,10 @@ Of the three assumptions in spec/hybrid.md, forensics covers the bound on Byzant
 
 Days and cuts come from the `reference` model. Nodes are sampled, so an action that may have been right between two
 samples counts as right.
+
+The *snail chain* is the proof-of-work chain that elects a committee for each *day*; the committee orders the *log* of
+transactions. A day that does not end in time is *cut* (its members stop signing), and later *closed by force* at the
+highest log block that the snail chain has recorded. An *election* is the hash of the electing snail block.
 """
 
 from itertools import islice
@@ -41,27 +45,28 @@ class SnailWatch:
         self.late: dict[bytes, str] = {}
         self._parameters = parameters.model_dump()
         self._reference = Reference()
-        # number -> hash of what the first honest node took for stable there, and who that was.
+        # Snail height -> (hash of the first block seen to be stable there, index of the node that had it).
         self._stable: dict[int, tuple[bytes, int]] = {}
-        self._looks: dict[int, Look] = {}
+        self._looks: dict[int, Look] = {}  # each node's latest sample, by its index
 
     def look(self, index: int, engine: HybridEngine) -> None:
         """Sample honest node `index`; this is cheap if neither its snail chain nor its log has moved."""
         head, log = self._reference.head_of(engine, self._parameters), engine.core.chain
-        last = self._looks.get(index) or Look(head.at(0), 0, log.finalized.number)
+        last = self._looks.get(index) or Look(head.at(0), deep=0, final=log.finalized.number)
         deep = last.deep
         if head is not last.head or index not in self._looks:
-            self._meet(head.stable)
+            self._note_days(head.stable)
             deep = self._check_stable(index, head, deep)
         elif log.finalized.number == last.final:
             return
         self._looks[index] = Look(head, deep, log.finalized.number)
+        # The day's cut or end must have permitted each newly final block (`counts`), at this sample or the last.
         for number in range(last.final + 1, log.finalized.number + 1):
             header = log.canonical(number)
             if header is not None and not (last.head.counts(header) or head.counts(header)):
                 self.late[header.hash] = f"n{index:02d} took it though day {day_number(header)} was cut"
 
-    def _meet(self, stable: Branch) -> None:
+    def _note_days(self, stable: Branch) -> None:
         """Remember days that are new."""
         for day in reversed(stable.days):
             if day.snail_hash in self.days:
@@ -71,12 +76,12 @@ class SnailWatch:
     def _check_stable(self, index: int, head: Branch, deep: int) -> int:
         """Compare the node's stable blocks from `deep` on with all earlier samples; return the height reached."""
         if head.number < deep:
-            return deep  # a node that came back and is not there again yet
+            return deep  # the node has restarted, and has not caught up with its earlier height yet
         top = head.at(max(deep, head.stable.number))
         for branch in reversed(list(islice(top.downwards(), top.number - deep + 1))):
-            first, where = self._stable.setdefault(branch.number, (branch.hash, index))
-            if first != branch.hash and not self.broken:
-                self.broken = f"n{index:02d} and n{where:02d} disagree about stable snail block {branch.number}"
+            first_hash, first_node = self._stable.setdefault(branch.number, (branch.hash, index))
+            if first_hash != branch.hash and not self.broken:
+                self.broken = f"n{index:02d} and n{first_node:02d} disagree about stable snail block {branch.number}"
         return top.number
 
 

@@ -1,7 +1,12 @@
-"""Stateful strategies of a Byzantine `hybrid` node in a world of engines (`lab.hunt.engines.plans`).
+"""Stateful attacks of a Byzantine `hybrid` node in a *world*: a simulated network of consensus engines.
 
-Each draws its own parameters. The world seals headers at no cost, so a strategy seals only what could have been mined
-in advance, or replaces work that its engine has found.
+A strategy's `say` gets each message that the node's unmodified engine sends (see `lab.hunt.engines.plans`). The world
+*seals* headers (adds their proof of work) at no cost. To stay realistic, a strategy seals only what could have been
+mined in advance, or replaces work that its engine has found.
+
+In `hybrid` (spec/hybrid.md), miners of *snail blocks*, or of easier *fruits*, get the *seats* of a committee for one
+*day*. Members sign an *entry* for each block that they order (`Signed`); enough signatures are its *proof* (`Logged`),
+which snail blocks *record*. A day that fails to end is *cut*, and later closed at its highest recorded entry.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,11 +28,12 @@ from raclette.protocols.hybrid.messages import FreshFruit, Logged, Signed, Snail
 from raclette.protocols.probabilities import by_reorganisation
 from raclette.sim.harness.world import NON_VALIDATOR, Replica
 
+# Receiver's index -> what it gets in place of the message. A receiver that is not listed gets the original.
 Told = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
 # Sizes of a stock of sealed headers; the larger ones exceed what a node remembers.
 STOCKS = (10, 300, 300, 1_100)
-# The attacker that a new genesis tolerates, and a chance for one election below the one that spec/hybrid.md promises.
+# The share of the hash power that a new genesis tolerates, and the chance of luck in one election that it must survive.
 ATTACKER, PROMISED = Fraction(1, 10), Fraction(1, 10**8)
 _POLL = 50 * MILLISECOND
 
@@ -36,21 +42,21 @@ def _sealed(replica: Replica, header: Header, records: tuple[bytes, ...]) -> Blo
     """Seal a snail block with these records; with fruits, search for a header that is also a block (HYB-40)."""
     world, header = replica.world, replace(header, transactions_root=body_root(records))
     tries = (world.seal.seal(replace(header, extra_data=b"%d" % number)) for number in count())
-    return Block(next(one for one in tries if is_block(one, world.parameters.get("fruits") or 1)), records)
+    return Block(next(sealed for sealed in tries if is_block(sealed, world.parameters.get("fruits") or 1)), records)
 
 
 def _is_own(replica: Replica, message: Message) -> bool:
-    """Return whether the message is a snail block that the replica has mined."""
+    """Return whether the message is a snail block whose first record names the replica as its miner."""
     return (
         isinstance(message, SnailBlock) and MinerRecord.decode(message.block.transactions[0]).node_id == replica.node_id
     )
 
 
 class Stockpile:
-    """Strategy that sends a stock of work in a cycle for as long as it runs, in half of the runs as a non-member.
+    """Strategy that sends a stock of proofs of work again and again, in half of the runs as a non-member.
 
-    The stock has sealed snail blocks with chosen dates on a parent that no node has, which can be mined at any pace
-    and at any time, and the blocks and fruits that the node has relayed.
+    The stock has snail blocks with chosen dates on parents that no node has, which could be mined at any time in
+    advance. The strategy also replays blocks and fruits that the node has relayed.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -82,14 +88,16 @@ class Stockpile:
             messages.append(self._random.choice(self._relayed))
         for receiver in world.alive:
             for message in messages:
-                if not world.drops(replica, receiver, message):
+                if not world.drops(replica, receiver, message):  # respect partitions and other faults of the network
                     world.at(MILLISECOND, world.arrival(replica, receiver, message, self._peer))
 
     def _forge(self) -> Message:
         random, head = self._random, self._replica.engine.snail.chain.head
         number = head.number + random.choice((1, 2, 10**6))
         header = Header(random.bytes(32), number, random.choice(self._dates), difficulty=head.difficulty)
-        return SnailBlock(_sealed(self._replica, header, (MinerRecord(self._peer, head.hash, 0).encode(),)), ())
+        return SnailBlock(
+            _sealed(self._replica, header, (MinerRecord(self._peer, head.hash, counter=0).encode(),)), proof=()
+        )
 
 
 class FalseDates:
@@ -105,8 +113,8 @@ class FalseDates:
             return {}
         block = message.block
         header = replace(block.header, timestamp=block.header.timestamp + self._random.choice(self._shifts))
-        false = SnailBlock(_sealed(self._replica, header, block.transactions), message.proof)
-        return dict.fromkeys(receivers, (PlannedMessage(false),))
+        redated = SnailBlock(_sealed(self._replica, header, block.transactions), message.proof)
+        return dict.fromkeys(receivers, (PlannedMessage(redated),))
 
 
 class ManyNames:
@@ -117,6 +125,7 @@ class ManyNames:
         self._names = [random.bytes(32) for _ in range(random.choice((2, 128)))]
 
     def say(self, message: Message, receivers: Sequence[int]) -> Told:
+        # The chain calls `_fill` for the records of each block to mine; they name `core.me` as the miner.
         self._replica.engine.snail.chain._fill = self._fill  # each time, since a restart replaces the engine
         return {}
 
@@ -147,13 +156,15 @@ class LateProofs:
 
 
 def longest_run(stable_depth: int) -> int:
-    """Return the most blocks that a tenth of the hash power finds first with more than the promised failure chance.
+    """Return the longest lucky run of an attacker with the share `ATTACKER` that the protocol must survive.
 
-    That chance is `PROMISED`, or that of a reorganisation of `stable_depth` blocks if it is greater.
+    That is the greatest n for which the attacker finds n blocks before the others do, with a chance above a limit. The
+    limit is `PROMISED`, or the chance of a reorganisation of `stable_depth` blocks if that is greater.
     """
     promised = max(PROMISED, by_reorganisation(ATTACKER, stable_depth))
 
     def chance(blocks: int) -> Fraction:
+        # Negative binomial distribution: the others find fewer than `blocks` meanwhile.
         ways = (comb(blocks - 1 + others, others) * (1 - ATTACKER) ** others for others in range(blocks))
         return ATTACKER**blocks * sum(ways)
 
@@ -171,25 +182,26 @@ class OverdueRun:
         self._replica = replica
         self._reference = Reference()
         parameters = replica.engine.core.parameters
-        most = longest_run(parameters.stable_depth)
-        self._length = random.between(most - most // 4, most)
-        self._before_cut = random.choice((0, 1, parameters.patience))
-        self._powers: list[int] = []
+        longest = longest_run(parameters.stable_depth)
+        self._length = random.between(longest - longest // 4, longest)
+        self._before_cut = random.choice((0, 1, parameters.patience))  # in snail blocks
+        self._powers: list[int] = []  # every instance's hash power before the run
         # The height at which the run ends; 0 until it begins.
         self._last = 0
 
     def say(self, message: Message, receivers: Sequence[int]) -> Told:
         engine, world = self._replica.engine, self._replica.world
+        # Make the engine find no proof to record, and no next committee to hand over to.
         engine.snail._proof_for = lambda schedule: None
         if engine.run is not None:
             engine.run.frame.due = lambda: None
         head = self._reference.head_of(engine, world.parameters)
-        day = len(head.ends) + 1
+        day = len(head.ends) + 1  # the oldest day that has not ended; it is cut only once its successor is elected
         is_due = day < len(head.days) and head.number + 1 >= head.cut_height(day) - self._before_cut
         # A voter without hash power shows that another liar's run is in progress.
         if is_due and not self._last and all(voter.power for voter in world.voters):
-            self._last, self._powers = head.number + self._length, [one.power for one in world.instances]
-            self._set_powers([sum(self._powers) * (one is self._replica) for one in world.instances])
+            self._last, self._powers = head.number + self._length, [instance.power for instance in world.instances]
+            self._set_powers([sum(self._powers) * (instance is self._replica) for instance in world.instances])
             world.at(_POLL, self._end_run)
         return {}
 
@@ -204,7 +216,7 @@ class OverdueRun:
         for instance, power in zip(self._replica.world.instances, powers, strict=True):
             instance.power = power
             if instance.search is not None:
-                instance.carry_out(instance.search)
+                instance.carry_out(instance.search)  # restart the nonce search at the new rate
 
 
 STRATEGIES: Mapping[str, MakePlan] = {

@@ -1,10 +1,17 @@
 """Experiment: Byzantine hash power that hybrid consensus tolerates, with seats from blocks or from fruits.
 
-A committee fails at a third of its seats. An attacker with the share rho takes up to rho / (1 - rho) of the blocks, a
-third at rho = 1/4, but only its share of the fruits. No responsive protocol tolerates a third (Pass and Shi 2017).
-Blocks: committees are cut from a chain under the worst attack on chain quality. Fruits: the attacker withholds and
-censors as in `fruits`; seats are drawn from its best segment of ten windows, and failure is summed exactly. Whole nodes
-confirm that a committee of four tolerates one equivocating member and forks with two.
+Miners win the *seats* (votes) of a BFT committee by their blocks, or by *fruits*: easier proofs of work that a block
+must include within a *window* of blocks. A committee fails if a third of its seats are Byzantine. An attacker with the
+share rho of the hash power takes up to rho / (1 - rho) of the blocks, a third at rho = 1/4, but only about rho of the
+fruits. No protocol that confirms at the network's speed tolerates a third (Pass and Shi 2017). The three parts are:
+
+- Blocks: committees are consecutive stretches of a chain in which each attacker's block displaces an honest one.
+- Fruits: the attacker withholds blocks, censors honest fruits, and *hoards* its own to publish them together. Seats are
+  drawn from its best *segment* of ten windows, and the chance of failure is computed exactly.
+- Simulated full nodes confirm that a committee of four tolerates one equivocating member and forks with two.
+
+A `Row` is one measurement with its verdict. `bound` and `compare` take its name, parameters, value and interval;
+`grounds` explains its tolerance. A `stream` selects an independent sequence of random numbers.
 """
 
 from collections.abc import Callable
@@ -36,24 +43,28 @@ HYBRID = Paper(
     "Pass and Shi 2017, Hybrid Consensus", "security theorem (3/4 honest with Nakamoto's chain, 2/3 with FruitChain)"
 )
 IMPOSSIBLE = Paper("Pass and Shi 2017, Hybrid Consensus", "abstract (a third cannot be borne responsively)")
-# What the paper lets an attacker have, of the power.
+# The shares of the hash power that the paper tolerates.
 BY_BLOCKS, BY_FRUITS = 1 / 4, 1 / 3
-# Fruits for each block and the depth that they hang at, as in `fruits`; the window that fits into a genesis.
+# Expected fruits per block, and the depth of the block that an honest fruit points to. The window is `RECENCY` (the
+# paper's R) times that depth.
 _FRUITS, _DEPTH = 4, 32
 _WINDOW = RECENCY * _DEPTH
-# A hoard is published so early that blocks have room for it.
+# Blocks for which fruits are hoarded: less than a window, so that enough blocks remain to include them all.
 _HOARD = _WINDOW - 2 * _DEPTH
-_GAMMA = 1.0
+_GAMMA = 1.0  # the share of honest miners that build on the attacker's block in a tie
 _ON_NODES = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
-# Of the bisection.
+# Steps of the bisection in `crossing`.
 _STEPS = 9
-# Drawn committees, the skewness of a finite one, and the width of the last step.
+# Tolerance of a share found so. It covers sampling error, the skewness of finite committees, and the last step's width.
 _TOLERANCE = 0.015
 
 
 class Drawn(NamedTuple):
-    """Of many committees: the liars' part of all seats with its standard error, and how many have a third."""
+    """Statistics of many committees: the attacker's `share` of all seats, and its standard `error`.
+
+    It has a third of the seats in `bad` of the `committees`; `bad_interval` is the 95 % interval of that rate.
+    """
 
     share: float
     error: float
@@ -85,10 +96,12 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
     from raclette.lab.experiments.jit.seats import owners
 
     chain = np.zeros(seats * committees, np.int8)
+    # Fill `chain` with 1 for each block of the attacker. `threshold` scales a probability to a 64-bit integer.
     owners(stream_key(seed, _STREAM_BLOCKS + stream), threshold(rho), chain)
-    held = chain.reshape(committees, seats).sum(axis=1, dtype=np.int64)
-    batches = [float(part.mean()) / seats for part in np.array_split(held, BATCHES)]
-    bad = held >= too_many(seats)  # withheld blocks carry over, so neighbouring committees depend on each other
+    attacker_seats = chain.reshape(committees, seats).sum(axis=1, dtype=np.int64)
+    batches = [float(part.mean()) / seats for part in np.array_split(attacker_seats, BATCHES)]
+    # Withheld blocks carry over, so neighbouring committees depend on each other; hence the interval uses batches.
+    bad = attacker_seats >= too_many(seats)
     return Drawn(*mean_and_error(batches), int(bad.sum()), committees, ends(batched_share([bad.tolist()])))
 
 
@@ -96,6 +109,7 @@ def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
     """Return the attacker's highest share of a segment's fruits when it withholds everything."""
     chain = Chain(_FRUITS, _DEPTH, _WINDOW, SEGMENT_WINDOWS * _WINDOW * _FRUITS)
     attack = Attack(withholds_blocks=True, censors=True, hoard=_HOARD)
+    # The best segment for the attacker is the `worst` for fairness.
     return simulate(seed, _STREAM_FRUITS + stream, rho, _GAMMA, chain, attack, segments).worst
 
 
@@ -115,10 +129,11 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _point(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) -> list[Row]:
+    """Return the rows of one rho, which has the index `number` in the settings."""
     seed, committees = settings.seed, settings.whole("committees")
-    rows, place = list[Row](), number * len(sizes)
+    rows, first_stream = list[Row](), number * len(sizes)
     for step, seats in enumerate(sizes):
-        drawn = draw_blocks(seed, place + step, rho, seats, committees)
+        drawn = draw_blocks(seed, first_stream + step, rho, seats, committees)
         if seats == max(sizes):
             rows.append(_share_of_blocks(settings, rho, seats, drawn))
         rows.append(_chance(settings, "blocks: P(a third)", rho, seats, drawn.bad / committees, drawn))
@@ -139,6 +154,7 @@ def _point(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) 
         )
     )
     rows += [
+        # `at_least` is the binomial chance of that many seats or more.
         _chance(settings, "fruits: P(a third)", rho, seats, float(at_least(best, seats, too_many(seats))))
         for seats in sizes
     ]
@@ -164,7 +180,7 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Drawn) -
 def _chance(
     settings: Settings, quantity: str, rho: float, seats: int, chance: float, drawn: Drawn | None = None
 ) -> Row:
-    """Return an unjudged row; `_breaks` judges the thresholds."""
+    """Return a row that reports the chance of a failed committee, and passes with any value."""
     return compare(
         quantity,
         {"rho": rho, "seats": seats},
@@ -193,16 +209,17 @@ def crossing(chance: Callable[[int, float], float]) -> float:
 def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     """Find the shares at which half of the large committees fail."""
     seats, committees, seed = settings.whole("large"), settings.whole("committees"), settings.seed
-    first = len(settings.numbers("rho")) * len(settings.wholes("seats"))
-    blocks = crossing(lambda step, rho: draw_blocks(seed, first + step, rho, seats, committees).bad / committees)
+    first_stream = len(settings.numbers("rho")) * len(settings.wholes("seats"))
+    blocks = crossing(lambda step, rho: draw_blocks(seed, first_stream + step, rho, seats, committees).bad / committees)
     progress(0.5)
 
-    def fruity(step: int, rho: float) -> float:
-        best = best_segment(seed, first + step, rho, settings.whole("segments"))
+    def chance_by_fruits(step: int, rho: float) -> float:
+        best = best_segment(seed, first_stream + step, rho, settings.whole("segments"))
         return float(at_least(best, seats, too_many(seats)))
 
-    fruits = crossing(fruity)
-    least = crossing(lambda _, rho: float(by_fruits(rho) >= BY_FRUITS))
+    fruits = crossing(chance_by_fruits)
+    # The rho at which the formula with hoarding gives a third of the fruits.
+    fruits_bound = crossing(lambda _, rho: float(by_fruits(rho) >= BY_FRUITS))
     common: dict[str, Any] = {"tolerance": _TOLERANCE, "trials": _STEPS * committees, "seed": seed}
     at_blocks = {"seats": seats}, blocks, (blocks - _TOLERANCE, blocks + _TOLERANCE)
     at_fruits = {"seats": seats}, fruits, (fruits - _TOLERANCE, fruits + _TOLERANCE)
@@ -210,7 +227,7 @@ def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     hoard = "segments' chance; the bound is 1/3 less a hoard in ten windows"
     return [
         compare("blocks: breaks at", *at_blocks, published=BY_BLOCKS, grounds=chance, source=str(HYBRID), **common),
-        bound("fruits: breaks at", *at_fruits, at_least=least, grounds=hoard, source=str(HYBRID), **common),
+        bound("fruits: breaks at", *at_fruits, at_least=fruits_bound, grounds=hoard, source=str(HYBRID), **common),
         bound(
             "fruits: breaks at, at most",
             *at_fruits,
@@ -225,13 +242,15 @@ def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
 def _whole_nodes(settings: Settings) -> list[Row]:
     """Run a committee of four seats with one equivocating member, then with two."""
     runs = settings.whole("runs")
-    kept, forked = (sum(_forks(settings.seed + number, liars) for number in range(runs)) for liars in (1, 2))
+    forks_with_one, forks_with_two = (
+        sum(_forks(settings.seed + number, liars) for number in range(runs)) for liars in (1, 2)
+    )
     common: dict[str, Any] = {"trials": runs, "seed": settings.seed, "source": str(HYBRID), "tolerance": 0.0}
-    quantity, borne = "whole nodes: runs that fork", "below a third of the seats nothing is allowed"
-    one = {"seats": 4, "liars": 1}, kept / runs, wilson(kept, runs)
-    two = {"seats": 4, "liars": 2}, forked / runs, wilson(forked, runs)
+    quantity, tolerated = "whole nodes: runs that fork", "below a third of the seats nothing is allowed"
+    one = {"seats": 4, "liars": 1}, forks_with_one / runs, wilson(forks_with_one, runs)
+    two = {"seats": 4, "liars": 2}, forks_with_two / runs, wilson(forks_with_two, runs)
     return [
-        bound(quantity, *one, at_most=0.0, grounds=borne, **common),
+        bound(quantity, *one, at_most=0.0, grounds=tolerated, **common),
         bound(quantity, *two, at_least=1 / runs, grounds="one fork shows that the bound is met", **common),
     ]
 
@@ -249,12 +268,13 @@ def _forks(seed: int, liars: int) -> bool:
         seed=seed,
         parameters=_ON_NODES,
         workload=Workload(count=40, interval=SECOND // 5),
+        # They equivocate at every occasion, and never send the conflicting message to all peers.
         liars={node: LiarSpec.of("equivocate", lie_percent=100, open_percent=0) for node in range(liars)},
         duration=9 * SECOND,
         settle=SECOND,
-        beyond=True,
+        beyond=True,  # declares that the liars may exceed what the protocol tolerates
     )
-    return any(found["checker"] == "agreement" for found in Simulation(config).run().violations)
+    return any(violation["checker"] == "agreement" for violation in Simulation(config).run().violations)
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
@@ -262,12 +282,12 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     sizes = sorted(settings.wholes("seats"))
     for series, kind in enumerate(("blocks", "fruits")):
         for seats in (sizes[0], sizes[-1]):
-            seen = sorted(having(rows, f"{kind}: P(a third)", seats=seats), key=lambda row: row.parameters["rho"])
+            curve = sorted(having(rows, f"{kind}: P(a third)", seats=seats), key=lambda row: row.parameters["rho"])
             layers.append(
                 Line(
                     f"{kind}, {seats} seats",
-                    [float(row.parameters["rho"]) for row in seen],
-                    [row.simulated for row in seen],
+                    [float(row.parameters["rho"]) for row in curve],
+                    [row.simulated for row in curve],
                     dashed=seats == sizes[0],
                     series=series,
                 )
@@ -290,6 +310,7 @@ EXPERIMENT = Experiment(
     claim="Half of all large committees fail at 1/4 of the hash power if blocks elect them, near 1/3 if fruits do.",
     papers=(HYBRID, IMPOSSIBLE, BACKBONE),
     parameters=(
+        # Name, meaning, default, minimum, maximum, and the default of a quick run.
         Parameter(
             "rho", "attacker's share", (0.1, 0.15, 0.2, 0.225, 0.25, 0.275, 0.3, 1 / 3, 0.35), 0.01, 0.45, (0.2, 0.3)
         ),
@@ -300,6 +321,7 @@ EXPERIMENT = Experiment(
         Parameter("runs", "runs of whole nodes; 0: none", 6, 0, 1_000, quick=3, whole=True),
     ),
     run=run,
+    # How the runs differ from a new network, and the experiment after which this one is listed.
     departures="the committee sizes of each row, of which a genesis allows 128; whole nodes have "
     + ", ".join(f"{key} = {value}" for key, value in _ON_NODES.items()),
     follows="responsiveness",

@@ -1,11 +1,16 @@
-"""Experiment: fairness of FruitChains, by an attacker's rewards in every long segment.
+"""Experiment: fairness of FruitChains, by an attacker's rewards in every long segment of the chain.
 
-Pass and Shi 2017: honest miners with the share phi get at least (1 - delta) phi of every segment of T0 rewards, so a
-minority gains at most the factor 1 + 3 delta. With fruits kappa blocks deep, q fruits per block and a window of R kappa
-blocks (R = 17), kappa_f = 2 q R kappa and T0 = 5 kappa_f / delta.
-The attacker withholds blocks (SM1), hoards fruits, censors honest fruits, or does all three. The worst segment is
+Rewards go to *fruits*: easy proofs of work, q for each block. A fruit *hangs from* (points to) a block that is kappa
+deep, and must be included within a *window* of R kappa blocks after that one (R = 17). By Pass and Shi 2017, honest
+miners with the share phi get at least (1 - delta) phi of every *segment* of T0 = 5 * 2 q R kappa / delta consecutive
+fruits, so a minority gains at most the factor 1 + 3 delta. The rules are those of `protocols.hybrid.fruits`.
+
+The attacker has the share alpha of the hash power, and in a tie the share gamma of honest miners builds on its block.
+It mines selfishly (Eyal and Sirer), hoards fruits, censors honest fruits, or does all three. The worst segment is
 compared with the smaller of the paper's bounds, the whole chain with (1 + delta) alpha. As controls, three chains with
-one rule broken must exceed the bound. The rules are those of `protocols.hybrid.fruits`.
+one rule broken must exceed the bound.
+
+A `Row` is one measurement with its verdict: `at` holds its parameters, and `grounds` explains its tolerance.
 """
 
 from math import ceil, sqrt
@@ -31,13 +36,13 @@ if TYPE_CHECKING:
 
 FAIRNESS = Paper("Pass and Shi 2017, FruitChains: A Fair Blockchain", "abstract (fairness; gain of a coalition)")
 SEGMENTS = Paper("Pass and Shi 2017, FruitChains: A Fair Blockchain", "security theorem (R, kappa_f and T0)")
-# Hoarded fruits are published so many times the depth before they expire: once to be sure of the block that includes
-# them, once because a block holds a limited number.
+# Hoarded fruits are published `_SLACK` * kappa blocks before they expire. One kappa allows for the loss of the block
+# that includes them, and the other for the limited number of fruits in a block.
 _SLACK = 2
 # A window that never ends, in blocks.
 _ENDLESS = 2**31 - 1
-_STREAM = 9_000
-# Room for more blocks than expected, in standard errors of their number.
+_STREAM = 9_000  # offset of this experiment's *streams*: independent sequences of random numbers
+# Spare capacity of the arrays for more blocks than expected, in standard deviations of their number.
 _ROOM = 10
 
 
@@ -57,7 +62,7 @@ class Chain(NamedTuple):
 
 
 class Attack(NamedTuple):
-    """What the attacker does."""
+    """The attacker's behaviour. `hoard` is the number of blocks for which it withholds its fruits; 0: it does not."""
 
     withholds_blocks: bool = False
     censors: bool = False
@@ -84,20 +89,24 @@ def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, a
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.fruits import TALLY, Chances, Plan, Rules, World, grow
 
-    finds = chain.segment * segments
+    finds = chain.segment * segments  # proofs of work; each is a fruit, and some are blocks too
     blocks = ceil(finds / chain.fruits + _ROOM * sqrt(finds / chain.fruits)) + _ROOM
-    rows = [(finds + 1, 3), (finds + 1, 2), (blocks, 2), (blocks + 1, 3)]
-    world = World(np.zeros(TALLY, np.int64), *(np.zeros(shape, np.int32) for shape in rows))
+    # The arrays in which `grow` simulates: counters, honest fruits, the attacker's fruits, the two competing branches,
+    # and the resulting chain. Its module names their columns.
+    shapes = [(finds + 1, 3), (finds + 1, 2), (blocks, 2), (blocks + 1, 3)]
+    world = World(np.zeros(TALLY, np.int64), *(np.zeros(shape, np.int32) for shape in shapes))
+    # After each period of hoarding, the attacker publishes its fruits at once for this many blocks.
     harvest = chain.segment // chain.fruits if attack.hoard else 0
     height = grow(
         stream_key(seed, _STREAM + stream),
+        # `threshold` scales a probability to a 64-bit integer.
         Chances(threshold(alpha), threshold(gamma), threshold(1 / chain.fruits)),
         finds,
         Rules(chain.depth, chain.window, FRUITS_MAX),
         Plan(int(attack.withholds_blocks), int(attack.censors), attack.hoard, harvest),
         world,
     )
-    # Of the last blocks' time not all fruits are in yet.
+    # Leave out the last window: some fruits that were found during it are not included yet.
     end = height - chain.window if chain.window < _ENDLESS else height
     return measure(world.chain[1 : end + 1].astype(np.int64), chain.segment)
 
@@ -111,14 +120,15 @@ def measure(blocks: "np.ndarray", segment: int) -> Earned:
 
     batches = np.array_split(blocks, BATCHES)
     share = ratio_and_error([int(part[:, 0].sum()) for part in batches], [len(part) for part in batches])
-    own, everybodys = [int(part[:, 2].sum()) for part in batches], [int(part[:, 1:].sum()) for part in batches]
-    mine = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 2])))
-    fruits = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 1] + blocks[:, 2])))
-    ends = np.searchsorted(fruits, fruits + segment)
-    whole = ends < len(fruits)
-    starts, ends = np.nonzero(whole)[0], ends[whole]
-    worst = ((mine[ends] - mine[starts]) / (fruits[ends] - fruits[starts])).max()
-    return Earned(share, ratio_and_error(own, everybodys), float(worst))
+    own, totals = [int(part[:, 2].sum()) for part in batches], [int(part[:, 1:].sum()) for part in batches]
+    # Prefix sums over the blocks give each segment's end, and the fruits in it.
+    attacker_sums = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 2])))
+    total_sums = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 1] + blocks[:, 2])))
+    ends = np.searchsorted(total_sums, total_sums + segment)
+    is_complete = ends < len(total_sums)
+    starts, ends = np.nonzero(is_complete)[0], ends[is_complete]
+    worst = ((attacker_sums[ends] - attacker_sums[starts]) / (total_sums[ends] - total_sums[starts])).max()
+    return Earned(share, ratio_and_error(own, totals), float(worst))
 
 
 class _Grid:
@@ -132,6 +142,7 @@ class _Grid:
         self.hoard = self.chain.window - _SLACK * depth
         self.rows: list[Row] = []
         self._progress = progress
+        # Simulations done and planned, for the progress display. The last three are the broken chains.
         self._runs, self._expected = 0, len(self.alphas) * (2 * len(self.gammas) + 2) + 3
 
     def earned(self, alpha: float, gamma: float, attack: Attack, chain: Chain | None = None) -> Earned:
@@ -162,7 +173,7 @@ class _Grid:
         )
 
     def fruits(self, attack: str, at: dict[str, float], earned: Earned, *, whole: bool = True) -> None:
-        """Bound the share of fruits, overall and in the worst segment."""
+        """Add the rows that bound the share of fruits in the worst segment and, if `whole`, in the whole chain."""
         alpha = at["alpha"]
         if whole:
             self._bounded(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
@@ -228,9 +239,9 @@ def _broken_chains(grid: _Grid, alpha: float) -> None:
     """Break one rule at a time."""
     chain, gamma = grid.chain, max(grid.gammas)
     at, withheld = {"alpha": alpha, "gamma": gamma}, Attack(withholds_blocks=True, censors=True)
-    long = Attack(hoard=chain.segment // chain.fruits)
+    long_hoard = Attack(hoard=chain.segment // chain.fruits)
     for broken, attack, rules in (
-        ("fruits never expire", long, chain._replace(window=_ENDLESS)),
+        ("fruits never expire", long_hoard, chain._replace(window=_ENDLESS)),
         ("fruits expire as soon as their block is deep", withheld, chain._replace(window=chain.depth + 1)),
         ("fruits hang from the head", withheld, chain._replace(depth=0)),
     ):
@@ -247,8 +258,8 @@ def _figure(grid: _Grid) -> Figure:
         layers.append(
             Line(f"equation 8, gamma = {gamma:g}", curve, [revenue(alpha, gamma) for alpha in curve], series=series)
         )
-        seen = having(grid.rows, "share of blocks, blocks withheld", gamma=gamma)
-        layers.append(points(f"blocks, gamma = {gamma:g}", seen, "alpha", series=series))
+        block_rows = having(grid.rows, "share of blocks, blocks withheld", gamma=gamma)
+        layers.append(points(f"blocks, gamma = {gamma:g}", block_rows, "alpha", series=series))
     worst = having(grid.rows, "worst segment, all withheld", gamma=max(grid.gammas))
     layers.append(points("fruits of the worst segment, all withheld", worst, "alpha", series=1))
     fruits = having(grid.rows, "share of fruits, blocks withheld", gamma=max(grid.gammas))
@@ -269,6 +280,7 @@ EXPERIMENT = Experiment(
     claim="With fruit rewards, withholding or censoring earns the fair share within delta, in every long segment.",
     papers=(FAIRNESS, SEGMENTS, EYAL_SIRER),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),
         Parameter("gamma", "part of the honest who side with the attacker", (0, 0.5, 1), 0, 1, quick=(0.5,)),
         Parameter("fruits", "fruits expected for each block (q)", 4, 1, FRUITS_PER_BLOCK_MAX, whole=True),
@@ -279,5 +291,5 @@ EXPERIMENT = Experiment(
         Parameter("broken_alpha", "attacker's share where a rule is broken", 0.4, 0.01, 0.49),
     ),
     run=run,
-    follows="chain-quality",
+    follows="chain-quality",  # its position in the list of experiments
 )

@@ -1,8 +1,13 @@
-"""Experiment: responsiveness of hybrid consensus, compared with Nakamoto's chain, on whole nodes.
+"""Experiment: responsiveness of hybrid consensus, compared with Nakamoto's chain, on simulated full nodes.
 
-A protocol is responsive if confirmation depends only on the actual network delay (Pass and Shi 2017). A hybrid
-transaction takes up to five delays: to the leader, proposal, prepare, commit, and the entry's signatures (HYB-22).
-Members with many seats wait for fewer others, so `delays` predicts the number for each transaction.
+A protocol is responsive if confirmation depends only on the actual network delay (Pass and Shi 2017). In `hybrid`,
+miners of proof-of-work *snail blocks* win the *seats* (votes) of a PBFT committee, which serves for one *day* and then
+*hands over*. A transaction takes up to five delays: to the leader, proposal, prepare, commit, and a round of signatures
+that form the block's *proof* (HYB-22 in spec/hybrid.md). Members with many seats wait for fewer others, so `delays`
+predicts the number for each transaction.
+
+A `Row` is one measurement with its verdict. `bound` and `compare` take its name, parameters, value and 95 % interval;
+`grounds` explains its tolerance.
 """
 
 from collections.abc import Mapping, Sequence
@@ -34,17 +39,17 @@ if TYPE_CHECKING:
 RESPONSIVE = Paper("Pass and Shi 2017, Hybrid Consensus", "abstract (responsiveness)")
 NAKAMOTO = Paper("Nakamoto 2008, Bitcoin", "section 11 (blocks as a Poisson process)")
 NODES = SEATS = 7
-STABLE_DEPTH = 2
+STABLE_DEPTH = 2  # snail blocks on top of an election before its committee takes over
 # Snail blocks of a run: the first committee and two elected ones.
 _SNAIL_BLOCKS = 3 * (SEATS + STABLE_DEPTH)
-# Transactions are so far apart, in delays, that one is final before the next comes.
+# Least time between two transactions, in message delays, so that each is final before the next comes.
 _APART = 12
-# Each step of the committee is on disk before it is told: proposal, PREPARE, COMMIT, entry. As the simulator's default.
+# Members write each step to disk before they send it. This is the time of one write, as by default in the simulator.
 FSYNC_MS = 0.2
-_WRITES = 6
-# Of the transactions, so many at least meet no hand-over.
+_WRITES = 6  # a transaction may exceed its prediction by the time of this many writes
+# The least share of the transactions that must match the prediction. A hand-over may delay the others.
 _EXACT_MIN = 0.9
-# Blocks on top of one that counts as final where there are no certificates.
+# In Nakamoto's chain, a block counts as final with this many blocks on top.
 DEPTH = 6
 # The second-order term of `_chance`. It is fitted to the quantiles of 500 million waits in an ideal Poisson process
 # with this `DEPTH`, in runs of 50 to 3,000; a test repeats that with other draws.
@@ -63,27 +68,31 @@ def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: by
 
     The phases are proposal, prepare and commit. A member's vote counts for itself at once, and for the others one
     delay later.
+
+    `weights` are the seats by member, `threshold` is the number of seats that a proof needs, and `asked` is the node to
+    which the client submits.
     """
     proposed = 0 if asked == leader else 1
-    said = {member: proposed + (member != leader) for member in weights}
+    # When each member sends its prepare. The loop turns that into the time of its commit, then of its signature.
+    sent_at = {member: proposed + (member != leader) for member in weights}
     for needed in (quorum, quorum):
-        said = {member: _heard(said, weights, needed, member) for member in weights}
-    return min(_proved(said, weights, threshold, member) for member in weights)
+        sent_at = {member: _collected_at(sent_at, weights, needed, member) for member in weights}
+    return min(_proved(sent_at, weights, threshold, member) for member in weights)
 
 
-def _proved(said: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
+def _proved(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
     """Return when `member` has a proof without its own signature, or any proof if others lack the seats (HYB-22)."""
     others = {other: seats for other, seats in weights.items() if other != member}
-    return _heard(said, others if sum(others.values()) >= threshold else weights, threshold, member)
+    return _collected_at(sent_at, others if sum(others.values()) >= threshold else weights, threshold, member)
 
 
-def _heard(said: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int, member: bytes) -> int:
+def _collected_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int, member: bytes) -> int:
     """Return when `member` has sent its own vote and has those of `needed` seats."""
     seats = 0
-    for time, other in sorted((said[other] + (other != member), other) for other in weights):
+    for time, other in sorted((sent_at[other] + (other != member), other) for other in weights):
         seats += weights[other]
         if seats >= needed:
-            return max(time, said[member])
+            return max(time, sent_at[member])
     raise InvariantBroken(f"{needed} of {seats} seats")
 
 
@@ -100,27 +109,27 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
     if hybrid:
         parameters |= {"committee_size": SEATS, "stable_depth": STABLE_DEPTH}
     span = interval_s * SECOND * (_SNAIL_BLOCKS if hybrid else count)
-    apart = max(span // count, _APART * delay_ms * MILLISECOND)
+    spacing = max(span // count, _APART * delay_ms * MILLISECOND)
     config = SimConfig(
         protocol=protocol,
         nodes=NODES,
         seed=seed,
-        network=NetworkSpec("constant", latency=delay_ms * MILLISECOND, bits_per_s=0),
+        network=NetworkSpec("constant", latency=delay_ms * MILLISECOND, bits_per_s=0),  # unlimited bandwidth
         parameters=parameters,
         # Clients must not retry while they wait for a block.
-        workload=Workload(count=count, interval=apart, patience=10_000 * SECOND),
-        # Time for the last ones to become final by depth.
-        duration=count * apart + (0 if hybrid else 8 * DEPTH * interval_s * SECOND),
+        workload=Workload(count=count, interval=spacing, patience=10_000 * SECOND),
+        # Nakamoto's chain gets extra time, in which the last transactions reach their depth.
+        duration=count * spacing + (0 if hybrid else 8 * DEPTH * interval_s * SECOND),
         fsync_us=round(FSYNC_MS * 1000),
     )
     simulation = Simulation(config, record=True)
     report = simulation.run()
     assert simulation.record is not None
-    orders = measures.confirmations(simulation.record, 0 if hybrid else DEPTH)
-    waits = [(final - start) / MILLISECOND for start, final in orders if final != NEVER]
+    times = measures.confirmations(simulation.record, 0 if hybrid else DEPTH)
+    waits = [(final - start) / MILLISECOND for start, final in times if final != NEVER]
     if not report.agreed or len(waits) < count:
         raise InvariantBroken(f"{len(waits)} of {count} transactions are final: {report.violations}")
-    raws = simulation.clients.raws
+    raws = simulation.clients.raws  # the encoded transactions
     predicted = _predict(simulation, raws) if hybrid else [0] * count
     return [Wait(*pair) for pair in zip(waits, predicted, strict=True)]
 
@@ -137,7 +146,8 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
     if not isinstance(host.node, Node) or not isinstance(host.node.engine, HybridEngine):
         raise InvariantBroken("no hybrid")
     schedule, view = host.node.engine.snail.chain.schedule(), view_of(host)
-    found: dict[bytes, tuple[Mapping[bytes, int], int, int, bytes]] = {}
+    # Transaction -> (seats by member, quorum, threshold, leader) of its block.
+    committees: dict[bytes, tuple[Mapping[bytes, int], int, int, bytes]] = {}
     for number in range(1, view.head.number + 1):
         header = view.canonical(number)
         block = view.block(header.hash) if header is not None else None
@@ -145,34 +155,37 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
         if header is None or block is None or day is None:
             raise InvariantBroken(f"block {number} is not there")
         for raw in block.transactions:
+            # PBFT's quorum of n seats, of which f may be Byzantine: (n + f + 1) / 2, rounded up.
             quorum = (len(day.seats) + (len(day.seats) - 1) // 3 + 2) // 2
-            found[raw] = (day.weights, quorum, day.threshold, header.extra_data[:NODE_ID_BYTES])
-    asked = [simulation.world.hosts[place % NODES].node_id for place in range(len(raws))]
-    return [delays(*found[raw], node) for raw, node in zip(raws, asked, strict=True)]
+            committees[raw] = (day.weights, quorum, day.threshold, header.extra_data[:NODE_ID_BYTES])
+    # Clients submit to the nodes in turn.
+    entry_nodes = [simulation.world.hosts[index % NODES].node_id for index in range(len(raws))]
+    return [delays(*committees[raw], node) for raw, node in zip(raws, entry_nodes, strict=True)]
 
 
 def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every delay and interval, for Nakamoto's chain, and the slopes."""
-    slow, fast = settings.wholes("interval_s"), settings.wholes("delay_ms")
-    count, rows, left = settings.whole("transactions"), list[Row](), list[tuple[float, float]]()
-    steps = len(fast) * len(slow) + len(slow)
-    for number, (delay, interval) in enumerate((delay, interval) for delay in fast for interval in slow):
+    intervals_s, delays_ms = settings.wholes("interval_s"), settings.wholes("delay_ms")
+    count, rows, samples = settings.whole("transactions"), list[Row](), list[tuple[float, float]]()
+    steps = len(delays_ms) * len(intervals_s) + len(intervals_s)
+    for number, (delay, interval) in enumerate((delay, interval) for delay in delays_ms for interval in intervals_s):
         progress(number / steps, f"hybrid, {delay} ms, {interval} s")
         waits = measure("hybrid", delay, interval, count, point_seed(settings.seed, delay, interval))
         rows += _hybrid_rows(settings, delay, interval, waits)
-        # The slowest tenth may have met a hand-over. Selecting by the prediction would leave no slope to find.
+        # Collect (interval, wait beyond the prediction) for the regression, without the slowest tenth, which may have
+        # met a hand-over. Keeping only the waits that match the prediction would force the slope to be zero.
         residuals = sorted((wait.ms - wait.delays * delay) / delay for wait in waits)
-        left += [(interval, residual) for residual in residuals[: ceil(_EXACT_MIN * len(waits))]]
-    if len(slow) > 1:
-        rows.append(_slope_row(settings, left))
+        samples += [(interval, residual) for residual in residuals[: ceil(_EXACT_MIN * len(waits))]]
+    if len(intervals_s) > 1:
+        rows.append(_slope_row(settings, samples))
     means = []
-    for number, interval in enumerate(slow):
-        progress(1 - (len(slow) - number) / steps, f"nakamoto, {interval} s")
+    for number, interval in enumerate(intervals_s):
+        progress(1 - (len(intervals_s) - number) / steps, f"nakamoto, {interval} s")
         blocks = settings.whole("blocks")
-        waits = measure("nakamoto", fast[0], interval, blocks, point_seed(settings.seed, interval))
-        rows.append(_nakamoto_row(settings, fast[0], interval, [wait.ms / 1000 for wait in waits]))
+        waits = measure("nakamoto", delays_ms[0], interval, blocks, point_seed(settings.seed, interval))
+        rows.append(_nakamoto_row(settings, delays_ms[0], interval, [wait.ms / 1000 for wait in waits]))
         means.append(rows[-1])
-    if len(slow) > 1:
+    if len(intervals_s) > 1:
         rows.append(_nakamoto_slope(settings, means))
     return Result(tuple(rows), (_by_delay(settings, rows), _by_interval(settings, rows)))
 
@@ -184,9 +197,10 @@ def _is_predicted(wait: Wait, delay: int) -> bool:
 
 def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait]) -> list[Row]:
     at = {"delay_ms": delay, "interval_s": interval}
-    found = median([wait.ms / delay for wait in waits])
+    measured = median([wait.ms / delay for wait in waits])
     theory = median([wait.delays for wait in waits]).value
-    # Predictions are integers. Transactions that meet a hand-over raise the median's rank, perhaps to the next one.
+    # Up to `late` transactions are delayed by a hand-over, which shifts the median by as many ranks. Predictions are
+    # whole numbers of delays, so it may then jump by `step`.
     late = len(waits) - ceil(_EXACT_MIN * len(waits))
     step = sorted(wait.delays for wait in waits)[len(waits) // 2 + late] - theory
     exact = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
@@ -194,8 +208,8 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
         compare(
             "delays to finality, median",
             at,
-            found.value,
-            ends(found),
+            measured.value,
+            ends(measured),
             published=theory,
             closed_form=theory,
             tolerance=_WRITES * FSYNC_MS / delay + step,
@@ -219,28 +233,30 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
     ]
 
 
-def _slope_row(settings: Settings, left: list[tuple[float, float]]) -> Row:
+def _slope_row(settings: Settings, samples: list[tuple[float, float]]) -> Row:
     """Check that the residual wait does not depend on the block interval."""
-    found = slope([x for x, _ in left], [y for _, y in left])
-    error = _slope_error(left, found)
+    fitted = slope([x for x, _ in samples], [y for _, y in samples])
+    error = _slope_error(samples, fitted)
     return compare(
         "slope of delays to finality over the interval (1/s)",
         {},
-        found,
-        around(found, error),
+        fitted,
+        around(fitted, error),
         published=0.0,
         tolerance=allowed(error),
         grounds=why_allowed(error, "the regression"),
-        trials=len(left),
+        trials=len(samples),
         seed=settings.seed,
         source=str(RESPONSIVE),
     )
 
 
-def _slope_error(pairs: list[tuple[float, float]], found: float) -> StandardError:
-    x_mean, y_mean = (sum(pair[place] for pair in pairs) / len(pairs) for place in (0, 1))
-    rest = sum((y - y_mean - found * (x - x_mean)) ** 2 for x, y in pairs)
-    return StandardError(sqrt(rest / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs)), len(pairs) - 2)
+def _slope_error(pairs: list[tuple[float, float]], fitted: float) -> StandardError:
+    x_mean, y_mean = (sum(pair[column] for pair in pairs) / len(pairs) for column in (0, 1))
+    residual_squares = sum((y - y_mean - fitted * (x - x_mean)) ** 2 for x, y in pairs)
+    return StandardError(
+        sqrt(residual_squares / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs)), len(pairs) - 2
+    )
 
 
 def _relative_error(count: int) -> float:
@@ -283,9 +299,10 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
 
 
 def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
+    """Check that Nakamoto's mean wait grows by `DEPTH` + 1 seconds for each second of the block interval."""
     xs = [row.parameters["interval_s"] for row in means]
-    found, middle = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
-    count, is_steeper = means[0].trials, found > DEPTH + 1
+    fitted, middle = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
+    count, is_steeper = means[0].trials, fitted > DEPTH + 1
     # The slope is a sum of independent terms, one for each point, with these expected values.
     terms = [(DEPTH + 1) * x * (x - middle) / sum((other - middle) ** 2 for other in xs) for x in xs]
     error = hypot(*terms) * _relative_error(count)
@@ -293,10 +310,11 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     return compare(
         "slope of nakamoto's time to finality over the interval",
         {},
-        found,
-        around(found, error),
+        fitted,
+        around(fitted, error),
         published=float(DEPTH + 1),
-        tolerance=max(skewed, SIGMAS * error),  # with more points, the short side approaches the normal distribution
+        # With more points the skew fades, so the tolerance on the short side must not be below the normal one.
+        tolerance=max(skewed, SIGMAS * error),
         grounds=f"the skewed means of {count} waits a point, for a {'steeper' if is_steeper else 'flatter'} slope",
         trials=sum(row.trials for row in means),
         seed=settings.seed,
@@ -305,16 +323,16 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
 
 
 def _by_delay(settings: Settings, rows: list[Row]) -> Figure:
-    fast, slow = settings.wholes("delay_ms"), settings.wholes("interval_s")
-    layers: list[Layer] = [Line("5 delays", (0, max(fast)), (0, 5 * max(fast)), dashed=True)]
-    for series, interval in enumerate(slow, start=1):
-        seen = having(rows, "delays to finality, median", interval_s=interval)
-        x = [float(row.parameters["delay_ms"]) for row in seen]
+    delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
+    layers: list[Layer] = [Line("5 delays", (0, max(delays_ms)), (0, 5 * max(delays_ms)), dashed=True)]
+    for series, interval in enumerate(intervals_s, start=1):
+        medians = having(rows, "delays to finality, median", interval_s=interval)
+        x = [float(row.parameters["delay_ms"]) for row in medians]
         layers.append(
             Points(
                 f"a snail block each {interval} s",
                 x,
-                [delay * row.simulated for delay, row in zip(x, seen, strict=True)],
+                [delay * row.simulated for delay, row in zip(x, medians, strict=True)],
                 series=series,
             )
         )
@@ -330,16 +348,24 @@ def _by_delay(settings: Settings, rows: list[Row]) -> Figure:
 
 
 def _by_interval(settings: Settings, rows: list[Row]) -> Figure:
-    fast, slow = settings.wholes("delay_ms"), settings.wholes("interval_s")
-    seen = having(rows, "seconds to finality of nakamoto, mean")
+    delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
+    means = having(rows, "seconds to finality of nakamoto, mean")
     layers: list[Layer] = [
-        Line(f"{DEPTH + 1} intervals", slow, [(DEPTH + 1) * interval for interval in slow], dashed=True, series=0),
-        points(f"nakamoto, {DEPTH} blocks deep", seen, "interval_s", series=0),
+        Line(
+            f"{DEPTH + 1} intervals",
+            intervals_s,
+            [(DEPTH + 1) * interval for interval in intervals_s],
+            dashed=True,
+            series=0,
+        ),
+        points(f"nakamoto, {DEPTH} blocks deep", means, "interval_s", series=0),
     ]
-    for series, delay in enumerate(fast, start=1):
-        found = having(rows, "delays to finality, median", delay_ms=delay)
-        x = [float(row.parameters["interval_s"]) for row in found]
-        layers.append(Points(f"hybrid, {delay} ms", x, [row.simulated * delay / 1000 for row in found], series=series))
+    for series, delay in enumerate(delays_ms, start=1):
+        medians = having(rows, "delays to finality, median", delay_ms=delay)
+        x = [float(row.parameters["interval_s"]) for row in medians]
+        layers.append(
+            Points(f"hybrid, {delay} ms", x, [row.simulated * delay / 1000 for row in medians], series=series)
+        )
     return Figure(
         "responsiveness-interval",
         "Finality by block interval",
@@ -356,12 +382,14 @@ EXPERIMENT = Experiment(
     claim="Except at committee hand-overs, finality takes at most five message delays, at any block interval.",
     papers=(RESPONSIVE, NAKAMOTO),
     parameters=(
+        # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("delay_ms", "delay of every message (ms)", (10, 30, 100, 300), 5, 500, quick=(20, 100), whole=True),
         Parameter("interval_s", "between two snail blocks (s)", (5, 20, 60), 5, 600, quick=(5, 20), whole=True),
         Parameter("transactions", "transactions of a run", 150, 20, 10_000, quick=40, whole=True),
         Parameter("blocks", "blocks of nakamoto's chain", 200, 50, 10_000, quick=100, whole=True),
     ),
     run=run,
+    # How the runs differ from a new network, and the experiment after which this one is listed.
     departures=f"a fixed difficulty, each row's block interval, committee_size = {SEATS} "
     f"and stable_depth = {STABLE_DEPTH}",
     follows="fruits",
