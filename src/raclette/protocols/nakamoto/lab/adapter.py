@@ -1,4 +1,9 @@
-"""Hunt adapter for proof of work."""
+"""Adapter that describes proof of work to the hunt (randomised testing with faults): parameters and checkers.
+
+The base class documents the hooks, and spec/nakamoto.md the parameters. A *schedule* lists the faults of one run in a
+*world*, a simulated network of engines. The world is *healed* when they have ended, and must then *settle*: its running
+honest replicas (`alive`) agree on a head and have executed all transactions.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -20,12 +25,12 @@ from raclette.sim.harness.adapter import Adapter, MinedChain
 from raclette.sim.harness.invariants import FinalityKept
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
-_STREAM_PLAN = 155
+_STREAM_PLAN = 155  # selects the sequence of random numbers for `plan`
 INITIAL_DIFFICULTY = 1 << 20
-# Blocks that a phase of the schedule lasts on average.
+# Block intervals in the unit of time by which the hunt scales its faults.
 BLOCKS_PER_UNIT = 3
-# Expected blocks within which a healed world agrees: two branches of equal work part at the next block that is not
-# matched at once, so the chance of a draw that lasts falls by more than half with each block.
+# Block intervals within which a healed world must settle. A tie between two branches ends with the first block that the
+# other branch does not match at once, so the chance that it lasts falls by more than half with each block.
 BLOCKS_TO_SETTLE = 60
 # Parameters that the checkers read, for schedules that omit them.
 DEFAULTS: Mapping[str, Any] = {
@@ -37,6 +42,7 @@ DEFAULTS: Mapping[str, Any] = {
     "finality_depth": 0,
     "future_limit_s": 15,
 }
+# Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "fork_choice": ("heaviest", "ghost"),
     "difficulty_rule": ("fixed", "asert", "rising", "ema", "rising-ema"),
@@ -60,15 +66,19 @@ class Nakamoto(Adapter):
     """The hunt's adapter for proof of work."""
 
     protocol = "nakamoto"
+    # The kinds of messages that the network may lose selectively, and those of them that belong to a round.
     kinds = ("block", "sync")
     phases = ("block",)
     adversary = NakamotoAdversary
-    plans: Mapping[str, MakePlan] = MappingProxyType({"stockpile": Stockpile})
-    seals = True
+    plans: Mapping[str, MakePlan] = MappingProxyType({"stockpile": Stockpile})  # stateful attacks, by name
+    seals = True  # blocks are mined
     odd_values = ODD_VALUES
-    expected = ("forks", "reorganisations")
+    expected = ("forks", "reorganisations")  # counters of `tally` that a full hunt must raise
+    # Settings of the test on long competing branches.
     mined_chain = MinedChain(
-        1_300, {"block_interval_s": 1, "half_life_s": 60}, lambda block: BlockAnnouncement(block.header, block)
+        height=1_300,
+        parameters={"block_interval_s": 1, "half_life_s": 60},
+        announce=lambda block: BlockAnnouncement(block.header, block),
     )
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
@@ -85,9 +95,10 @@ class Nakamoto(Adapter):
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
-        given: dict[str, Any] = {"block_interval_s": 1, "half_life_s": 60}
+        """Draw parameters for a run of full nodes; if `plain`, set only those that keep it short."""
+        drawn: dict[str, Any] = {"block_interval_s": 1, "half_life_s": 60}
         if not plain:
-            given |= {
+            drawn |= {
                 "fork_choice": random.choice(("heaviest", "ghost")),
                 "difficulty_rule": random.choice(("fixed", "asert", "ema")),
                 "half_life_s": random.choice((10, 60, 300)),
@@ -95,9 +106,10 @@ class Nakamoto(Adapter):
                 "time_refresh_ms": random.choice((500, 5_000)),
                 "halving_interval": random.choice((4, 2_100)),
             }
-        return given
+        return drawn
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
+        """Replace some of the random schedules by hand-made ones."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -107,6 +119,7 @@ class Nakamoto(Adapter):
         return int(drawn["block_interval_s"]) * 1_000 * BLOCKS_PER_UNIT
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
+        """Return each replica's hashes per second."""
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def checkers(self) -> list[Checker]:
@@ -124,6 +137,7 @@ class Nakamoto(Adapter):
         return BlockAnnouncement(block.header, block)
 
     def unsettled(self, world: EngineWorld) -> str:
+        """Return why the world has not settled; empty if it has."""
         heads = {replica.chain.head.hash for replica in world.alive}
         if len(heads) > 1:
             self._nudge(world)
@@ -134,17 +148,17 @@ class Nakamoto(Adapter):
         return f"{len(missing)} transactions are not executed everywhere"
 
     def _nudge(self, world: EngineWorld) -> None:
-        """Submit a transaction as soon as any miner is idle: without empty blocks a tie would last.
+        """Submit a transaction as soon as any miner has none left, since without empty blocks a tie would last.
 
-        Waiting for all miners would grow the branches equally, and under ghost, where each side may know blocks that
-        the other lacks, none would win.
+        Waiting until all miners are idle would grow the branches equally. Under the GHOST rule, where each side may
+        count stale blocks that the other lacks, neither would then win.
         """
         is_idle = any(world.have_all([replica]) for replica in world.alive)
         if is_idle and not world.parameters.get("mine_empty", True):
             world.submit(b"nudge %d" % world.elapsed_ms)
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Keep hops short against the block interval; otherwise branches do not converge."""
+        """Limit message delays to a quarter of the block interval, so that branches converge."""
         return replace(conditions, hop_ms=min(conditions.hop_ms, 250 * int(conditions.parameters["block_interval_s"])))
 
     def patience_ms(self, world: EngineWorld) -> int:
@@ -168,13 +182,13 @@ class Nakamoto(Adapter):
                 header = parent
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
-        chosen = next(checker for checker in world.checkers if isinstance(checker, ForkChoice))
-        status = [replica.engine.status() for replica in world.replicas]
+        fork_choice = next(checker for checker in world.checkers if isinstance(checker, ForkChoice))
+        statuses = [replica.engine.status() for replica in world.replicas]
         return {
             "blocks": max((replica.chain.head.number for replica in world.replicas), default=0),
-            "forks": len(chosen.forks),
-            "reorganisations": sum(int(one["reorganisations"]) for one in status),
-            "deepest-reorganisation": max((int(one["deepest_reorganisation"]) for one in status), default=0),
+            "forks": len(fork_choice.forks),
+            "reorganisations": sum(int(report["reorganisations"]) for report in statuses),
+            "deepest-reorganisation": max((int(report["deepest_reorganisation"]) for report in statuses), default=0),
             "accusations": len(world.accusations),
         }
 

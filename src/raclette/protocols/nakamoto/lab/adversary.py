@@ -1,8 +1,9 @@
-"""Byzantine behaviours of a miner, whose blocks a world of engines seals at no cost.
+"""Byzantine behaviours of a miner in simulations, where a *seal* (proof of work) costs nothing.
 
-Invalid blocks have a timestamp before the median or too far ahead, a wrong difficulty, no seal, or a wrong root. Valid
-but hostile ones are rivals of the newest block, timestamps at the limits (as in time-warp attacks), and branches that
-are higher but have less work.
+A *lie* replaces the announcement of an own block. Most make it invalid: by a timestamp before the median or too far
+ahead, a difficulty too low ("cheap") or too high ("dear"), no seal, or a wrong state root. "edge-time" takes a
+timestamp at the limits, as in time-warp attacks. A *retort* answers another miner's block with valid blocks that should
+not win: a sibling, or a branch with no more work than the head's. The base class documents the hooks.
 """
 
 from collections.abc import Sequence
@@ -18,20 +19,23 @@ from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.sim.harness.adversary import Adversary, below
 
 _FALSE_HEADERS = ("old-time", "future-time", "edge-time", "cheap", "dear")
-# How far below the head a liar's branches start.
+# The greatest depth below the head at which a retort's branch starts.
 DEPTH_MAX = 4
 
 
 class NakamotoAdversary(Adversary[None]):
     """Adversary of a miner. It needs no memory, since the chain stores the blocks."""
 
+    # Each lie's name, with the kinds of messages that it can replace. The base class has "false-root" and "withheld".
     LIES = dict.fromkeys((*_FALSE_HEADERS, "unsealed", "false-root", "withheld", "header-only", "twice"), ("block",))
     RETORTS = ("rival", "cheap-branch", "old-branch")
+    # The lies and retorts that need a free seal.
     SEALING: ClassVar[Sequence[str]] = (*_FALSE_HEADERS, "false-root", *RETORTS)
     PROPOSALS = (BlockAnnouncement,)
 
     @property
     def _limit(self) -> int:
+        """Seconds by which a timestamp may be ahead of the clock."""
         limit: int = self.replica.engine._parameters.future_limit_s
         return limit
 
@@ -71,12 +75,13 @@ class NakamotoAdversary(Adversary[None]):
         return super().false_header(name, header)
 
     def _median(self, header: Header) -> int:
+        """Return the median timestamp of the header's last eleven ancestors."""
         chain = self.replica.chain
         times: list[int] = []
-        step = chain.header(header.parent_hash)
-        while step is not None and len(times) < 11:
-            times.append(step.timestamp)
-            step = chain.header(step.parent_hash) if step.number else None
+        ancestor = chain.header(header.parent_hash)
+        while ancestor is not None and len(times) < 11:
+            times.append(ancestor.timestamp)
+            ancestor = chain.header(ancestor.parent_hash) if ancestor.number else None
         return sorted(times)[len(times) // 2] if times else 0
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
@@ -89,40 +94,44 @@ class NakamotoAdversary(Adversary[None]):
         start = below(self.replica.chain, self.replica.chain.head, depth)
         if name == "old-branch":
             return self._branch(start, depth, step_s=1)
+        # "cheap-branch": late timestamps can lower the difficulty, so the branch may be longer without more work.
         return self._branch(start, depth + 1, step_s=self._limit)
 
     def _branch(self, parent: Header, count: int, step_s: int) -> Sequence[Message]:
         """Build up to `count` valid blocks on `parent`, `step_s` apart within the future limit.
 
-        Their work stays below the head's, since a miner with less than a third of the power cannot do more.
+        They get no more work than the head's branch has above that height, so that free seals do not let a minority
+        miner outrun the others.
         """
         chain, rule = self.replica.chain, self.replica.engine._rule
         latest = self.replica.clock // SECOND + self._limit
-        spare = self._work_above(parent)
-        out: list[Message] = []
+        spare_work = self._work_above(parent)
+        announcements: list[Message] = []
         for _ in range(count):
             time = min(max(parent.timestamp + step_s, self._floor(parent)), latest)
             difficulty = rule.after(parent, chain.header)
-            spare -= difficulty
-            if spare < 0 or time < self._floor(parent):
+            spare_work -= difficulty
+            if spare_work < 0 or time < self._floor(parent):
                 break
+            # The draft has timestamp, beneficiary, difficulty and extra data.
             block = self._sealed(chain.build(parent, Draft(time, self.replica.node_id[:20], difficulty, b"liar")))
-            chain.check(block)
-            out.append(_announced(block))
+            chain.check(block)  # also stores the block, so that the next one can build on it
+            announcements.append(_announced(block))
             parent = block.header
-        return out
+        return announcements
 
     def _floor(self, parent: Header) -> int:
         """Return the earliest valid timestamp of a child."""
+        # `_median` reads only `parent_hash`, so this copy stands for a child.
         return self._median(replace(parent, parent_hash=parent.hash)) + 1
 
     def _work_above(self, parent: Header) -> int:
         """Return the work of the head's branch above `parent`."""
         chain, work = self.replica.chain, 0
-        step: Header | None = chain.head
-        while step is not None and step.number > parent.number:
-            work += step.difficulty
-            step = chain.header(step.parent_hash)
+        header: Header | None = chain.head
+        while header is not None and header.number > parent.number:
+            work += header.difficulty
+            header = chain.header(header.parent_hash)
         return work
 
 

@@ -9,6 +9,10 @@ less than once in 10**8. Honest blocks that compete with other honest blocks (on
 
 Common prefix, quality and growth are checked only in runs without faults (the work that an offline node misses is not
 tracked) and with attackers below half. Total work and pace are always checked.
+
+The simulator calls a checker's `observe` when a node's head changes, and `finish` at the end. A `World` is the
+simulated network, with its elapsed ns in `kernel.now`. A `Subject` has the run's configuration and each node's chain
+(`view_of`). `report` records a violation at a node's index, or at -1 for the whole network.
 """
 
 from collections import Counter
@@ -27,13 +31,13 @@ from raclette.sim.world import World
 
 # Margin of every statement, in standard deviations.
 DEVIATIONS = 6
-# Blocks at the end of the chain whose quality is judged, and the minimum for a verdict.
+# Chain quality is judged on the last `STRETCH` blocks, and only if the chain has at least `STRETCH_MIN`.
 STRETCH = 200
 STRETCH_MIN = 20
 # Minimum reorganisation limit, and the limit in runs where attackers exceed the tolerated share.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
-# A chain may be this much faster than planned, in halves.
+# A chain may have `PACE_HALVES` / 2 times the planned number of blocks.
 PACE_HALVES = 3
 
 
@@ -50,14 +54,14 @@ def branch(world: World, subject: Subject) -> list[Header]:
     if head is None:
         return []
     host = next(h for h in world.hosts if h.honest and h.alive and subject.view_of(h).head.hash == head.hash)
-    view, line, step = subject.view_of(host), list[Header](), head
-    while step.number:
-        line.append(step)
-        parent = view.header(step.parent_hash)
+    view, headers, header = subject.view_of(host), list[Header](), head
+    while header.number:
+        headers.append(header)
+        parent = view.header(header.parent_hash)
         if parent is None:
             break
-        step = parent
-    return line
+        header = parent
+    return headers
 
 
 def miner_tag(header: Header) -> bytes:
@@ -84,6 +88,7 @@ class _Backbone(Base):
 
     def judged(self) -> bool:
         """Return whether quality and growth are guaranteed in this run."""
+        # Without `mine_empty`, honest miners are idle while no transaction waits.
         return not self.subject.config.faults and self.parameters.mine_empty
 
     @staticmethod
@@ -94,36 +99,41 @@ class _Backbone(Base):
 
 
 class ChainQuality(_Backbone):
-    """Attackers have no more of the last blocks than one for each that they can have found meanwhile.
+    """Invariant: attackers own no more of the last blocks than they can have mined meanwhile.
 
-    While the honest find n blocks, attackers of share a find a negative binomial number of mean n r and variance
-    n r (1 + r), with r = a / (1 - a); to which comes a lead hidden beforehand, longer than m with probability r**m.
+    While honest miners find n blocks, attackers of share a find a negative binomial number with mean n r and variance n
+    r (1 + r), where r = a / (1 - a). They may also start with a hidden lead, which reaches m with probability r**m.
     """
 
     name = "chain-quality"
 
     def finish(self, world: World) -> None:
         honest, others = self.powers(world)
-        line = branch(world, self.subject)[:STRETCH]
+        line = branch(world, self.subject)[:STRETCH]  # the latest headers of the main chain
         if not self.judged() or others >= honest or len(line) < STRETCH_MIN:
             return
         tags = {host.node_id[:TAG_BYTES] for host in world.hosts if host.honest}
         theirs = sum(1 for header in line if miner_tag(header) not in tags)
         found = sum(len(self.found.get(header.number, ())) for header in line)
-        most = most_of_attackers(found, *whole_parts([others, honest]))
-        if theirs > most:
+        # `whole_parts` turns the rates into integers with the same ratio.
+        limit = most_of_attackers(found, *whole_parts([others, honest]))
+        if theirs > limit:
             self.report(
                 world,
                 -1,
                 f"attackers with {others} of {honest + others} hashes a second have {theirs} of the last {len(line)} "
-                f"blocks, at most {most} while the honest found {found}",
+                f"blocks, at most {limit} while the honest found {found}",
             )
 
 
 def most_of_attackers(found: int, others: int, honest: int) -> int:
-    """Return the most blocks that attackers may have per `found` honest ones (`others` < `honest`)."""
+    """Return the most blocks that attackers may have while honest miners find `found`.
+
+    `others` and `honest` are the hash powers of the attackers and the honest miners; `others` must be the smaller.
+    """
     mean = found * others // honest
     deviation = isqrt(found * others * (honest + others)) // honest + 1
+    # The shortest hidden lead whose probability is about 1 in 10**8.
     lead, odds = 0, 10**8
     while others and odds > 1:
         odds = odds * others // honest
@@ -132,18 +142,19 @@ def most_of_attackers(found: int, others: int, honest: int) -> int:
 
 
 class CommonPrefix(_Backbone):
-    """No honest node gives up more than k blocks at once.
+    """Invariant: no honest node reverts more than k blocks at once.
 
-    k is the depth at which a double spend by the attackers' share succeeds once in 10**9 tries, their share taken of
-    the power that was not lost to the honest network's own forks; at least `PREFIX_MIN`, which such forks do not reach.
-    From a share of 45 % on nothing is promised; where more was asked for (`beyond`), k is `PREFIX_BEYOND`.
+    k is the depth at which a double spend succeeds once in 10**9 tries. For the attackers' share, honest power that was
+    lost in forks between honest miners does not count. k is at least `PREFIX_MIN`, which such forks do not reach. Above
+    a share of 45 % nothing is checked, unless the run declares that it exceeds the protocol's tolerance (`beyond`); k
+    is then `PREFIX_BEYOND`.
     """
 
     name = "common-prefix"
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject)
-        self._deepest: tuple[int, int] = (0, -1)
+        self._deepest: tuple[int, int] = (0, -1)  # (depth, node's index) of the deepest reorganisation
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         super().observe(world, host, notice)
@@ -151,20 +162,22 @@ class CommonPrefix(_Backbone):
             self._deepest = max(self._deepest, (len(notice.removed), host.index))
 
     def finish(self, world: World) -> None:
-        most = self._promised(world)
+        limit = self._promised(world)
         depth, node = self._deepest
-        if most is not None and self.judged() and depth > most:
-            self.report(world, node, f"reorganisation of {depth} blocks exceeds the limit of {most}")
+        if limit is not None and self.judged() and depth > limit:
+            self.report(world, node, f"reorganisation of {depth} blocks exceeds the limit of {limit}")
 
     def _promised(self, world: World) -> int | None:
-        honest, others = whole_parts(self.powers(world))
-        if honest < ROUNDING_PARTS:  # `effective` is rounded down
-            honest, others = honest * ROUNDING_PARTS, others * ROUNDING_PARTS
+        """Return k, or None if there is no limit."""
+        honest, byzantine = whole_parts(self.powers(world))
+        if honest < ROUNDING_PARTS:  # scale small numbers up, so that rounding `effective` down loses little
+            honest, byzantine = honest * ROUNDING_PARTS, byzantine * ROUNDING_PARTS
         found = sum(map(len, self.found.values()))
+        # Only one honest block at each height extends the chain.
         effective = honest * len(self.found) // max(1, found)
-        share = -(-1000 * others // max(1, others + effective))
-        if share <= SHARE_MAX:
-            return max(PREFIX_MIN, safe_depth(share))
+        permille = -(-1000 * byzantine // max(1, byzantine + effective))
+        if permille <= SHARE_MAX:
+            return max(PREFIX_MIN, safe_depth(permille))
         return PREFIX_BEYOND if self.subject.config.beyond else None
 
 
@@ -174,16 +187,17 @@ class ChainGrowth(_Backbone):
     name = "chain-growth"
 
     def finish(self, world: World) -> None:
-        line = branch(world, self.subject)
-        if not self.judged() or not line:
+        headers = branch(world, self.subject)
+        if not self.judged() or not headers:
             return
         honest, _ = self.powers(world)
-        beside = sum(sum(found.values()) - max(found.values()) for found in self.found.values())
-        squares = sum(difficulty**2 for found in self.found.values() for difficulty in found.values())
-        promised = honest * world.kernel.now // SECOND - beside - DEVIATIONS * isqrt(squares)
+        lost_work = sum(sum(found.values()) - max(found.values()) for found in self.found.values())
+        # The hashes needed for a block have a variance of about its difficulty squared.
+        variance = sum(difficulty**2 for found in self.found.values() for difficulty in found.values())
+        promised = honest * world.kernel.now // SECOND - lost_work - DEVIATIONS * isqrt(variance)
         # Allow for the block in progress, whose duration is random.
-        promised -= DEVIATIONS * line[0].difficulty
-        work = sum(header.difficulty for header in line)
+        promised -= DEVIATIONS * headers[0].difficulty
+        work = sum(header.difficulty for header in headers)
         if work < promised:
             self.report(world, -1, f"the chain has work {work}; the honest did enough for {promised}")
 
@@ -194,11 +208,11 @@ class WorkDone(_Backbone):
     name = "work-done"
 
     def finish(self, world: World) -> None:
-        line = branch(world, self.subject)
-        work = sum(header.difficulty for header in line)
-        squares = sum(header.difficulty**2 for header in line)
-        hardest = max((header.difficulty for header in line), default=0)
-        possible = sum(self.powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(squares) + hardest)
+        headers = branch(world, self.subject)
+        work = sum(header.difficulty for header in headers)
+        variance = sum(header.difficulty**2 for header in headers)
+        hardest = max((header.difficulty for header in headers), default=0)
+        possible = sum(self.powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(variance) + hardest)
         if work > possible:
             self.report(world, -1, f"the chain claims work {work}; at most {possible} was possible")
 
@@ -206,8 +220,8 @@ class WorkDone(_Backbone):
 class Pace(_Backbone):
     """Invariant: the chain is not far ahead of one block per `block_interval_s`.
 
-    The initial difficulty matches these worlds' hash power. A chain may lag, since miners may be down; clocks that were
-    ahead advance the schedule.
+    Simulations start with a difficulty that matches their hash power. There is no lower bound, since miners may be
+    down. If clocks were ahead, the latest timestamp counts instead of the elapsed time.
     """
 
     name = "difficulty"
@@ -217,7 +231,7 @@ class Pace(_Backbone):
 
     def finish(self, world: World) -> None:
         parameters = self.parameters
-        if parameters.difficulty_rule not in ("asert", "ema"):
+        if parameters.difficulty_rule not in ("asert", "ema"):  # the rules that aim at that interval
             return
         ahead = parameters.future_limit_s // parameters.block_interval_s
         for host in world.hosts:
@@ -226,11 +240,11 @@ class Pace(_Backbone):
             view = self.view_of(host)
             height = view.head.number
             blocks = [header for number in range(height + 1) if (header := view.canonical(number)) is not None]
-            dated = max(header.timestamp for header in blocks) - world.epoch // SECOND
+            dated = max(header.timestamp for header in blocks) - world.epoch // SECOND  # `epoch`: the run's start
             planned = max(world.kernel.now // SECOND, dated) // parameters.block_interval_s
-            most = planned * PACE_HALVES // 2 + ahead + DEVIATIONS * isqrt(max(1, planned))
-            if height > most:
-                self.report(world, host.index, f"{height} blocks where {planned} were planned, at most {most}")
+            limit = planned * PACE_HALVES // 2 + ahead + DEVIATIONS * isqrt(max(1, planned))
+            if height > limit:
+                self.report(world, host.index, f"{height} blocks where {planned} were planned, at most {limit}")
                 return
 
 

@@ -1,4 +1,12 @@
-"""Planted bugs of proof of work: in fork choice, timestamps, difficulty, reorganisations and finality."""
+"""Planted bugs of proof of work: in fork choice, timestamps, difficulty, reorganisations and finality.
+
+A *mutant* is the real code with one bug, which shows whether the simulator's checkers notice such a bug. Each
+`Swap(owner, name, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire. `source`
+says where the bug or its rule is described. NAK-n are rules of spec/nakamoto.md.
+
+`Asert` and `Ema` are difficulty rules. `Pace` permits finality only while a branch gains work per second (its *pace*)
+about as fast as the final blocks did (the *usual* pace).
+"""
 
 from collections.abc import Sequence
 from fractions import Fraction
@@ -18,8 +26,9 @@ from raclette.protocols.nakamoto.seal import difficulty_of
 
 # Blocks of a retarget window; Bitcoin's 2016 would exceed a run.
 WINDOW = 8
-FINALITY = ("rules", "agreement", "liveness")
+FINALITY = ("rules", "agreement", "liveness")  # the checkers that may notice premature finality
 
+# The original functions, saved before they are patched.
 _heaviest_subtree = BlockTree._heaviest_subtree
 _head_moved = TransactionHandler.head_moved
 _advance = Ema._advance
@@ -27,28 +36,30 @@ _allowed = Pace.allowed
 
 
 def _highest(self: BlockTree, entry: Entry) -> Entry:
+    """Choose between the head and the new block `entry` by height (breaks NAK-2). GHOST stays correct."""
     if self._ghost:
         return _heaviest_subtree(self, entry)
     return entry if entry.number > self._head.number else self._head
 
 
 def _latest(self: BlockTree, entry: Entry) -> Entry:
-    """Break a tie in favour of the block seen last."""
+    """Break a tie of total work in favour of the block seen last (breaks NAK-4)."""
     if self._ghost:
         return _heaviest_subtree(self, entry)
     return entry if entry.total >= self._head.total else self._head
 
 
 class _Windows:
-    """Bitcoin's retarget with its off-by-one error: the time between two windows is never counted.
+    """Bitcoin's retarget with its off-by-one error: the time between two windows is never counted (breaks NAK-13).
 
-    It caches headers as they are queried, each the parent of the next.
+    It remembers every parent that it is asked about, to find the first block of a window.
     """
 
     def __init__(self) -> None:
         self.seen: dict[bytes, Header] = {}
 
     def after(self, rule: Asert, parent: Header) -> int:
+        """Return the difficulty of a child of `parent`. `rule` supplies the initial and the easiest target."""
         self.seen[parent.hash] = parent
         if parent.number == 0:
             return difficulty_of(rule._anchor_target)
@@ -58,8 +69,9 @@ class _Windows:
         while first.number > parent.number - (WINDOW - 1) and first.parent_hash in self.seen:
             first = self.seen[first.parent_hash]
         planned = WINDOW * rule._interval
-        taken = min(max(parent.timestamp - first.timestamp, planned // 4, 1), 4 * planned)
-        return max(parent.difficulty * planned // taken, difficulty_of(rule._limit), 1)
+        # As in Bitcoin, the difficulty changes by a factor of at most 4.
+        elapsed = min(max(parent.timestamp - first.timestamp, planned // 4, 1), 4 * planned)
+        return max(parent.difficulty * planned // elapsed, difficulty_of(rule._limit), 1)
 
 
 WINDOWS = _Windows()
@@ -70,19 +82,22 @@ def _after_window(self: Asert, parent: Header, lookup: Lookup) -> int:
 
 
 def _whole_pause(self: Ema, parent: Header, before: Header, lookup: Lookup) -> int:
+    """Count the time between `parent` and its own parent, `before`, without a cap (breaks NAK-51)."""
     return parent.timestamp - before.timestamp
 
 
 def _never_back(self: Ema, parent: Header, before: Header, lookup: Lookup) -> int:
+    """Count a negative solve time as zero (breaks NAK-51)."""
     return max(0, _advance(self, parent, before, lookup))
 
 
 def _no_median(header: Header, lookup: Lookup) -> int:
+    """Return a median time that every timestamp exceeds (breaks NAK-16)."""
     return -1
 
 
 def _any_time(self: HeaderRules, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-    """Accept any future timestamp."""
+    """Accept any future timestamp (breaks NAK-17)."""
 
 
 def _forget_returned(
@@ -92,6 +107,7 @@ def _forget_returned(
 
 
 def _any_pace(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
+    """Permit finality up to the height `wanted` at any pace (breaks NAK-35 and NAK-36)."""
     return wanted
 
 
@@ -100,9 +116,11 @@ def _until_the_head(self: Pace, final: int, wanted: int, head: Header, work: int
 
 
 def _with_pauses(self: Pace) -> Fraction:
+    """Compute the usual pace from the final blocks' (seconds, work) without capping long pauses (breaks NAK-38)."""
     return Fraction(sum(work for _, work in self._steps), max(sum(step for step, _ in self._steps), 1))
 
 
+# This protocol also hosts the bugs of shared code that need any chain, or one with proof of work.
 HOSTS = (ON_ANY_CHAIN, ON_WORK)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
@@ -120,7 +138,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Bitcoin's off-by-one in the 2016-block window (bitcoin-dev, August 2018); Verge, April 2018",
         invariants=("difficulty",),
         swaps=(Swap(Asert, "after", _after_window),),
-        memos=(WINDOWS.seen.clear,),
+        memos=(WINDOWS.seen.clear,),  # clears the bug's cache when it is planted and removed
     ),
     mutant(
         "N3",

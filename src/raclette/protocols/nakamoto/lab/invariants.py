@@ -4,6 +4,10 @@ Work and fork choice: Nakamoto 2008, sections 4 and 5, read with work for length
 section 3. Timestamps: Bitcoin's median of eleven and bound on the future. Difficulty: aserti3-2d, written out from its
 own specification (M. Lundeberg and others, "ASERT difficulty adjustment algorithm", Bitcoin Cash, 15 November 2020),
 and `ema`, from spec/nakamoto.md with decimal arithmetic.
+
+NAK-n are rules of that specification. The checkers run in simulations of bare engines (an *engine world*) and of *whole
+nodes*; `shared` makes one object watch all nodes. `after` gets each event of a replica with the engine's effects. A
+*place* is a replica's index. A *seal* is a proof of work, and a *pace* is work per second.
 """
 
 from collections import Counter, defaultdict
@@ -28,10 +32,11 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 
 MEDIAN_OF = 11
 HARDEST = 1 << 255
-# Digits that decide how 2**x with 64 binary places is rounded.
+# Enough decimal digits to round 2**x correctly to 64 binary places.
 _EXACT = Context(prec=60)
 _NUMBER = attrgetter("number")
-# NAK-35 to NAK-38: blocks over which a pace is measured, first blocks that need none, and a day in seconds.
+# NAK-35 to NAK-38: the blocks over which a pace is measured, the height up to which blocks become final at any pace,
+# and a day in seconds.
 PACE_OF, EXEMPT, DAY_S = 128, 64, 86_400
 # The defaults of spec/nakamoto.md, "Parameters".
 _DEFAULTS = {
@@ -74,7 +79,7 @@ class _Held:
     hashes: set[bytes]
     # Received blocks that the chain lacks, by parent and hash.
     waiting: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
-    # The heads and the accepted blocks since the last comparison.
+    # The blocks to compare with the head next: those accepted, and the heads left, since the last comparison.
     fresh: dict[bytes, Header] = field(default_factory=dict)
 
 
@@ -89,12 +94,12 @@ class ForkChoice(Checker):
 
     def __init__(self) -> None:
         self.forks: set[int] = set()
-        self._held: dict[int, _Held] = {}
+        self._held: dict[int, _Held] = {}  # by place
         # The blocks of all replicas, and the total work of each branch.
         self._headers: dict[bytes, Header] = {}
         self._children: dict[bytes, list[Header]] = {}
         self._work: dict[bytes, int] = {}
-        self._heights: dict[int, bytes] = {}
+        self._heights: dict[int, bytes] = {}  # height -> hash of the first block seen there
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -104,16 +109,18 @@ class ForkChoice(Checker):
             held = self._restart(replica)
         if (header := _header_in(event)) is not None:
             self._take(replica, held, [header])
-        elif isinstance(event, TimerFired) and event.name == RECHECK:  # blocks that came too early
+        elif isinstance(event, TimerFired) and event.name == RECHECK:  # the engine retries future-dated blocks
             parents = [parent for parent in held.waiting if parent in held.hashes]
             self._take(replica, held, [header for parent in parents for header in held.waiting.pop(parent).values()])
-        head = adopted(effects)
+        head = adopted(effects)  # the new head's hash; empty if there is none
         if head and head != held.head.hash:
             self._move(replica, held, head)
+        # `whole_parts` turns the rates into integers with the same ratio.
         if not self.sampled:
             self.sample(replica)
 
     def _restart(self, replica: Replica) -> _Held:
+        """Begin the replica's record anew, with the blocks that it has on disk."""
         chain = replica.chain
         self._headers[chain.genesis.hash], self._work[chain.genesis.hash] = chain.genesis, 0
         held = self._held[replica.place] = _Held(chain.head, {chain.genesis.hash})
@@ -123,19 +130,22 @@ class ForkChoice(Checker):
         return held
 
     def _take(self, replica: Replica, held: _Held, queue: list[Header]) -> None:
-        """Record those headers that the chain has, with stored ancestors and with descendants that waited."""
+        """Record the headers in `queue` that the replica's chain has stored, and let the others wait.
+
+        A recorded header brings in its stored ancestors, and appends its waiting children to `queue`.
+        """
         for header in queue:
-            step = replica.chain.header(header.hash)
-            if step is None:
+            ancestor = replica.chain.header(header.hash)
+            if ancestor is None:
                 held.waiting.setdefault(header.parent_hash, {})[header.hash] = header
                 continue
             branch: list[Header] = []
-            while step is not None and step.hash not in held.hashes:
-                branch.append(step)
-                step = None if step.parent_hash in held.hashes else replica.chain.header(step.parent_hash)
+            while ancestor is not None and ancestor.hash not in held.hashes:
+                branch.append(ancestor)
+                ancestor = None if ancestor.parent_hash in held.hashes else replica.chain.header(ancestor.parent_hash)
             if branch and branch[-1].parent_hash in held.hashes:
-                for one in reversed(branch):
-                    self._add(held, one)
+                for accepted in reversed(branch):
+                    self._add(held, accepted)
             queue += held.waiting.pop(header.hash, {}).values()
 
     def _add(self, held: _Held, header: Header) -> None:
@@ -159,6 +169,7 @@ class ForkChoice(Checker):
             raise Violation("fork-choice", detail, replica.number)
 
     def _may_move(self, replica: Replica, left: int, joined: int) -> bool:
+        """Return whether the head may move from a branch with the work `left` to one with the work `joined`."""
         return joined > left or replica.world.parameters["fork_choice"] == "ghost"
 
     def sample(self, replica: Replica) -> None:
@@ -171,6 +182,7 @@ class ForkChoice(Checker):
         if head.hash not in held.hashes:
             raise Violation("fork-choice", f"{replica.name} has a head that it never received", replica.number)
         if replica.world.parameters["fork_choice"] == "ghost":
+            # Subtree weights have changed only above the common ancestor of the head and the new blocks.
             root = reduce(self._meet, (one for one in fresh.values() if one.parent_hash not in fresh), head)
             self._check_subtrees(replica, held, max(root, final, key=_NUMBER))
         else:
@@ -179,10 +191,14 @@ class ForkChoice(Checker):
     def _check_work(self, replica: Replica, fresh: Iterable[Header]) -> None:
         head, final = replica.chain.head, replica.chain.finalized
         for header in fresh:
-            here, there = self._work[head.hash], self._work[header.hash]
-            # A node evicts side blocks beyond a limit.
-            if there > here and self._meet(final, header) == final and replica.chain.header(header.hash) is not None:
-                detail = f"{replica.name} follows {here:,} hashes of work, and has seen {there:,}"
+            head_work, rival_work = self._work[head.hash], self._work[header.hash]
+            # A heavier block counts only if it descends from the final block, and the node has not evicted it.
+            if (
+                rival_work > head_work
+                and self._meet(final, header) == final
+                and replica.chain.header(header.hash) is not None
+            ):
+                detail = f"{replica.name} follows {head_work:,} hashes of work, and has seen {rival_work:,}"
                 raise Violation("fork-choice", detail, replica.number)
 
     def _meet(self, first: Header, second: Header) -> Header:
@@ -195,21 +211,21 @@ class ForkChoice(Checker):
 
     def _check_subtrees(self, replica: Replica, held: _Held, root: Header) -> None:
         """Check the ghost rule on the path from `root` to the head."""
-        tree, step = [root], replica.chain.head
+        tree, on_path = [root], replica.chain.head
         for header in tree:
             tree += [child for child in self._children.get(header.hash, ()) if child.hash in held.hashes]
         weights: Counter[bytes] = Counter()
         for header in reversed(tree):
             weights[header.hash] += header.difficulty
             weights[header.parent_hash] += weights[header.hash]
-        if weights[step.hash] > step.difficulty:
+        if weights[on_path.hash] > on_path.difficulty:
             raise Violation("fork-choice", f"{replica.name} stops at a block that has children", replica.number)
-        while step.number > root.number:
-            own, best = weights[step.hash], max(weights[rival.hash] for rival in self._children[step.parent_hash])
+        while on_path.number > root.number:
+            own, best = weights[on_path.hash], max(weights[rival.hash] for rival in self._children[on_path.parent_hash])
             if own < best:
                 detail = f"{replica.name} entered a subtree of {own:,} beside one of {best:,}"
                 raise Violation("fork-choice", detail, replica.number)
-            step = self._headers[step.parent_hash]
+            on_path = self._headers[on_path.parent_hash]
 
 
 def _newly_adopted(replica: Replica, effects: tuple[Effect, ...], known: set[bytes]) -> Iterator[Header]:
@@ -228,21 +244,21 @@ def _newly_adopted(replica: Replica, effects: tuple[Effect, ...], known: set[byt
 
 def _ancestors(replica: Replica, header: Header, count: int) -> list[Header]:
     """Return the last `count` ancestors of a block, or all if it has fewer; oldest first."""
-    line: list[Header] = []
-    while header.number and len(line) < count and (parent := replica.chain.header(header.parent_hash)) is not None:
-        line.append(header := parent)
-    return line[::-1]
+    ancestors: list[Header] = []
+    while header.number and len(ancestors) < count and (parent := replica.chain.header(header.parent_hash)) is not None:
+        ancestors.append(header := parent)
+    return ancestors[::-1]
 
 
 @dataclass
 class _Clock:
-    """What one running instance's clock allows."""
+    """Facts since a replica's start that can justify a block whose timestamp is too far ahead."""
 
     # The blocks that it had stored at its start.
     stored: set[bytes] = field(default_factory=set)
-    # The time (ns) of the event that first delivered each block from its future.
+    # For each block that arrived with a timestamp beyond the future limit: the time (ns) of its first arrival.
     arrivals: dict[bytes, int] = field(default_factory=dict)
-    # The most (ns) by which its wall clock was behind the time of events, after it was set back.
+    # The most (ns) by which its wall clock, which can be set back, was behind the monotonic time of events.
     lag: int = 0
 
 
@@ -255,7 +271,7 @@ class Timestamps(Checker):
     shared = True
 
     def __init__(self) -> None:
-        self._after_median: set[bytes] = set()
+        self._after_median: set[bytes] = set()  # hashes of the blocks that have passed the check of the median
         # By place: the blocks that it has adopted, and its clock since its last start.
         self._known: defaultdict[int, set[bytes]] = defaultdict(set)
         self._clocks: defaultdict[int, _Clock] = defaultdict(_Clock)
@@ -263,10 +279,13 @@ class Timestamps(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started):
             self._clocks[replica.place] = _Clock({one.hash for one in (replica.chain.head, *_stored_sides(replica))})
-        clock, came = self._clocks[replica.place], _header_in(event)
+        clock, delivered = self._clocks[replica.place], _header_in(event)
         clock.lag = max(clock.lag, event.now - time_of_day(replica.chain, event.now))
-        if came is not None and came.timestamp > event.now // SECOND + replica.world.parameters["future_limit_s"]:
-            clock.arrivals.setdefault(came.hash, event.now)
+        if (
+            delivered is not None
+            and delivered.timestamp > event.now // SECOND + replica.world.parameters["future_limit_s"]
+        ):
+            clock.arrivals.setdefault(delivered.hash, event.now)
         if effects:
             for header in _newly_adopted(replica, effects, self._known[replica.place]):
                 self._check(replica, clock, event.now, header)
@@ -277,15 +296,17 @@ class Timestamps(Checker):
         is_early = header.timestamp > latest and header.hash not in clock.stored
         if not is_early and header.hash in self._after_median:
             return
-        line = _ancestors(replica, header, 2 * MEDIAN_OF if is_early else MEDIAN_OF)
-        median = median_time(line)
+        # `latest_witness` also needs the median time of each of the last eleven blocks.
+        ancestors = _ancestors(replica, header, 2 * MEDIAN_OF if is_early else MEDIAN_OF)
+        median = median_time(ancestors)
         if header.timestamp <= median:
             detail = f"block {header.number} at {header.timestamp}, the median before it is {median}"
             raise Violation("timestamps", detail, replica.number)
         self._after_median.add(header.hash)
         if is_early:
-            # NAK-33 applies if the wall clock was behind the witness at some time since the block arrived.
-            witness, earliest = latest_witness(line), clock.arrivals.get(header.hash, now) - clock.lag
+            # NAK-33: if a recent ancestor's timestamp (the witness) was itself too far ahead, the limit counts from it.
+            # The engine may have checked at any time since the block arrived, so take the earliest clock reading.
+            witness, earliest = latest_witness(ancestors), clock.arrivals.get(header.hash, now) - clock.lag
             if witness > earliest // SECOND + limit:
                 latest = max(latest, witness + limit)
             if header.timestamp > max(latest, median + 1):
@@ -303,7 +324,7 @@ class Difficulty(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for header in _newly_adopted(replica, effects, self._known) if effects else ():
-            if not replica.world.seal.holds(header, 0):
+            if not replica.world.seal.holds(header, 0):  # a simulated seal ignores the target, here 0
                 raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
             wanted = usual_difficulty(replica, header)
             if header.difficulty != wanted:
@@ -341,21 +362,24 @@ class Finality(Checker):
                 self._check(replica, before, final.number, head, time_of_day(replica.chain, event.now) // SECOND)
 
     def _check(self, replica: Replica, before: int, final: int, head: Header, now: int) -> None:
+        """Check that the final height may rise from `before` to `final` at the time `now` (seconds)."""
         given, what = _given(replica), f"{replica.name} finalised block {final} below {head.number}"
         if not 0 < given.finality_depth <= head.number - final:
             raise Violation("rules", f"{what}; finality_depth is {given.finality_depth}", replica.number)
-        patience = max(PACE_OF, DAY_S // given.block_interval_s)
-        free = max(before, EXEMPT, head.number - patience)
-        if final <= free:
+        exempt_depth = max(PACE_OF, DAY_S // given.block_interval_s)  # NAK-37
+        exempt_height = max(before, EXEMPT, head.number - exempt_depth)
+        if final <= exempt_height:
             return
-        line = [*_ancestors(replica, head, head.number - free), head]
-        recent = line[-PACE_OF - 1 :]
+        branch = [*_ancestors(replica, head, head.number - exempt_height), head]
+        # NAK-35: the latest blocks need three quarters of the usual pace.
+        recent = branch[-PACE_OF - 1 :]
         work, seconds = sum(one.difficulty for one in recent[1:]), max(now, head.timestamp) - recent[0].timestamp
-        if 4 * work < 3 * seconds * self._reference(replica, line[0])[1]:
+        if 4 * work < 3 * seconds * self._reference(replica, branch[0])[1]:
             detail = f"{what}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
             raise Violation("rules", detail, replica.number)
-        work = sum(one.difficulty for one in line[1:])
-        for parent, header in pairwise(line[: final - free + 1] if given.mine_empty else ()):
+        # NAK-36: the branch needs half of the usual pace since the parent of each newly final block.
+        work = sum(one.difficulty for one in branch[1:])
+        for parent, header in pairwise(branch[: final - exempt_height + 1] if given.mine_empty else ()):
             began, usual = self._reference(replica, parent)
             if 2 * work < (now - began) * usual:
                 blocks = head.number - parent.number
@@ -370,17 +394,19 @@ class Finality(Checker):
             line = [*_ancestors(replica, header, count + MEDIAN_OF - 1), header]
             times = [median_time(line[first : first + MEDIAN_OF]) for first in range(count + 1)]
             steps = [later - earlier for earlier, later in pairwise(times)]
+            # Cap each step at four times the 90th percentile, so that a pause in mining hardly lowers the pace.
             limit = 4 * sorted(steps)[9 * count // 10] if _given(replica).mine_empty else max(steps)
             seconds = max(1, sum(min(step, limit) for step in steps))
             self._references[header.hash] = times[-1], Fraction(sum(one.difficulty for one in line[-count:]), seconds)
         return self._references[header.hash]
 
 
+# The checkers that also run on whole nodes, by the names under which they report.
 ON_NODES = OnNodes({"fork-choice": ForkChoice, "timestamps": Timestamps, "difficulty": Difficulty})
 
 
 def median_time(headers: Sequence[Header]) -> int:
-    """Return the median time of the last of `headers`, which are oldest first (NAK-16)."""
+    """Return the median timestamp of the last eleven of `headers`, which are oldest first (NAK-16)."""
     times = sorted(header.timestamp for header in headers[-MEDIAN_OF:])
     return times[len(times) // 2]
 
@@ -391,8 +417,8 @@ def latest_witness(headers: Sequence[Header]) -> int:
     `headers` are oldest first, and begin with genesis or suffice for these blocks' medians.
     """
     last = range(max(0, len(headers) - MEDIAN_OF), len(headers))
-    free = [place for place in last if not place or headers[place].timestamp > median_time(headers[:place]) + 1]
-    return max((headers[place].timestamp for place in free), default=0)
+    witnesses = [index for index in last if not index or headers[index].timestamp > median_time(headers[:index]) + 1]
+    return max((headers[index].timestamp for index in witnesses), default=0)
 
 
 def true_difficulty(given: Any, genesis: Header, line: Sequence[Header]) -> int:
@@ -406,6 +432,7 @@ def true_difficulty(given: Any, genesis: Header, line: Sequence[Header]) -> int:
     adjusted = _ema(given, line) if given.difficulty_rule.endswith("ema") else _asert(given, genesis, parent)
     if not given.difficulty_rule.startswith("rising"):
         return adjusted
+    # NAK-14: a lower bound that grows with the cube root of the height. A hex digit is 4 bits.
     steps = 0
     while (steps + 1) ** 3 <= parent.number + 1:
         steps += 1
@@ -417,13 +444,17 @@ def _ema(given: Any, line: Sequence[Header]) -> int:
     parent, interval = line[-1], given.block_interval_s
     if parent.number <= 1:
         return int(given.initial_difficulty)
+    # NAK-51: the parent advances time by the step of the median, plus the change in the timestamp's lead over the
+    # median. Both are capped, so that a long pause counts only in part.
     pause = max(given.half_life_s // 4, 5 * interval)
     medians = [median_time(line[:-1]), median_time(line)]
-    leads = [min(line[place].timestamp - medians[place], 5 * interval + pause) for place in (-2, -1)]
+    leads = [min(line[index].timestamp - medians[index], 5 * interval + pause) for index in (-2, -1)]
     advance = min(medians[1] - medians[0], interval + pause) + leads[1] - leads[0]
+    # NAK-52: `doublings` and `factor` are fixed-point numbers with 64 binary places.
     doublings = (Fraction(interval - advance, given.half_life_s) * 2**64).__floor__()
     power = _EXACT.power(Decimal(2), _EXACT.divide(Decimal(doublings % 2**64), Decimal(2**64)))
     factor = Fraction(int(_EXACT.multiply(power, Decimal(2**64)))) * Fraction(2) ** max(-512, min(512, doublings >> 64))
+    # A fraction that varies with the height is added before rounding down, so that rounding errors cancel out.
     rounding = parent.number * 0x9E3779B97F4A7C15 % 2**64
     wanted = ((parent.difficulty * factor).__floor__() + rounding) >> 64
     least = given.minimum_difficulty or max(1, given.initial_difficulty // 1_024)
@@ -438,6 +469,7 @@ def _asert(given: Any, genesis: Header, parent: Header) -> int:
     exponent = abs(behind) * 65_536 // given.half_life_s
     exponent = exponent if behind >= 0 else -exponent
     shifts, rest = divmod(exponent, 65_536)
+    # The specification's cubic approximation of 2**x for the exponent's fractional part, with 16 binary places.
     factor = 65_536 + (195_766_423_245_049 * rest + 971_821_376 * rest**2 + 5_127 * rest**3 + 2**47) // 2**48
     if shifts > 512:
         target = 2**256 // easiest - 1

@@ -1,4 +1,8 @@
-"""Plan of a Byzantine miner that withholds its work, chooses its timestamps, and releases it later."""
+"""Plan of a Byzantine miner that withholds its work, chooses its timestamps, and releases it later.
+
+A *plan* is a stateful attack in a simulation (`lab.hunt.engines.plans`). Proofs of work (*seals*) cost nothing there,
+so this one keeps an account: it may seal only as much work as its unmodified engine has found.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -13,16 +17,16 @@ from raclette.protocols.nakamoto.medians import median_time_past
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.sim.harness.replica import Replica
 
-# Blocks found between two releases.
+# Choices for the number of blocks that the engine finds between two releases.
 STOCKS = (1, 1, 3, 10, 25)
-# Timestamps: the least that is valid; an interval after the parent's; the time of release; the most that is valid then.
+# Ways to date a block: as early as is valid; one interval after its parent; at its release; as late as is valid then.
 EARLIEST, STEADY, RELEASED, LATEST = DATINGS = ("earliest", "steady", "released", "latest")
 
 
 class Stockpile:
-    """Plan that spends the work of the blocks that its engine finds on a branch of its own, so it has no more power.
+    """Plan that withholds its engine's blocks, and spends their work on a branch of its own.
 
-    The blocks of a release arrive at once, or one in each block interval.
+    The blocks of a release arrive at once, or one in each block interval (`_is_paced`).
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -35,10 +39,12 @@ class Stockpile:
         self._count = self._work = 0
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
+        """Return what each receiver gets in place of the engine's message; an empty mapping leaves it unchanged."""
         if not isinstance(message, BlockAnnouncement):
             return {}
         header, chain = message.header, self._replica.chain
-        # After a release it follows the other miners again, if it hears them. A restart loses its branch.
+        # Start a new branch if the engine has moved to another miner's block after a release, or if a restart has lost
+        # the old branch.
         is_overtaken = not self._count and header.parent_hash != self._found
         if self._tip is None or is_overtaken or chain.header(self._tip.hash) is None:
             self._tip, self._count, self._work = chain.header(header.parent_hash), 0, 0
@@ -48,20 +54,22 @@ class Stockpile:
 
     def _release(self) -> list[PlannedMessage]:
         """Build as many blocks as the unspent work pays for."""
-        replica, chain, given = self._replica, self._replica.chain, self._replica.engine._parameters
-        out: list[PlannedMessage] = []
+        replica, chain, parameters = self._replica, self._replica.chain, self._replica.engine._parameters
+        messages: list[PlannedMessage] = []
+        # `_rule.after` returns the difficulty that a child of the tip must have.
         while self._tip and (difficulty := replica.engine._rule.after(self._tip, chain.header)) <= self._work:
-            delay_s = len(out) * given.block_interval_s * self._is_paced
+            delay_s = len(messages) * parameters.block_interval_s * self._is_paced
             released = replica.clock // SECOND + delay_s
-            latest, steady = released + given.future_limit_s, self._tip.timestamp + given.block_interval_s
+            latest, steady = released + parameters.future_limit_s, self._tip.timestamp + parameters.block_interval_s
             wanted = {EARLIEST: 0, STEADY: min(steady, latest), RELEASED: released, LATEST: latest}[self._dating]
             time = max(wanted, median_time_past(self._tip, chain.header) + 1)
+            # The draft has timestamp, beneficiary, difficulty and extra data.
             built = chain.build(self._tip, Draft(time, replica.node_id[:20], difficulty, b"stock"))
             block = Block(replica.world.seal.seal(built.header), built.transactions)
-            chain.check(block)
-            out.append(PlannedMessage(BlockAnnouncement(block.header, block), 1_000 * delay_s))
+            chain.check(block)  # also stores the block, so that the next one can build on it
+            messages.append(PlannedMessage(BlockAnnouncement(block.header, block), 1_000 * delay_s))
             self._tip, self._work = block.header, self._work - difficulty
-        return out
+        return messages
 
 
 __all__ = ["Stockpile"]
