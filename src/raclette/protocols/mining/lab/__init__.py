@@ -1,1 +1,4 @@
-"""What simulator and hunt need for every mining rule: the parts of `nakamoto`, adapted to rules and references."""
+"""Test tools for all *mining rules*, the variants of `nakamoto` (spec/mining.md). A node never imports them.
+
+They adapt the adversary and checkers of `nakamoto` to a rule's own decisions, and to blocks that reference stale ones.
+"""

@@ -1,4 +1,8 @@
-"""Hunt adapter for mining rules."""
+"""Adapter that gives the hunt (randomised testing with faults) the parameters and checkers for mining rules.
+
+A *mining rule* is a variant of `nakamoto`, the proof-of-work protocol (spec/mining.md). It compares branches itself, so
+the fork choice `ghost` is not available. `sim.harness.adapter` documents the hooks.
+"""
 
 from typing import Any
 
@@ -17,6 +21,7 @@ class MiningRule(Nakamoto):
     """The adapter of `nakamoto`, without `ghost`."""
 
     adversary = RuleAdversary
+    # Unusual values of parameters that the hunt tries.
     odd_values = {**ODD_VALUES, "fork_choice": ("heaviest",)}  # noqa: RUF012  # never changed
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
@@ -29,4 +34,5 @@ class MiningRule(Nakamoto):
         return [FinalityKept(), Timestamps(), Headers(), ForkChoice(), Finality()]
 
 
+# The hunt looks this name up.
 ADAPTER = MiningRule

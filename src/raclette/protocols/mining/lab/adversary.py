@@ -1,4 +1,10 @@
-"""Byzantine behaviours of a miner under a mining rule: those of `nakamoto`, and invalid references."""
+"""Byzantine behaviours of a miner under a mining rule: those of `nakamoto`, and invalid references.
+
+A *mining rule* is a variant of proof of work whose blocks may *reference* stale blocks, like Ethereum's uncles. A
+header's extra data then holds the miner's tag and the referenced headers. The *seal* (proof of work, free in this
+simulation) covers the header's *sealed form*, which has their hash instead. A *lie* is a named way to falsify the
+announcement of an own block.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -11,12 +17,14 @@ from raclette.protocols.mining.stale_headers import extra_data, sealed_form
 from raclette.protocols.nakamoto.lab.adversary import NakamotoAdversary
 from raclette.protocols.nakamoto.lab.backbone import miner_tag
 
+# Lies that break MIN-7 or MIN-8 of spec/mining.md: a reference to an ancestor, one without work, and the same twice.
 _FALSE_REFERENCES = ("own-parent", "unsealed-reference", "double-reference")
 
 
 class RuleAdversary(NakamotoAdversary):
     """Adversary of a miner whose blocks may have references."""
 
+    # Each lie with the kinds of messages that it can replace, and the lies that need a free seal.
     LIES = NakamotoAdversary.LIES | dict.fromkeys(_FALSE_REFERENCES, ("block",))
     SEALING = (*NakamotoAdversary.SEALING, *_FALSE_REFERENCES)
 
@@ -30,6 +38,7 @@ class RuleAdversary(NakamotoAdversary):
             return super().lies(name, message)
         if parent is None:
             return [message]
+        # A sibling of the parent serves as the stale block.
         rival = self._sealed(Block(replace(parent, extra_data=b"rival"))).header
         references = {
             "own-parent": [sealed_form(parent)],

@@ -1,4 +1,9 @@
-"""Invariants of engines under a mining rule, from spec/mining.md. They call the rule, but no code of the kit."""
+"""Invariants of simulated engines under a *mining rule*, a variant of proof of work (MIN-n in spec/mining.md).
+
+They call the rule's own functions, but recompute what the engine does around them. A block may *reference* stale
+blocks, whose headers are then in its extra data. Its *seal* (proof of work) covers its *sealed form*, which has their
+hash instead. A `PlainBlock` is a block as a rule sees it.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -13,29 +18,32 @@ from raclette.protocols.nakamoto.lab import invariants as nakamoto
 from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
+# MIN-5, in bytes: the miner's tag at the start of the extra data, and the most extra data without references.
 TAG, PLAIN_EXTRA = 8, 32
 
 
 def _is_by_work(replica: Replica) -> bool:
-    """Return whether the replica's rule compares branches by their work."""
-    kind = type(replica.engine.rule)
-    return kind.compare is Rule.compare and kind.weight is Rule.weight
+    """Return whether the replica's rule keeps the default comparison of branches, which is by their work."""
+    rule_class = type(replica.engine.rule)
+    return rule_class.compare is Rule.compare and rule_class.weight is Rule.weight
 
 
 class ForkChoice(nakamoto.ForkChoice):
     """Invariant: a replica follows a block that extends its head, and the most work unless its rule says otherwise."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        """Replace a sealed form by the header that the replica published for it."""
+        """Check an event. One that reports a mined block has only its sealed form, so use the published header."""
         if isinstance(event, Sealed):
             published = (getattr(effect.message, "header", None) for effect in effects if isinstance(effect, Publish))
             event = Sealed(event.now, next(published, None) or event.header)
         super().after(replica, event, effects)
 
     def _may_move(self, replica: Replica, left: int, joined: int) -> bool:
+        """Compare the work of the old and the new branch. Unlike `nakamoto`, a rule may switch in a tie (MIN-12)."""
         return joined >= left or not _is_by_work(replica)
 
     def _check_work(self, replica: Replica, fresh: Iterable[Header]) -> None:
+        """Compare the head with the new blocks; if the rule has its own fork choice, only with the head's children."""
         head = replica.chain.head.hash
         super()._check_work(replica, [one for one in fresh if _is_by_work(replica) or one.parent_hash == head])
 
@@ -43,19 +51,19 @@ class ForkChoice(nakamoto.ForkChoice):
 class Headers(Checker):
     """Invariant: an adopted block is sealed, has the rule's difficulty, and references only what it may."""
 
-    shared = True
+    shared = True  # one object watches all nodes of a run
 
     def __init__(self) -> None:
-        # By the header's hash.
+        # The blocks already checked, by the hash of the full header.
         self._blocks: dict[bytes, PlainBlock] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         header = replica.chain.header(adopted(effects)) if effects and replica.honest else None
-        line: list[Header] = []
+        unchecked: list[Header] = []
         while header is not None and header.hash not in self._blocks:
-            line.append(header)
+            unchecked.append(header)
             header = replica.chain.header(header.parent_hash) if header.number else None
-        for header in reversed(line):
+        for header in reversed(unchecked):
             parent = self._blocks.get(header.parent_hash)
             stale = () if parent is None else self._check(replica, header, parent)
             self._blocks[header.hash] = _block(_sealed(header), parent, stale)
@@ -65,36 +73,45 @@ class Headers(Checker):
         rule, what = replica.engine.rule, f"block {header.number}"
         tail = header.extra_data[TAG:]
         items = rlp.decode_list(tail) if len(header.extra_data) > PLAIN_EXTRA else []
-        sealed = [Header.decode(rlp.as_bytes(item)) for item in items]
-        if not all(replica.world.seal.holds(one, 0) for one in (_sealed(header), *sealed)):
+        references = [Header.decode(rlp.as_bytes(item)) for item in items]
+        # A simulated seal ignores the target, here 0.
+        if not all(replica.world.seal.holds(other, 0) for other in (_sealed(header), *references)):
             raise Violation("proof-of-work", f"{what} or a block that it references is not sealed", replica.number)
+        # MIN-4: the rule adjusts the difficulty that `nakamoto` would require.
         wanted = rule.difficulty(parent, nakamoto.usual_difficulty(replica, header))
         if header.difficulty != min(max(wanted, rule.parameters.least_difficulty), nakamoto.HARDEST):
             raise Violation("difficulty", f"{what}: difficulty {header.difficulty}, expected {wanted}", replica.number)
-        chain = [parent]
-        while len(chain) <= rule.reference_depth and isinstance(below := chain[-1].parent, PlainBlock):
-            chain.append(below)
-        used = {one.hash for block in chain for one in (block, *block.references)}
+        ancestors = [parent]
+        while len(ancestors) <= rule.reference_depth and isinstance(below := ancestors[-1].parent, PlainBlock):
+            ancestors.append(below)
+        # MIN-7: a block may reference neither an ancestor nor a block that is referenced already.
+        used = {other.hash for block in ancestors for other in (block, *block.references)}
         stale = []
-        for one in sealed:
-            fork = self._blocks.get(one.parent_hash)
-            stale.append(_block(one, fork if fork in chain else None, ()))
-            is_near = 0 < header.number - one.number <= rule.reference_depth and len(sealed) <= rule.references_max
-            if one.hash in used or not is_near or not rule.may_reference(parent, stale[-1]):
-                raise Violation("rules", f"{what} may not reference this block {one.number}", replica.number)
-            used.add(one.hash)
+        for other in references:
+            fork = self._blocks.get(other.parent_hash)
+            # The rule sees a referenced block's parent only if that is one of these ancestors.
+            stale.append(_block(other, fork if fork in ancestors else None, stale=()))
+            is_near = (
+                0 < header.number - other.number <= rule.reference_depth and len(references) <= rule.references_max
+            )
+            if other.hash in used or not is_near or not rule.may_reference(parent, stale[-1]):
+                raise Violation("rules", f"{what} may not reference this block {other.number}", replica.number)
+            used.add(other.hash)
         return tuple(stale)
 
 
 def _sealed(header: Header) -> Header:
+    """Return the header's sealed form (MIN-6)."""
     data = header.extra_data
     return replace(header, extra_data=data[:TAG] + sha256(data[TAG:]).digest()) if len(data) > PLAIN_EXTRA else header
 
 
 def _block(sealed: Header, parent: PlainBlock | None, stale: tuple[PlainBlock, ...]) -> PlainBlock:
+    """Return the rule's view of a block with the references `stale`, and None for its time of arrival (MIN-2)."""
     return PlainBlock(
         sealed.number, parent, sealed.beneficiary, stale, None, sealed.difficulty, sealed.timestamp, sealed.hash
     )
 
 
+# The checkers that also run in simulations of full nodes, by the names under which they report.
 ON_NODES = OnNodes({"fork-choice": ForkChoice, "timestamps": nakamoto.Timestamps, "difficulty": Headers})
