@@ -1,8 +1,10 @@
-"""Engine exam: detection of equivocation does not depend on message order.
+"""Engine exam (conformance test): detection of equivocation does not depend on message order.
 
-A node's messages are altered (see `relabelling`) and signed again. Another node, which has the first blocks, receives
-each forgery before or after genuine messages of that author. If it produces evidence in one order, it must in the other
-too, and any node must be able to verify the evidence.
+In a recorded run (*world*), the messages of replica 1 are altered and signed again with its key. A new engine of
+replica 3, which has the first blocks, receives each such *forgery* before or after genuine messages of that author. If
+it produces evidence in one order, it must in the other too, and any node must be able to verify the evidence.
+
+A *donor* is a genuine message from which a forgery takes one field. A *claim* is a signature with its author.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,7 +19,8 @@ from raclette.exams.engine.world import FAULTS_START, ExamWorld, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, PeerFault
 
-# Blocks above its head that the receiver knows: votes for unknown blocks may be deferred.
+# The receiver is given the blocks up to this many heights above its head, since an engine may defer votes for blocks
+# that it does not know.
 KNOWN = 2
 UNKNOWN_BLOCK = bytes(range(32))
 
@@ -34,59 +37,70 @@ class _ForgeryReplay:
     def __init__(self, world: ExamWorld) -> None:
         self.world = world
         self.author, self.engine = world[1].node_id, world[1].engine
+        # The receiver's stored state when the faults began. Each replay starts on a copy of its chain.
         self.receiver = snapshot_before(world[3], FAULTS_START)
-        shown = {message.header.hash: message.block for _, message in world.sent if carries_block(message)}
-        self.blocks = [block for block in shown.values() if block is not None]
+        proposed = {message.header.hash: message.block for _, message in world.sent if carries_block(message)}
+        self.blocks = [block for block in proposed.values() if block is not None]
 
     def check(self) -> None:
         """Test each forgery with messages of its kind and with its donor message. Raises InvariantBroken."""
-        said = snapshot_before(self.world[1], self.world.now + 1).said
-        first = {message.kind: message for _, message in reversed(said) if self._is_own(message)}
-        genuine = self._samples(said)
+        # (time, message) of everything that the author sent during the run.
+        sent = snapshot_before(self.world[1], self.world.now + 1).said
+        first_by_kind = {message.kind: message for _, message in reversed(sent) if self._is_own(message)}
+        genuine = self._samples(sent)
         for origin in genuine:
-            alike = [original for original in genuine if original.kind == origin.kind]
-            forgeries = {self.engine.encode(forgery): (forgery, list(alike)) for forgery in self._forgeries(origin)}
-            # For messages that contain proofs, `signatures` exchanges whole proofs.
-            is_short = {claim.author for claim in origin.claims()} == {self.author}
-            for donor in (*genuine, *first.values()) if is_short else ():
+            same_kind = [original for original in genuine if original.kind == origin.kind]
+            # By encoding: each forgery, and the genuine messages with which it is delivered.
+            forgeries = {self.engine.encode(forgery): (forgery, list(same_kind)) for forgery in self._forgeries(origin)}
+            # A message that contains other nodes' signatures gets no donors: the module `signatures` exchanges its
+            # proofs.
+            has_one_signer = {claim.author for claim in origin.claims()} == {self.author}
+            for donor in (*genuine, *first_by_kind.values()) if has_one_signer else ():
                 for forgery in self._mixtures(origin, donor):
-                    _, beside = forgeries.setdefault(self.engine.encode(forgery), (forgery, list(alike)))
-                    if not any(donor is one for one in beside):
-                        beside.append(donor)
-            for forgery, beside in forgeries.values():
-                self._compare(forgery, beside)
+                    _, partners = forgeries.setdefault(self.engine.encode(forgery), (forgery, list(same_kind)))
+                    if not any(donor is partner for partner in partners):
+                        partners.append(donor)
+            for forgery, partners in forgeries.values():
+                self._compare(forgery, partners)
 
-    def _samples(self, said: Sequence[tuple[int, Message]]) -> list[Message]:
+    def _samples(self, sent: Sequence[tuple[int, Message]]) -> list[Message]:
         """Return the last message of each kind before FAULTS_START and the first after it, in order."""
-        own = [place for place, (_, message) in enumerate(said) if self._is_own(message)]
-        before = {said[place][1].kind: place for place in own if said[place][0] < FAULTS_START}
-        after = {said[place][1].kind: place for place in reversed(own) if said[place][0] >= FAULTS_START}
-        return [said[place][1] for place in sorted({*before.values(), *after.values()})]
+        own = [index for index, (_, message) in enumerate(sent) if self._is_own(message)]
+        before = {sent[index][1].kind: index for index in own if sent[index][0] < FAULTS_START}
+        after = {sent[index][1].kind: index for index in reversed(own) if sent[index][0] >= FAULTS_START}
+        return [sent[index][1] for index in sorted({*before.values(), *after.values()})]
 
     def _is_own(self, message: Message) -> bool:
+        """Return whether the message is the author's own, and no *closed* (undecoded) envelope of a nested engine."""
         authors = {claim.author for claim in message.claims()}
         return not is_closed(message) and (author_of(message) == self.author or authors == {self.author})
 
     def _forgeries(self, original: Message) -> Iterator[Message]:
-        """Yield forgeries that name another position, another block, a rival block or an unknown one."""
+        """Yield forgeries with another kind or number (view, height), or that name a rival block or an unknown one."""
         payload = self.engine.encode(original)
         named = {block.hash: block.number for block in self.blocks if block.hash in payload}
         heights = set(named.values())
         rivals = [block.hash for block in self.blocks if block.hash not in named and block.number in heights]
         for other in (*rivals[:1], UNKNOWN_BLOCK):
+            # `relabelled` changes one field at a time and signs again. It replaces a named block's hash by `other`.
             yield from relabelled(self.engine, self.world.signatures, self.author, original, [other, *named])
 
     def _mixtures(self, original: Message, donor: Message) -> Iterator[Message]:
         """Yield forgeries with one field, such as the round, taken from `donor`."""
         payload = self.engine.encode(original)
-        whole = items_of(payload)
-        for _ in exchange(whole, [items_of(self.engine.encode(donor))]):
-            forgery = signed_as(self.engine, self.world.signatures, self.author, payload[:1] + rlp.encode(whole))
+        items = items_of(payload)
+        # `exchange` changes one of the items in place for each iteration.
+        for _ in exchange(items, [items_of(self.engine.encode(donor))]):
+            forgery = signed_as(self.engine, self.world.signatures, self.author, payload[:1] + rlp.encode(items))
             if forgery is not None and not carries_block(forgery):
                 yield forgery
 
     def _compare(self, forgery: Message, genuine: Sequence[Message]) -> None:
-        """Compare both orders for all messages; on evidence, repeat for each alone, as one may mask another."""
+        """Fail if the forgery causes evidence only before, or only after, a genuine message.
+
+        Several genuine messages are first tried together. If that causes evidence, each is tried alone, since evidence
+        for one could hide that it is missing for another.
+        """
         after, before = self._convicts(*genuine, forgery), self._convicts(forgery, *genuine)
         if len(genuine) > 1:
             for original in genuine if after or before else ():
@@ -106,11 +120,11 @@ class _ForgeryReplay:
         for block in self.blocks:
             if 0 < block.number - chain.head.number <= KNOWN:
                 try:
-                    chain.check(block)
+                    chain.check(block)  # validates and stores the block, without adopting it
                 except PeerFault:
                     continue
-        engine = self.world.new_engine(self.world[3].node_id, chain, {})
-        is_over = False
+        engine = self.world.new_engine(self.world[3].node_id, chain, records={})
+        has_finalised = False
         events: list[Event] = [
             Started(FAULTS_START),
             *(Received(FAULTS_START, self.author, message) for message in messages),
@@ -120,8 +134,8 @@ class _ForgeryReplay:
                 if isinstance(effect, Accuse) and effect.evidence and effect.peer == self.author:
                     self._check_evidence(engine, effect)
                     return True
-                is_over = is_over or isinstance(effect, Finalize)
-        return None if is_over else False
+                has_finalised = has_finalised or isinstance(effect, Finalize)
+        return None if has_finalised else False
 
     def _check_evidence(self, engine: Engine, accusation: Accuse) -> None:
         if not isinstance(engine, VerifiesEvidence):

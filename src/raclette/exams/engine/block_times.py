@@ -8,6 +8,9 @@ A replica with a false clock proposes blocks. Those that honest replicas adopt m
 - with a limit, a block of an honest proposer is not held back by the false clock.
 
 Not tried: a vote for a block that a replica has fetched by its hash.
+
+A *world* is a simulated network of engines, and the *liar* its replica with the false clock. Clocks are in ns, block
+timestamps and `limit` in seconds. An engine with `needs_certificate` decides by quorum, not by the heaviest branch.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -28,12 +31,14 @@ from raclette.primitives.units import SECOND
 
 # Further than any protocol lets a block be ahead.
 LIMIT_S_MAX = 100_000
-# Rounding to seconds, and the least step from one block to the next.
+# Slack in comparisons of times: it covers rounding to seconds, and the minimum step from one block to the next.
 TOLERANCE_S = 2
+# Ancestors whose median timestamp is the lower bound for a block, as in Bitcoin.
 MEDIAN_SPAN = 11
 # A run ends after so many blocks or events.
 BLOCKS, EVENTS = 8, 700
-# A pause after which a time that stands still shows, and the blocks that may still have the time before it.
+# `_check_pause` lets PAUSE_MS pass, so that timestamps that stand still fall visibly behind the clock. The next
+# LATE_BLOCKS blocks may still have a time from before the pause.
 PAUSE_MS, LATE_BLOCKS = 2_000, 4
 
 
@@ -46,7 +51,7 @@ def limit_of(parameters: Mapping[str, Any]) -> int | None:
 
 
 class _FalseClock(RecordedReplica):
-    """A replica whose clock is `shows(replica)`, but never goes back."""
+    """A replica whose clock (ns) is `shows(replica)`, but never goes back: the inherited `_shown` is its last value."""
 
     shows: Callable[[RecordedReplica], int]
 
@@ -56,13 +61,14 @@ class _FalseClock(RecordedReplica):
         return self._shown
 
     def carry_out(self, effect: Effect) -> None:
-        # Where work elects the voters, the replica mines nothing, or it could win more than f seats.
+        # `Seal` starts mining. Where mining elects the voters, this replica must not mine: it could win more votes than
+        # the protocol tolerates for Byzantine nodes.
         if isinstance(effect, Seal) and self.engine.needs_certificate:
             return
         # Its messages arrive first, so that they are part of every quorum.
-        usual, self.world.delay = self.world.delay, (0, 0)
+        normal_delay, self.world.delay = self.world.delay, (0, 0)
         super().carry_out(effect)
-        self.world.delay = usual
+        self.world.delay = normal_delay
 
 
 class _Misdating(LightChain):
@@ -73,7 +79,8 @@ class _Misdating(LightChain):
         self.step = step
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        # A block of transactions that were ordered before is the same at all replicas, and not this one's proposal.
+        # If the draft fixes the transactions, consensus has already ordered them and all replicas build the same block.
+        # That is not this replica's proposal, so it keeps its timestamp.
         is_own = self.step and draft.transactions is None
         return super().build(parent, draft._replace(timestamp=parent.timestamp + self.step) if is_own else draft)
 
@@ -83,50 +90,57 @@ def check_false_clocks(
 ) -> None:
     """Run worlds in which the first proposer of the world `finished` has a false clock. Raises InvariantBroken.
 
-    With `bears_one`, the chain must also grow.
+    With `bears_one` (the protocol tolerates one faulty replica), the chain must also grow.
     """
-    first = finished[0].chain.canonical(1)
-    place = next((one.place for one in finished.instances if first is not None and _is_by(first, one)), 0)
-    ahead = LIMIT_S_MAX if limit is None else limit
-    # Each lie: the replica's clock, and the seconds from a parent to its blocks, if they do not follow that clock.
+    first_block = finished[0].chain.canonical(1)
+    index = next(
+        (replica.place for replica in finished.instances if first_block is not None and _is_by(first_block, replica)), 0
+    )
+    ahead_max_s = LIMIT_S_MAX if limit is None else limit
+    # By description: (the liar's clock, `step`). A non-zero step dates its blocks that many seconds after their
+    # parents, whatever its clock shows.
     lies: dict[str, tuple[Callable[[RecordedReplica], int], int]] = {
         "is far ahead": (lambda liar: liar.world.now + 2 * LIMIT_S_MAX * SECOND, 0),
         "is ahead of each parent": (
-            lambda liar: max(liar.world.now, liar.chain.head.timestamp * SECOND) + ahead * SECOND,
+            lambda liar: max(liar.world.now, liar.chain.head.timestamp * SECOND) + ahead_max_s * SECOND,
             0,
         ),
         "is behind": (lambda liar: liar.world.now - LIMIT_S_MAX * SECOND, -1),
-        "dates its blocks ahead": (lambda liar: liar.world.now, 2 * ahead + 20),
+        "dates its blocks ahead": (lambda liar: liar.world.now, 2 * ahead_max_s + 20),
     }
     for name, (shows, step) in lies.items():
         world = make()
-        liar = world.instances[place] = _FalseClock(world, place, place, world.ids[place])
+        liar = world.instances[index] = _FalseClock(world, place=index, number=index, node_id=world.ids[index])
         liar.shows = shows
-        liar.boot(world.chain_of(partial(_Misdating, step)), {})
-        world.liars.add(place)
+        liar.boot(world.chain_of(partial(_Misdating, step)), records={})
+        world.liars.add(index)
         world.start_now()
-        honest = world[place - 1]
+        honest = world[index - 1]
+        # A liar that is behind (step < 0) gets half of the blocks here, and the rest in `_check_pause`.
         world.run_actions(EVENTS, partial(_has_blocks, honest, BLOCKS // 2 if step < 0 else BLOCKS))
         if bears_one and not world.run_actions(RECOVERY_EVENTS, partial(_has_blocks, honest, 1)):
             fail(f"the chain has no block where one replica {name}")
         if step < 0:
             _check_pause(honest, liar, limit)
         for header, now in _adopted(honest):
-            if header.timestamp > now + ahead + TOLERANCE_S:
-                wrong = f"{header.timestamp - now} s ahead, at most {ahead}"
-                fail(f"block {header.number} is dated {wrong}, where one replica {name}")
+            if header.timestamp > now + ahead_max_s + TOLERANCE_S:
+                excess = f"{header.timestamp - now} s ahead, at most {ahead_max_s}"
+                fail(f"block {header.number} is dated {excess}, where one replica {name}")
             if header.timestamp < _earliest(honest, header, limit):
                 fail(f"block {header.number} is dated before its ancestors, where one replica {name}")
 
 
 def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit: int | None) -> None:
-    """Go on after a pause, and check that the blocks of honest proposers show it, if a limit ties time to the clock."""
+    """Let time pass without new transactions, then check that honest proposers date later blocks after that pause.
+
+    Without a `limit`, timestamps are not tied to the clock, and nothing is required.
+    """
     world, chain = honest.world, honest.chain
     world.run_for(PAUSE_MS)
-    first, resumed = chain.head.number + LATE_BLOCKS + 1, world.now // SECOND
-    world.run_actions(EVENTS, partial(_has_blocks, honest, first + BLOCKS // 2))
-    for header in filter(None, map(chain.canonical, range(first, chain.head.number + 1))):
-        if limit is not None and header.timestamp < resumed and not _is_by(header, liar):
+    first_checked, resumed_s = chain.head.number + LATE_BLOCKS + 1, world.now // SECOND
+    world.run_actions(EVENTS, partial(_has_blocks, honest, first_checked + BLOCKS // 2))
+    for header in filter(None, map(chain.canonical, range(first_checked, chain.head.number + 1))):
+        if limit is not None and header.timestamp < resumed_s and not _is_by(header, liar):
             fail(f"block {header.number} of an honest proposer is dated back, where one replica is behind")
 
 
@@ -138,6 +152,7 @@ def _has_blocks(replica: RecordedReplica, count: int) -> bool:
 
 
 def _is_by(header: Header, replica: RecordedReplica) -> bool:
+    """Return whether the replica proposed this block. Its reward address is the first 20 bytes of its node id."""
     return header.beneficiary == replica.node_id[:20] or header.extra_data.startswith(replica.node_id)
 
 
@@ -176,13 +191,17 @@ def check_old_headers(world: ExamWorld, limit: int | None) -> None:
         replace(head, timestamp=earliest - 1),
         replace(head, timestamp=first.timestamp, extra_data=first.extra_data),
     ):
+        # Redo the proof of work, so that the header is not refused for that. The answer "taken" means accepted.
         answer = answer_to(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
         if answer == "taken" and old.timestamp < earliest:
             fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is taken")
 
 
 def check_candidates(world: ExamWorld, refresh_ms: int) -> None:
-    """Check that a miner of a fresh world renews its candidate while it finds nothing. Raises InvariantBroken."""
+    """Check that a miner of a fresh world renews its candidate while it finds nothing. Raises InvariantBroken.
+
+    The *candidate* is the header that it mines. Its timestamp must be refreshed every `refresh_ms`.
+    """
     world.finds_nonces = False
     world.begin([b"pending"])
     world.run_for(2 * refresh_ms + 2 * TOLERANCE_S * 1_000)

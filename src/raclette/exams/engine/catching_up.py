@@ -7,6 +7,10 @@ Another engine is disconnected at first. Its first requests get no answer, and t
 certificates, newest first. It must keep retrying and catch up.
 
 Certificates must be invalid with any byte changed, and for any other block.
+
+A *world* is a simulated network of engines; `exam` is one that has run without faults and supplies the valid blocks. An
+engine with `needs_certificate` treats a block as final only with a quorum's signatures. `fail` raises InvariantBroken
+with the property that should have held.
 """
 
 from collections.abc import Iterator
@@ -23,9 +27,10 @@ from raclette.sim.harness.replica import Replica, feed
 
 # Blocks given to the new node, certificates mutated, and most bytes mutated in each.
 BLOCKS, CERTIFICATES, BYTES_MAX = 8, 2, 400
-# How long the late node is disconnected, and how many of its requests get no answer, then a false one.
+# The late node receives no messages for OFFLINE_NS. Its first UNANSWERED block requests are ignored, and the next FALSE
+# requests get a false answer.
 OFFLINE_NS, UNANSWERED, FALSE = 150 * MILLISECOND, 2, 1
-# Blocks that may be on their way when the exam ends.
+# The late node may end this many blocks behind, since they may still be in flight when the run stops.
 UNDER_WAY = 2
 
 
@@ -40,6 +45,7 @@ def check_catching_up(exam: ExamWorld) -> None:
 
 
 def _blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]]:
+    """Yield (block, certificate) for the heights 1 to `last`."""
     for number in range(1, last + 1):
         header = replica.chain.canonical(number)
         block = replica.chain.block(header.hash) if header is not None else None
@@ -52,6 +58,7 @@ def _blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]
 
 
 def _proves(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -> bool:
+    """Return whether the engine accepts the certificate, and all signatures that it extracts from it are valid."""
     try:
         return all(map(exam.signatures.holds, engine.check_certificate(block.header, certificate)))
     except InvalidCertificate:
@@ -66,10 +73,10 @@ def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     for block, certificate in blocks:
         if not _proves(exam, engine, block, certificate):
             fail(f"the certificate of block {block.number} proves it")
-    for place, (block, certificate) in enumerate(blocks[:CERTIFICATES]):
+    for index, (block, certificate) in enumerate(blocks[:CERTIFICATES]):
         for other, (_, foreign) in enumerate(blocks):
-            if other != place and _proves(exam, engine, block, foreign):
-                fail(f"a certificate proves its own block: that of block {other + 1} is no proof of block {place + 1}")
+            if other != index and _proves(exam, engine, block, foreign):
+                fail(f"a certificate proves its own block: that of block {other + 1} is no proof of block {index + 1}")
         for at in range(min(len(certificate), BYTES_MAX)):
             changed = certificate[:at] + bytes((certificate[at] ^ 1,)) + certificate[at + 1 :]
             if _proves(exam, engine, block, changed):
@@ -81,35 +88,38 @@ def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
 
 def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     chain = exam.new_chain()
-    engine = exam.new_engine(exam[3].node_id, chain, {})
+    engine = exam.new_engine(exam[3].node_id, chain, records={})
     now = max(exam.now, *(block.header.timestamp * SECOND for block, _ in blocks))
     peer = exam[0].node_id
 
-    def tell(block: Block, certificate: bytes) -> list[Effect]:
+    def deliver(block: Block, certificate: bytes) -> list[Effect]:
+        """Give the engine a block, update its chain, and return the effects that adopt or finalise a block."""
         effects = feed(engine, chain, BlockReceived(now, peer, block, certificate))
         return [effect for effect in effects if isinstance(effect, Adopt | Finalize)]
 
     feed(engine, chain, Started(now))
-    for place, (block, certificate) in enumerate(blocks):
-        # One that came before its parent may have been kept.
-        for what, false in _false(block, blocks[place - 1][0]) if chain.header(block.hash) is None else ():
-            if tell(false, certificate) or chain.header(block.hash) is not None:
+    for index, (block, certificate) in enumerate(blocks):
+        # Skip the false bodies if the engine already has this block: it may have kept it from the early delivery below.
+        for what, tampered in _false(block, blocks[index - 1][0]) if chain.header(block.hash) is None else ():
+            if deliver(tampered, certificate) or chain.header(block.hash) is not None:
                 fail(f"a block is taken with its own body only, not {what}")
-        if place % 2 and place + 1 < len(blocks) and tell(*blocks[place + 1]):
+        # In every second iteration, deliver the next block before its parent.
+        if index % 2 and index + 1 < len(blocks) and deliver(*blocks[index + 1]):
             fail("a block on an unknown parent changes nothing")
-        if engine.needs_certificate and any(isinstance(effect, Finalize) for effect in tell(block, b"")):
+        if engine.needs_certificate and any(isinstance(effect, Finalize) for effect in deliver(block, b"")):
             fail("without a certificate nothing is final")
-        tell(block, certificate)
+        deliver(block, certificate)
         if chain.head.number < block.number or chain.canonical(block.number) != block.header:
             fail(f"the valid block {block.number} is accepted after invalid versions of it")
         if engine.needs_certificate and chain.finalized.number < block.number:
             fail(f"block {block.number} is final with its certificate, whatever came before")
         for known in (block, blocks[0][0]):
-            if tell(known, certificate if known is block else blocks[0][1]):
+            if deliver(known, certificate if known is block else blocks[0][1]):
                 fail("a block that is known already changes nothing")
 
 
 def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
+    """Yield (description, block) with this block's header and a body that does not match it."""
     header, transactions = block.header, block.transactions
     yield "with a transaction more", Block(header, (*transactions, b"slipped in"))
     if transactions:
@@ -125,7 +135,7 @@ def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
 class _LateWorld(ExamWorld):
     """A world whose last engine gets no valid answer to its first requests."""
 
-    asked = 0
+    asked = 0  # block requests of the last engine so far
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         if replica is self[-1]:
@@ -142,13 +152,15 @@ class _LateWorld(ExamWorld):
         source = self[0].chain
         header = source.header(block_hash)
         parent = source.header(header.parent_hash) if header is not None else None
-        for one in (header, parent):
-            if one is not None and one.number:
-                replica.handle(BlockReceived(self.now, self[1].node_id, Block(one), b""))
+        for answer in (header, parent):
+            if answer is not None and answer.number:
+                replica.handle(BlockReceived(self.now, self[1].node_id, Block(answer), b""))
 
 
 def _check_late_node(exam: ExamWorld) -> None:
-    world = _LateWorld(exam.factory, exam.parameters, 1, exam.sealer, lambda ids: exam.roll, engines=len(exam.ids))
+    world = _LateWorld(
+        exam.factory, exam.parameters, seed=1, sealer=exam.sealer, roll=lambda ids: exam.roll, engines=len(exam.ids)
+    )
     world.drops = lambda sender, receiver, message: receiver is world[-1] and world.now < EXAM_START + OFFLINE_NS
     world.run()
     late, other = world[-1].chain.head.number, world[0].chain.head.number

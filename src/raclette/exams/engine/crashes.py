@@ -9,6 +9,11 @@ scenarios:
   (one may be Byzantine), if possible its author, which proposes another. No different block may be decided.
 - The other engines revert to before the proposal that the victim's last message refers to. Its author proposes another
   valid block or stays down until all time out. The victim must not contradict its message.
+
+A *world* is a simulated network of engines, and an engine's *history* its recorded events and effects. *Records* are
+what it persists. A *boundary* lies between two effects of one event, and its kind is the pair of their labels, such as
+("record vote", "commit"). The *victim* is the engine whose history is cut. A world's `silent` engine stands for one
+that stays down: its messages are lost. A message is *binding* if another for the same round would be equivocation.
 """
 
 import re
@@ -26,24 +31,30 @@ from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.primitives.question import FailedWithHint
 from raclette.sim.harness.replica import Disk
 
-# Kinds of boundaries of one world that are tried.
+# At most this many kinds of boundaries are tried per world.
 CUTS_MAX = 14
 # Events within which a restarted world must make a block (most need 100), and events between two syncs.
 GROWTH_EVENTS, SYNC_EVENTS = 4_000, 400
-# Events for which a world that need not make a block is observed; some must time out first.
+# Events for which a world is observed if it need not make a block. Some engines act only after a timeout.
 WATCHED_EVENTS = 300
 # Last messages of each engine that are in flight at the crash and arrive after it.
 UNDER_WAY = 4
-# Decisions per world after which the first finaliser stays down, besides the one after the longest pause.
+# Finalisations per world that are sampled for the second scenario; `_some` adds one more.
 DECISIONS = 3
+# The transaction that is submitted after a restart. A chain has grown once it includes it.
 AFTER = b"after the crash"
+# Labels in a boundary's kind: the prefix for a `Persist`, and the stand-in for what follows an event's last effect.
 RECORD, END = "record ", "the end"
+# Effects that send a message, and all effects whose results outlast a crash.
 _SAID = (Broadcast, Publish, Send)
 _LASTING = (*_SAID, Persist, Adopt, Finalize, Certify)
 
 
 class Cut(NamedTuple):
-    """A crash point: after effect `effect` of event `step` in the history of engine `place`, at time `now`."""
+    """A crash point: after effect `effect` of event `step` in the history of engine `place`, at time `now`.
+
+    The first three are indices, `now` is in ns, and `what` describes the point for error messages.
+    """
 
     place: int
     step: int
@@ -66,10 +77,10 @@ class Snapshot:
         self.replica = replica
         self.disk = Disk(head=replica.chain.genesis.hash)
         self.final = replica.chain.genesis
-        self.said: list[tuple[int, Message]] = []
+        self.said: list[tuple[int, Message]] = []  # (time in ns, sent message)
 
     def add(self, event: Event | bytes, effects: Iterable[Effect]) -> None:
-        """Include these effects of an event."""
+        """Include these effects of an event. An event of type bytes is a submitted transaction, which has none."""
         if isinstance(event, bytes):
             return
         for effect in effects:
@@ -135,25 +146,28 @@ def snapshot_at(replica: RecordedReplica, cut: Cut) -> Snapshot:
 
 
 def boundaries(world: ExamWorld) -> Iterator[Cut]:
-    """Yield one crash point per pair of consecutive effect kinds: one with the most records on disk."""
-    found: dict[tuple[str, str], list[tuple[int, Cut]]] = {}
+    """Yield one crash point per kind of boundary, drawn from those of its occurrences with the most records on disk."""
+    # By the labels before and after a boundary: (number of records on disk, crash point) of each occurrence.
+    cuts_by_kind: dict[tuple[str, str], list[tuple[int, Cut]]] = {}
     for place, replica in enumerate(world.instances):
         snapshot = Snapshot(replica)
         for number, step in enumerate(replica.history):
             if isinstance(step.event, bytes):
                 continue
-            lasting = [(at, label_of(effect)) for at, effect in enumerate(step.effects) if isinstance(effect, _LASTING)]
-            for (at, last), (_, following) in pairwise([*lasting, (0, END)]):
-                cut = Cut(place, number, at, step.event.now, f"after {last} and before {following}")
-                found.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
+            lasting = [
+                (index, label_of(effect)) for index, effect in enumerate(step.effects) if isinstance(effect, _LASTING)
+            ]
+            for (index, last), (_, following) in pairwise([*lasting, (0, END)]):
+                cut = Cut(place, number, index, step.event.now, f"after {last} and before {following}")
+                cuts_by_kind.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
             snapshot.add(*step)
-    for kind in sorted(found, key=_urgency)[:CUTS_MAX]:
-        most = max(records for records, _ in found[kind])
-        yield world.rng.choice([cut for records, cut in found[kind] if records == most])
+    for kind in sorted(cuts_by_kind, key=_urgency)[:CUTS_MAX]:
+        records_max = max(records for records, _ in cuts_by_kind[kind])
+        yield world.rng.choice([cut for records, cut in cuts_by_kind[kind] if records == records_max])
 
 
 def _urgency(kind: tuple[str, str]) -> tuple[bool, bool]:
-    """Rank boundaries before a record first, then those before any other effect."""
+    """Return a sort key: first the boundaries that precede a record, and last those at the end of an event."""
     _, following = kind
     return not following.startswith(RECORD), following == END
 
@@ -167,7 +181,10 @@ def label_of(effect: Effect) -> str:
 
 
 class _Trial:
-    """A world restarted from one crash point."""
+    """A fresh `world`, restarted from one crash point of the finished world `before`.
+
+    `words` reads a binding message as an author, a position (`place`: round and phase) and the statement made there.
+    """
 
     def __init__(self, before: ExamWorld, world: ExamWorld, cut: Cut, words: StatementReader) -> None:
         self.before = before
@@ -187,12 +204,12 @@ class _Trial:
         """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others`.
 
         The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal, and the
-        rest lose what they wrote after their last message.
+        rest lose what they wrote after their last message. With `twice`, the victim crashes again as it starts.
         """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
-        take = snapshot_before if forgotten is None else snapshot_synced
-        self.snapshots = [take(replica, others) for replica in self.before.instances]
+        take_snapshot = snapshot_before if forgotten is None else snapshot_synced
+        self.snapshots = [take_snapshot(replica, others) for replica in self.before.instances]
         self.snapshots[self.cut.place] = self.snapshot
         if forgotten is not None:
             rest = [(replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)]
@@ -217,8 +234,8 @@ class _Trial:
         """Crash the victim again right after its first message."""
         started = Started(self.cut.now)
         effects = self.victim.engine.handle(started)
-        spoke = next((at for at, effect in enumerate(effects) if isinstance(effect, _SAID)), len(effects))
-        self.snapshot.add(started, effects[: spoke + 1])
+        first_send = next((index for index, effect in enumerate(effects) if isinstance(effect, _SAID)), len(effects))
+        self.snapshot.add(started, effects[: first_send + 1])
         self.snapshot.restore(self.victim)
 
     def grows(self, replicas: Sequence[RecordedReplica], events: int) -> bool:
@@ -239,13 +256,13 @@ class _Trial:
     def check_equivocation(self, replicas: Iterable[RecordedReplica]) -> None:
         """Check that these engines do not equivocate across the crash."""
         ids = {replica.node_id for replica in replicas}
-        said: dict[tuple[bytes, Hashable], bytes] = {}
+        statements: dict[tuple[bytes, Hashable], bytes] = {}
         before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.said]
-        for speaker, message in [*before, *self.world.sent]:
-            word = self.words.read(message) if speaker in ids else None
-            if word is None or word.author != speaker:
+        for sender, message in [*before, *self.world.sent]:
+            signed = self.words.read(message) if sender in ids else None
+            if signed is None or signed.author != sender:
                 continue
-            if said.setdefault((speaker, word.place), word.statement) != word.statement:
+            if statements.setdefault((sender, signed.place), signed.statement) != signed.statement:
                 self.fail(f"{message.kind}: a node does not equivocate after a crash")
         for _, accusation in self.world.accusations:
             if accusation.evidence and accusation.peer in ids:
@@ -266,6 +283,7 @@ class _Trial:
 
 
 def _restart_all(trial: _Trial) -> None:
+    """Run the first scenario: all engines restart from their disks at the time of the cut."""
     trial.restart(trial.cut.now, twice=True)
     replicas = trial.world.instances
     grown = trial.grows(replicas, GROWTH_EVENTS)
@@ -276,21 +294,24 @@ def _restart_all(trial: _Trial) -> None:
 
 
 def _revert_others(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: bool) -> None:
+    """Run the third scenario: the others revert to before a proposal. With `away`, its author stays down."""
     if not trial.has_spoken:
         return
     payload = trial.snapshot.replica.engine.encode(trial.snapshot.said[-1][1])
     earlier = [proposed for proposed in proposals.values() if proposed.now <= trial.cut.now]
     named = [proposed for block_hash, proposed in proposals.items() if block_hash in payload]
-    about = max(named or earlier, default=None)
-    if about is None or (away and about.author == trial.victim.node_id):
+    # Take the latest proposal whose hash occurs in the victim's last message, or else the latest before the crash.
+    proposal = max(named or earlier, default=None)
+    if proposal is None or (away and proposal.author == trial.victim.node_id):
         return
-    trial.world.silent = about.author if away else None
-    trial.restart(about.now)
+    trial.world.silent = proposal.author if away else None
+    trial.restart(proposal.now)
     trial.grows(trial.world.connected, WATCHED_EVENTS)
     trial.check_equivocation([trial.victim])
 
 
 def _lose_finaliser(trial: _Trial, proposed: Proposed) -> None:
+    """Run the second scenario: the victim, which has just finalised the block of `proposed`, stays down."""
     trial.world.silent = trial.victim.node_id
     trial.restart(trial.cut.now, forgotten=proposed)
     others = trial.world.connected
@@ -315,26 +336,31 @@ def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tup
 
     It counts only if the finaliser proposed that block or the newest one, whose votes may finalise its ancestors.
     """
-    first: dict[bytes, int] = {}
-    own: list[tuple[bytes, Cut]] = []
+    first_final_at: dict[bytes, int] = {}
+    by_proposer: list[tuple[bytes, Cut]] = []
     for place, replica in enumerate(world.instances):
         for number, step in enumerate(replica.history):
-            for at, effect in enumerate(step.effects):
+            for index, effect in enumerate(step.effects):
                 if isinstance(effect, Finalize) and not isinstance(step.event, bytes):
                     now, block_hash = step.event.now, effect.block_hash
-                    first[block_hash] = min(now, first.get(block_hash, now))
+                    first_final_at[block_hash] = min(now, first_final_at.get(block_hash, now))
                     newest = max((proposed for proposed in proposals.values() if proposed.now <= now), default=None)
-                    authors = [one.author for one in (proposals.get(block_hash), newest) if one is not None]
+                    authors = [
+                        proposal.author for proposal in (proposals.get(block_hash), newest) if proposal is not None
+                    ]
                     if block_hash in proposals and replica.node_id in authors:
-                        own.append((block_hash, Cut(place, number, at, now, "after its own block is final")))
-    return [(proposals[block_hash], cut) for block_hash, cut in own if first[block_hash] == cut.now]
+                        by_proposer.append((block_hash, Cut(place, number, index, now, "after its own block is final")))
+    return [(proposals[block_hash], cut) for block_hash, cut in by_proposer if first_final_at[block_hash] == cut.now]
 
 
 def _some(decided: Sequence[tuple[Proposed, Cut]], proposals: Mapping[bytes, Proposed]) -> list[tuple[Proposed, Cut]]:
-    """Sample decisions, plus the one after the longest pause, where more than the last certificate must persist."""
+    """Return up to DECISIONS evenly spaced decisions, and the one proposed after the longest gap between proposals.
+
+    After such a gap, an engine must have persisted more than its last certificate.
+    """
     times = sorted({proposed.now for proposed in proposals.values()})
     pauses = {now: now - before for before, now in pairwise(times)}
-    longest = sorted(decided, key=lambda one: pauses.get(one[0].now, 0))[-1:]
+    longest = sorted(decided, key=lambda decision: pauses.get(decision[0].now, 0))[-1:]
     return [*decided[:: max(1, len(decided) // DECISIONS)][:DECISIONS], *longest]
 
 

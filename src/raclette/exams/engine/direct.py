@@ -1,6 +1,9 @@
-"""Engine exam: direct checks for classes of bugs that a hunt finds only under rare schedules.
+"""Engine exam (conformance test): targeted checks for bugs that random testing finds only under rare schedules.
 
-They use the parameters of a new genesis, and what the protocol declares, so it must be known by name.
+This module only selects and runs them. They use the parameters of a new genesis and the protocol's declaration, so they
+need a `Protocol`, not just an engine factory. Each check follows the `Question` (title `asks`, hint) that announces it.
+A *world* is a simulated network of engines, a *roll* the validator registry, and a *liar* a Byzantine replica. A *seal*
+is a proof of work, and `protocol.seals` is true if blocks need one.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -21,7 +24,8 @@ from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 
 WorldT = TypeVar("WorldT", bound=ExamWorld)
-# It costs the same at any difficulty, so the protocol's default applies, at which small errors are not rounded away.
+# A simulated proof of work that costs the same at any difficulty. The checks can thus keep the protocol's default
+# difficulty; at a low one, rounding would hide small errors in its adjustment.
 _SEAL = IdealSeal(b"exam")
 
 OUTAGES = Question(
@@ -50,7 +54,7 @@ REORGANISATIONS = Question(
     "key caches by block hash, not by height, and renew the candidate and the timers whenever the head changes",
 )
 _LEFT_OUT = "left out by --without"
-# Nodes of which a protocol that tolerates any Byzantine ones tolerates one.
+# A network size at which any protocol that tolerates Byzantine nodes at all tolerates at least one.
 _MANY = 100
 _ALL = (OUTAGES, PROMISES, PERIODS, TIMERS, TIMES, REORGANISATIONS)
 
@@ -72,55 +76,69 @@ def questions(
     protocol must tolerate the loss of one engine. `without` names invariants to skip.
     """
 
-    def maker(kind: type[WorldT], given: Mapping[str, Any] = parameters, seed: int = seed) -> Callable[[], WorldT]:
-        fresh = complete(protocol.parameters.written_out(given), EXAM_IDS[: protocol.fewest_nodes])
+    def maker(kind: type[WorldT], overrides: Mapping[str, Any] = parameters, seed: int = seed) -> Callable[[], WorldT]:
+        """Return a factory of worlds of this class. `written_out` adds the defaults of a new genesis to `overrides`."""
+        genesis_parameters = complete(protocol.parameters.written_out(overrides), EXAM_IDS[: protocol.fewest_nodes])
         sealer = _sealed if protocol.seals else search_nonce
-        return partial(kind, partial(_engine, protocol), fresh, seed, sealer, roll, engines=protocol.fewest_nodes)
+        return partial(
+            kind, partial(_engine, protocol), genesis_parameters, seed, sealer, roll, engines=protocol.fewest_nodes
+        )
 
     if "validators" in chosen:
         yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL)
         return
+    # `protocol.own` is the module of a user's protocol.
     make, is_built_in = maker(ExamWorld), protocol.own is None
     world = make()
     model = parse_parameters(protocol.parameters, world.parameters)
     values = model.model_dump()
     yield OUTAGES
-    stopped = run_outages(world)
+    # The outages run even without "liveness", since the later checks use this world's recording.
+    fatal_outage = run_outages(world)
     if "liveness" in without:
         yield Skipped(OUTAGES.asks, _LEFT_OUT)
-    elif stopped:
-        fail(f"no transaction is executed after {stopped}")
+    elif fatal_outage:
+        fail(f"no transaction is executed after {fatal_outage}")
     yield PROMISES
     check_promises(world, _remembers(protocol))
     yield PERIODS
     periods.check_periods(world, maker(periods.WatchedWorld, seed=seed + 1)())
-    no_liar = _without_liar(protocol, model, chosen)
-    if no_liar or "patience" in without:
-        yield Skipped(TIMERS.asks, no_liar or _LEFT_OUT)
+    no_liar_reason = _without_liar(protocol, model, chosen)
+    # "patience" is the name of the invariant on timeouts.
+    if no_liar_reason or "patience" in without:
+        yield Skipped(TIMERS.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMERS
         timers.check_timers(make, world, strict=is_built_in)
         if protocol.seals and "time_refresh_ms" in values:
             block_times.check_candidates(make(), values["time_refresh_ms"])
     limit = block_times.limit_of(values)
-    if no_liar or "timestamps" in without:
-        yield Skipped(TIMES.asks, no_liar or _LEFT_OUT)
+    if no_liar_reason or "timestamps" in without:
+        yield Skipped(TIMES.asks, no_liar_reason or _LEFT_OUT)
     else:
         yield TIMES
         block_times.check_old_headers(world, limit)
         block_times.check_false_clocks(make, world, limit, bears_one=bears_one)
     if protocol.seals or not world[0].engine.needs_certificate:
         yield REORGANISATIONS
-        # The exam's parameters may make every block final at once, where the defaults do not.
-        tried = (parameters, {}) if is_built_in and not chosen else (parameters,)
-        # Not every pair of branches leads back to a height at which the engine has mined.
+        # The exam's parameters may make every block final at once, which leaves nothing to reorganise. The defaults
+        # (`{}`) are then tried too.
+        parameter_sets = (parameters, {}) if is_built_in and not chosen else (parameters,)
+        # Try two seeds, since not every pair of branches brings the engine back to a height at which it has mined.
         seeds = (seed,) if world[0].engine.needs_certificate else (seed, seed + 1)
-        if not any(sum(check_reorganisations(maker(ForkedWorld, of, one), limit) for one in seeds) for of in tried):
+        # `sum` runs all seeds, while `any` stops at the first parameter set that caused a reorganisation.
+        if not any(
+            sum(check_reorganisations(maker(ForkedWorld, variant, run_seed), limit) for run_seed in seeds)
+            for variant in parameter_sets
+        ):
             yield Skipped(REORGANISATIONS.asks, "two halves of the network built no competing branches")
 
 
 class _OwnSeal:
-    """The ideal seal, but unequal to others: engines with equal seals may share verdicts, which hides a wrong one."""
+    """A verifier like `_SEAL` whose instances are all unequal.
+
+    Engines with equal verifiers may share their verdicts on headers, which would hide a wrong verdict of one engine.
+    """
 
     def holds(self, header: Header, target: int) -> bool:
         return _SEAL.holds(header, target)
@@ -135,7 +153,10 @@ def _sealed(header: Header, target: int) -> Header:
 
 
 def _remembers(protocol: Protocol) -> Remembers | None:
-    """Return the protocol's own test of a restarted engine, or the kit's."""
+    """Return the test of whether a restarted engine remembers a signed message; None if there is no such test.
+
+    It comes from the protocol's module `lab.promises`, or else from the *kit*, the base classes of custom protocols.
+    """
     from raclette.protocols.kit.lab import promises as of_kit
 
     own = protocol.lab("promises") or (of_kit if protocol.is_of_kit else None)
@@ -143,9 +164,10 @@ def _remembers(protocol: Protocol) -> Remembers | None:
 
 
 def _without_liar(protocol: Protocol, model: ProtocolParameters, chosen: Collection[str]) -> str:
-    """Return why not just any replica of the exam may be Byzantine; empty if any may."""
+    """Return why the exam may not make an arbitrary replica Byzantine; empty if it may."""
     if not protocol.liars(_MANY):
         return "the protocol tolerates no Byzantine replica"
     if len(set(getattr(model, "weights", None) or ())) > 1:
         return "with unequal weights one replica may own more than f seats"
+    # The reason may also be the protocol's warning about a risky value that the user has chosen.
     return caution_about(model, chosen)

@@ -2,6 +2,9 @@
 
 Proofs are lists of statements by several nodes. In each list of a message, at any depth, one element is replaced by a
 copy of another. An engine that acts on this list must also act on the shorter list without the copy.
+
+The messages are those that replica 1 sent in a recorded run (*world*), and a new engine of replica 3 receives them. A
+*payload* is an encoded message: one byte for its kind, then an RLP list. `claims()` are a message's signatures.
 """
 
 from collections.abc import Iterator
@@ -15,18 +18,21 @@ from raclette.exams.engine.crashes import snapshot_before
 from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp
 
+# The effects that count as acting on a message.
 _MOVES = (Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send)
 
 
 def check_doubles(*worlds: ExamWorld) -> None:
     """Check the message of each kind that has the most signatures. Raises InvariantBroken."""
     for world in worlds:
-        richest: dict[str, tuple[int, Message]] = {}
+        # By message kind: (time of sending, message). `said` lists such pairs, here for the whole run.
+        most_signed: dict[str, tuple[int, Message]] = {}
         for now, message in snapshot_before(world[1], world.now + 1).said:
-            known = richest.get(message.kind)
+            known = most_signed.get(message.kind)
+            # A closed message is an undecoded envelope for a nested engine that is not running.
             if not is_closed(message) and (known is None or len(message.claims()) > len(known[1].claims())):
-                richest[message.kind] = now, message
-        for now, message in richest.values():
+                most_signed[message.kind] = now, message
+        for now, message in most_signed.values():
             _check(world, now, message)
 
 
@@ -41,17 +47,18 @@ def _check(world: ExamWorld, now: int, message: Message) -> None:
 def _doubled(whole: list[Any]) -> Iterator[tuple[bytes, bytes]]:
     """Yield pairs of encodings: with one element replaced by a duplicate, and with it removed."""
     for items in _lists(whole):
-        before = list(items)
-        for place in {0, len(items) - 1}:
-            items[place] = before[place - 1]
+        original = list(items)
+        # The first element becomes a copy of the last; then the last becomes a copy of the one before it.
+        for index in {0, len(items) - 1}:
+            items[index] = original[index - 1]
             double = rlp.encode(whole)
-            del items[place]
+            del items[index]
             yield double, rlp.encode(whole)
-            items[:] = before
+            items[:] = original
 
 
 def _lists(items: list[Any]) -> Iterator[list[Any]]:
-    """Yield the nested lists whose elements all have the same shape."""
+    """Yield the lists, at any depth, that consist of two or more lists of equal length."""
     if len(items) > 1 and all(isinstance(item, list) and len(item) == len(items[0]) for item in items):
         yield items
     for item in items:
@@ -61,15 +68,17 @@ def _lists(items: list[Any]) -> Iterator[list[Any]]:
 
 def _moves(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool:
     """Return whether an engine acts on `payload`, re-signed by its author and delivered in place of `message`."""
-    speaker, replica = world[1], world[3]
-    changed = signed_as(speaker.engine, world.signatures, author_of(message) or b"", payload)
+    sender, receiver = world[1], world[3]
+    changed = signed_as(sender.engine, world.signatures, author_of(message) or b"", payload)
     if changed is None:
         return False
+    # The encoding omits a block's body, so attach it again.
     if carries_block(changed) and carries_block(message) and message.block is not None:
         changed = changed.with_block(message.block)
-    engine = world.new_engine(replica.node_id, snapshot_before(replica, now).chain(), {})
+    # The engine starts on the chain that the receiver had when the message was sent.
+    engine = world.new_engine(receiver.node_id, snapshot_before(receiver, now).chain(), records={})
     engine.handle(Started(now))
-    return any(isinstance(effect, _MOVES) for effect in engine.handle(Received(now, speaker.node_id, changed)))
+    return any(isinstance(effect, _MOVES) for effect in engine.handle(Received(now, sender.node_id, changed)))
 
 
 __all__ = ["check_doubles"]

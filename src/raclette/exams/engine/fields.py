@@ -1,4 +1,8 @@
-"""Changes to single fields of an encoded message: one kind byte and RLP, whose strings may hold further messages."""
+"""Mutation of single numbers in an encoded consensus message, for conformance tests that do not know its fields.
+
+A *payload* is one byte for the message's kind, followed by an RLP list (`items_of` decodes it). RLP has no types, so
+any byte string of at most NUMBER_BYTES may be a number. A longer one may itself be a payload.
+"""
 
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
@@ -8,7 +12,7 @@ from raclette.primitives import rlp
 
 
 class Field(NamedTuple):
-    """A string of an encoded message; `replaced(value)` returns the whole message with another one."""
+    """A byte string in a payload; `replaced(value)` returns the whole payload with `value` in its place."""
 
     value: bytes
     replaced: Callable[[bytes], bytes]
@@ -19,16 +23,17 @@ class Field(NamedTuple):
 
 
 def numbers_of(payload: bytes) -> Iterator[Field]:
-    """Yield the fields that may be numbers, in order. Another encoding yields none."""
+    """Yield the fields that may be numbers, in order; none if the payload is not a kind byte and an RLP list."""
     items = items_of(payload)
     return _numbers_in(items, lambda changed: payload[:1] + rlp.encode(changed))
 
 
-def _numbers_in(items: list[Any], whole: Callable[[Any], bytes]) -> Iterator[Field]:
-    for place, item in enumerate(items):
+def _numbers_in(items: list[Any], rebuild: Callable[[Any], bytes]) -> Iterator[Field]:
+    """Yield the numbers in a nested list. `rebuild` returns the whole payload for a changed version of that list."""
+    for index, item in enumerate(items):
 
-        def replaced(other: Any, place: int = place) -> bytes:
-            return whole([*items[:place], other, *items[place + 1 :]])
+        def replaced(replacement: Any, index: int = index) -> bytes:
+            return rebuild([*items[:index], replacement, *items[index + 1 :]])
 
         if isinstance(item, list):
             yield from _numbers_in(item, replaced)
@@ -39,4 +44,5 @@ def _numbers_in(items: list[Any], whole: Callable[[Any], bytes]) -> Iterator[Fie
 
 
 def _within(outer: Callable[[bytes], bytes], inner: Field) -> Callable[[bytes], bytes]:
+    """Return a `replaced` function for a field of an embedded message; `outer` puts that message into its parent."""
     return lambda value: outer(inner.replaced(value))

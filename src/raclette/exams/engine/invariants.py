@@ -1,7 +1,9 @@
-"""Engine exam: short runs under the protocol's own invariants, with a crash and with its own adversary.
+"""Engine exam (conformance test): short runs under the protocol's own invariants, with a crash and with an adversary.
 
-These are the invariants and the adversary of `raclette hunt`, so the protocol must be known by name. One run finds only
-bugs that show under most schedules.
+The protocol's *adapter* supplies the invariants and the adversary of `raclette hunt`, the randomised tester. One run
+finds only bugs that show under most schedules. A *world* is a simulated network of engines, and the *liar* its
+Byzantine replica. A *lie* replaces a message that the liar sends; a *retort* is its forged reaction to one that it
+receives. Each check follows the `Question` (title, hint) that announces it.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -51,20 +53,21 @@ def questions(
     yield from (Skipped(f"invariant {name}", "left out by --without") for name in without)
     yield Question(_CRASH, hint)
     world = make()
-    given = _WithDefaults(protocol, world.parameters)
-    yield from _check(protocol, world, given, _CRASH, without)
-    # Weights are harmless: the liar is the lightest replica.
-    caution = caution_about(parse_parameters(protocol.parameters, given), set(chosen) - {"weights"})
-    fitted = find_adapter(protocol.name).with_one_liar(given, len(world.ids))
-    if caution or fitted is None:
+    parameters = _WithDefaults(protocol, world.parameters)
+    yield from _check(protocol, world, parameters, _CRASH, without)
+    # A warning about unequal weights is no reason to skip the run, since the liar is the replica of least weight.
+    caution = caution_about(parse_parameters(protocol.parameters, parameters), set(chosen) - {"weights"})
+    liar_parameters = find_adapter(protocol.name).with_one_liar(parameters, len(world.ids))
+    if caution or liar_parameters is None:
         yield Skipped(_ADVERSARY, caution or "the protocol does not claim to tolerate that")
     else:
         yield Question(_ADVERSARY, hint)
-        yield from _check(protocol, make(), fitted, _ADVERSARY, without)
+        yield from _check(protocol, make(), liar_parameters, _ADVERSARY, without)
 
 
 def caution_about(parameters: ProtocolParameters, names: Collection[str]) -> str:
-    """Return the first caution that concerns one of these parameters; empty if there is none."""
+    """Return the protocol's first warning about a risky value of one of these parameters; empty if there is none."""
+    # Each warning begins with its parameter's name.
     risky = tuple(f"{name} " for name in names)
     return next((line for line in parameters.cautions() if line.startswith(risky)), "")
 
@@ -75,10 +78,11 @@ def _check(
     """Run the world for the question `asks`, and yield what the run could not check."""
     adapter = find_adapter(protocol.name)
     if protocol.seals:
-        # Invariants and adversaries know only the ideal seal.
+        # Invariants and adversaries know only the simulated proof of work (`world.seal`), so it replaces real hashing.
         world.factory = lambda setup: protocol.make(setup, world.seal)
         world.sealer = lambda header, target: world.seal.seal(header)
     world.parameters = _WithDefaults(protocol, parameters)
+    # Under proof of work (`seals`), disks must also keep the blocks that are not final.
     world.checkers, world.keeps_all_blocks = adapter.checkers(), adapter.seals
     reason = ""
     with omitting(without):
@@ -93,6 +97,7 @@ def _check(
             reason = f"the run cannot continue after a violation of {violation.checker}"
     if reason:
         yield Skipped(asks, reason)
+    # An excuse, "invariant: reason", records that a checker skipped or relaxed its check in this run.
     for excuse in sorted(world.excuses):
         name, _, why = excuse.partition(": ")
         yield Skipped(f"invariant {name}", why)
@@ -118,6 +123,7 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
     adversary, retorts, can_lie = adapter.make_adversary(liar, random), 0, False
 
     def twist(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
+        """Return the lies that replace a message of the liar, by receiver's index; None sends it unchanged."""
         nonlocal can_lie
         names = adapter.lies_for(message)
         can_lie |= bool(names)
@@ -127,6 +133,7 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
         return {other.place: lies for other in random.sample(others, random.between(1, len(others)))}
 
     def overhear(receiver: Replica, message: Message) -> None:
+        """Show the adversary a message that the liar receives, and send its retorts."""
         nonlocal retorts
         adversary.overhear(message)
         if adapter.retorts and retorts < RETORTS_MAX:

@@ -1,4 +1,9 @@
-"""Extra exam for kit protocols: unused handlers, unhandled notes, unsound certificates and long outages."""
+"""Extra conformance tests for protocols that are built on the *kit*, the base class `Replica` for custom engines.
+
+They find unused handlers, unhandled notes, unsound certificates, and messages that grow too large in a long outage. A
+*word* is a signed message such as a vote, a `BlockWord` a proposal, and a *note* a message without a signature of its
+own. A *world* is a simulated network of engines. Each check follows the `Question` (title, hint) that announces it.
+"""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -14,7 +19,8 @@ from raclette.protocols.kit.field_encodings import ITEMS_MAX
 from raclette.protocols.kit.replica import Replica
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word
 
-# Steps of an outage and events per step, enough for 130 failed rounds. It ends at a step without a new round.
+# An outage runs in at most OUTAGE_STEPS steps of OUTAGE_EVENTS events, enough for 130 failed rounds. It ends early
+# after a step in which the round did not advance.
 OUTAGE_STEPS, OUTAGE_EVENTS = 20, 500
 
 
@@ -40,6 +46,7 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
         asks,
         "`proves` must check all that replicas check: observers and syncing nodes see only the certificate",
     )
+    # Wrap each engine's quorum callback, so that every quorum of the run passes through `_check_quorum`.
     tried: list[Quorum[Any]] = []
     for engine in engines:
         engine.on_quorum = partial(_check_quorum, tried, engine, engine.on_quorum)  # type: ignore[method-assign]
@@ -58,7 +65,10 @@ def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
 
 
 def _check_long_outage(world: ExamWorld) -> None:
-    """Drop proposals and notes for more rounds than a tuple has items; messages must still encode."""
+    """Drop proposals and notes for more than ITEMS_MAX rounds, and check that messages can still be encoded.
+
+    A tuple in a message holds at most ITEMS_MAX items, so this exposes a message that gains one item per round.
+    """
     world.drops = lambda sender, receiver, message: not isinstance(message, Word) or isinstance(message, BlockWord)
     world.silent = None
     world.boot()
@@ -75,6 +85,7 @@ def _check_long_outage(world: ExamWorld) -> None:
         world.run_actions(OUTAGE_EVENTS)
         if engine.round == before or engine.round > ITEMS_MAX + 1:
             break
+    # `shows` returns the notes that an engine sends on a stall, and `helps(1)` its messages for a peer in round 1.
     for message in (*engine.shows(), *engine.helps(1)):
         try:
             engine.encode(message)
@@ -87,6 +98,7 @@ def _check_long_outage(world: ExamWorld) -> None:
 
 
 def _check_handlers(engine: Replica) -> None:
+    """Check that each `on_*` method matches a message kind, and that each note sent on a stall has such a method."""
     name = type(engine).__name__
     handled = ["on_" + kind.kind.replace("-", "_") for kind in engine.messages]  # type: ignore[attr-defined]
     for method in dir(engine):
@@ -99,7 +111,8 @@ def _check_handlers(engine: Replica) -> None:
 
 
 def check_nesting(engine: Replica) -> None:
-    """Check the declared types, since a run may never fill the deepest field. Raises InvariantBroken."""
+    """Check the nesting of the declared types: a run may never fill the deepest field. Raises InvariantBroken."""
+    # A form is the wire encoding of a type. `engine.proof` is the type of the protocol's certificates.
     forms = engine.codec.forms
     named = {kind.__name__: forms.fields(kind) for kind in engine.messages if issubclass(kind, Word | Note)}
     for name, form in (*named.items(), ("`proof`", forms.of(engine.proof))):
@@ -111,7 +124,11 @@ def check_nesting(engine: Replica) -> None:
 def _check_quorum(
     tried: list[Quorum[Any]], engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]
 ) -> None:
-    """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts."""
+    """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts.
+
+    `proves` returns the hash of the block that a certificate makes final. Only quorums of the protocol's certificate
+    type, `Quorum[SomeWord]`, can be checked; they are appended to `tried`.
+    """
     on_quorum(quorum)
     if get_args(engine.proof) != (type(quorum.word),):
         return

@@ -1,7 +1,8 @@
-"""Engine exam: a run through several outages, in which engines time out, change leaders and show their locks.
+"""Engine exam (conformance test): a run through several outages, in each of which one class of messages is lost.
 
-The chain must grow again after each outage, so a timer that is not started again stops the run. Later checks use its
-messages and histories.
+Engines then time out, change leaders and send their locks. The chain must grow again after each outage, which exposes a
+timer that is not restarted. Later checks use the messages and histories of this run, and the helpers at the end of this
+file. A *world* is a simulated network of engines. A *claim* is a signature in a message, with its author.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -14,7 +15,8 @@ from raclette.sim.harness.replica import Replica
 
 # Blocks before the first outage, so that there are checkpoints and locks.
 CALM_BLOCKS = 5
-# Events of one outage, enough for a timeout or two, and the kinds of votes that get an outage of their own.
+# An outage lasts OUTAGE_EVENTS events, enough for a timeout or two. At most PHASES_MAX kinds of votes get an outage of
+# their own.
 OUTAGE_EVENTS, PHASES_MAX = 300, 3
 # Events within which a healed world must execute a transaction (most need 100), and events between two syncs.
 RECOVERY_EVENTS, SYNC_EVENTS = 20_000, 400
@@ -28,9 +30,11 @@ def run_outages(world: ExamWorld) -> str:
     world.start_now()
     if not all(_executes(world, b"before %d" % number) for number in range(CALM_BLOCKS)):
         return "the start"
+    # The kinds of single votes, such as prepare and commit, in the order of their first use.
     phases = dict.fromkeys(
         message.kind for _, message in world.sent if _is_vote(message) and len(message.claims()) == 1
     )
+    # By description: whether a message is dropped. `place` is a replica's index.
     outages: dict[str, Callable[[Replica, Replica, Message], bool]] = {
         **{f"the loss of {kind} messages": partial(_is_of, kind) for kind in list(phases)[:PHASES_MAX]},
         "the loss of proposals": lambda sender, receiver, message: carries_block(message),
@@ -56,6 +60,7 @@ def _is_of(kind: str, sender: Replica, receiver: Replica, message: Message) -> b
 
 
 def _executes(world: ExamWorld, transaction: bytes) -> bool:
+    """Submit a transaction and run, with periodic block sync; return whether all replicas include it in time."""
     world.submit(transaction)
     for _ in range(0, RECOVERY_EVENTS, SYNC_EVENTS):
         if world.run_actions(SYNC_EVENTS, lambda: world.included_everywhere([transaction])):
@@ -65,7 +70,10 @@ def _executes(world: ExamWorld, transaction: bytes) -> bool:
 
 
 class NewSignatures:
-    """Finder of the messages in which one node first shows a signature of its own."""
+    """Filter of one node's effects for the messages with a signature of its own that it has not sent before.
+
+    `shown` holds its signatures that were already sent, and `message_of` adds to it.
+    """
 
     def __init__(self, node_id: bytes, shown: Collection[bytes] = ()) -> None:
         self._node_id = node_id

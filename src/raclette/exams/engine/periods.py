@@ -1,9 +1,13 @@
-"""Engine exam: a signature is valid in one period only: one chain, day, height, round and phase.
+"""Engine exam: a signature is valid in one *period* only: one chain, committee, height, round, phase.
 
-`signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises each number
-by steps that expose a truncated or reduced one, changes each hash, and puts a message's parts into messages of other
-periods. A message is decoded by an engine that runs in its period, since an outer engine may decode only those of the
-current day.
+The module `signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises
+each number by steps that expose a truncated or reduced one, changes each hash, and mixes a message with *donors*:
+messages of its kind from other periods. Each is decoded by its sender as it is sent, since an engine that runs a nested
+engine per committee may decode only the current committee's messages.
+
+A *claim* is (author, digest, signature), with the digest computed from the decoded fields. So if a changed message has
+the same claim, the signature does not cover the change. A *payload* is one byte for the message's kind and an RLP list.
+A *world* is a simulated network of engines.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -25,11 +29,12 @@ from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.sim.harness.fallback_adapter import ROUNDS
 from raclette.sim.harness.replica import Replica, feed
 
-# The next round, the same phase or leader again, and the same low bytes.
+# Added to a number: 1 gives the next round; 2, 4 and 12 keep its remainder by a small count of phases or leaders; the
+# powers of 256 keep its low bytes.
 STEPS = (1, 2, 4, 12, 1 << 8, 1 << 16, 1 << 32)
-# Numbers changed in one message: fields come first, and proofs usually follow.
+# Only this many leading numbers of a message are changed: its own fields come first, and proofs usually follow.
 NUMBERS_MAX = 10
-# Periods per kind of message in which one is changed, and from which one of each author lends its parts.
+# Periods that are sampled: per kind for the messages to change, and per kind and sender for the donors.
 PERIODS_MAX = 6
 
 
@@ -45,8 +50,9 @@ def _check_chains(world: ExamWorld) -> None:
     """Check that no signature is valid on a chain with another id."""
     replica = world[1]
     chain = world.chain_of(LightChain, replica.chain.chain_id + 1)
-    engine = world.new_engine(replica.node_id, chain, {})
+    engine = world.new_engine(replica.node_id, chain, records={})
     feed(engine, chain, Started(world.start_time))
+    # One sample for each (kind, number of signatures).
     first: dict[tuple[str, int], Message] = {}
     for _, message in world.sent:
         first.setdefault((message.kind, len(message.claims())), message)
@@ -66,7 +72,7 @@ def _check_chains(world: ExamWorld) -> None:
 
 
 def _signatures(claims: Sequence[Claim]) -> set[Claim]:
-    """Return the claims without lottery proofs, which promise nothing."""
+    """Return the ordinary signatures. Claims of another length are lottery (VRF) proofs, which vote for nothing."""
     return {claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES}
 
 
@@ -78,7 +84,7 @@ def _claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
 
 
 def _check_kinds(world: ExamWorld) -> None:
-    """Check that no signature stands alone for two kinds of votes, unless one message wraps the other."""
+    """Check that votes of two kinds never have the same single claim, unless one message wraps the other."""
     encode, first = world[0].engine.encode, dict[Claim, Message]()
     for _, message in world.sent:
         if author_of(message) is None or len(message.claims()) > 1 or carries_block(message):
@@ -94,16 +100,19 @@ class WatchedWorld(ExamWorld):
     """A world that changes signed messages as they are sent, and has the sender's engine decode them."""
 
     def watch(self, earlier: ExamWorld) -> None:
-        """Check messages from now on, with the parts of those of another run of the same nodes."""
+        """Start checking sent messages, with donors from `earlier`, another run of the same nodes."""
+        # The outer keys are the kind, and (kind, sender). The inner key is a message's first number, which stands for
+        # its period.
         self._checked: dict[str, dict[bytes, Message]] = {}
         self._donors: dict[tuple[str, bytes], dict[bytes, Message]] = {}
         for sender, message in earlier.sent:
             _add_period(self._donors.setdefault((message.kind, sender), {}), earlier[0].engine, message)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        """Send a message, after checking it if it is the first of a sampled period."""
         message, engine = effect.message, sender.engine
         if _add_period(self._checked.setdefault(message.kind, {}), engine, message):
-            donors = [one for author in self.ids for one in self._donors.get((message.kind, author), {}).values()]
+            donors = [donor for author in self.ids for donor in self._donors.get((message.kind, author), {}).values()]
             _check(engine, message, donors)
         super().say(sender, effect)
 
@@ -119,12 +128,13 @@ def _add_period(periods: dict[bytes, Message], engine: Engine, message: Message)
 
 
 def _is_statement(message: Message) -> bool:
-    """Return whether a message is one node's statement, and not blocks that hold a signature."""
+    """Return whether a message is one node's statement, rather than a delivery of blocks that contain a signature."""
     has_blocks = any(hasattr(message, name) for name in ("header", "block", "blocks"))
     return author_of(message) is not None or (len(message.claims()) == 1 and not has_blocks)
 
 
 def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
+    """Try all mutations of one message. `field.plus(step)` is its payload with that number raised."""
     payload, claims = engine.encode(message), message.claims()
     for field in islice(numbers_of(payload), NUMBERS_MAX):
         for step in STEPS:
@@ -132,43 +142,49 @@ def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
     for changed in (*_with_raised_pairs(payload), *_with_other_hashes(payload)):
         _require_same(engine, message, changed, {claims: payload})
     for donor in donors:
-        given = engine.encode(donor)
-        for changed in _with_parts(payload, given):
-            _require_same(engine, message, changed, {claims: payload, donor.claims(): given})
+        donor_payload = engine.encode(donor)
+        for changed in _with_parts(payload, donor_payload):
+            _require_same(engine, message, changed, {claims: payload, donor.claims(): donor_payload})
 
 
 def _with_raised_pairs(payload: bytes) -> Iterator[bytes]:
     """Yield the message with two equal numbers raised by one: a codec may compare a round with that of its proof."""
     fields = list(islice(numbers_of(payload), NUMBERS_MAX))
-    for (_, first), (place, second) in combinations(enumerate(fields), 2):
+    for (_, first), (index, second) in combinations(enumerate(fields), 2):
         if first.value and first.value == second.value:
-            yield from (field.plus(1) for field in islice(numbers_of(first.plus(1)), place, place + 1))
+            # Raise the first number, then find the second again in the changed payload and raise it too.
+            yield from (field.plus(1) for field in islice(numbers_of(first.plus(1)), index, index + 1))
 
 
 def _with_other_hashes(payload: bytes) -> Iterator[bytes]:
     """Yield the message with one of its hashes changed: a hash may name the period."""
     items = items_of(payload)
-    for place, item in enumerate(items):
+    for index, item in enumerate(items):
         if isinstance(item, bytes) and len(item) == HASH_BYTES:
-            yield payload[:1] + rlp.encode([*items[:place], flipped(item), *items[place + 1 :]])
+            yield payload[:1] + rlp.encode([*items[:index], flipped(item), *items[index + 1 :]])
 
 
 def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:
-    """Yield the message with the donor's items from each place on."""
-    items, given = items_of(payload), items_of(donor)
-    for place in range(1, min(len(items), len(given))):
-        yield payload[:1] + rlp.encode([*items[:place], *given[place:]])
+    """Yield, for each split point, the message's leading items followed by the donor's remaining ones."""
+    items, donor_items = items_of(payload), items_of(donor)
+    for index in range(1, min(len(items), len(donor_items))):
+        yield payload[:1] + rlp.encode([*items[:index], *donor_items[index:]])
 
 
 def _require_same(engine: Engine, message: Message, changed: bytes, signed: Mapping[tuple[Claim, ...], bytes]) -> None:
-    """Fail if the changed message has the signatures of one in `signed` but other fields, or is for another round."""
+    """Fail if a genuine signature is still valid for `changed`, although that decodes to a different message.
+
+    `signed` maps the claims of each genuine message to its payload.
+    """
     try:
         decoded = engine.decode(changed)
     except DecodeError:
         return
+    # ROUNDS lists attribute names such as "view" and "height". A message's first claim is its author's.
     is_moved = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
     if is_moved and decoded.claims()[:1] == message.claims()[:1]:
         fail(f"{message.kind}: its author's signature is also valid in another period: {changed.hex()}")
+    # A closed message is an undecoded envelope for a nested engine that is not running; it has no claims.
     original = None if is_closed(decoded) else signed.get(decoded.claims())
     if original is not None and engine.encode(decoded) != original:
         fail(f"{message.kind}: its signature is also valid in another period: {original.hex()} and {changed.hex()}")

@@ -1,8 +1,9 @@
-"""Engine exam: a vote, and the lock that it implies, are persisted before the vote is sent.
+"""Engine exam (conformance test): a vote, and the lock that it implies, are persisted before the vote is sent.
 
-For each kind of signed message, in each situation in which it was sent, an engine is restarted from the records that
-preceded the message. The protocol's `lab.promises` says whether that engine remembers it. For any protocol, the engine
-must not need a later record of the same event in order to repeat a binding message.
+The check reads a recorded run (*world*). For each kind of signed message, in each *situation* (the causing event and
+the kinds of its effects), it restarts an engine from the *records* that were persisted before the message. If the
+protocol has a test `remembers`, that decides whether the engine is still bound by the message. Otherwise the engine
+must not need a later record of the same event in order to resend a *binding* message: one that it may not contradict.
 """
 
 from collections import Counter
@@ -22,32 +23,38 @@ from raclette.sim.harness.replica import Disk, feed
 # `remembers(engine, message)`: whether a restarted engine is bound by the last message that it signed.
 Remembers: TypeAlias = Callable[[Any, Message], bool]
 
-# Of the messages sent in one situation, these are checked, counted from 0. The first may lack a lock or a parent.
+# Which occurrences of a situation are checked, counted from 0. The first alone is not enough, since the engine may not
+# have a lock or a parent block yet.
 CHECKED = frozenset((0, 1, 4, 16))
 
 
 def check_promises(world: ExamWorld, remembers: Remembers | None) -> None:
     """Restart the engines of a finished world after their signed messages. Raises InvariantBroken."""
-    words = StatementReader(world[0].engine, lambda block_hash: world.find_header(world[0], block_hash) is not None)
-    words.learn([message for _, message in world.sent])
-    seen: Counter[Hashable] = Counter()
+    # The reader learns from the run which messages are binding; `read` returns None for the others.
+    reader = StatementReader(world[0].engine, lambda block_hash: world.find_header(world[0], block_hash) is not None)
+    reader.learn([message for _, message in world.sent])
+    occurrences: Counter[Hashable] = Counter()
     for replica in world.instances:
+        # `snapshot` accumulates the replica's disk and chain, effect by effect.
         snapshot, signatures = Snapshot(replica), NewSignatures(replica.node_id)
         for event, effects in replica.history:
-            for place, effect in enumerate(effects):
+            for index, effect in enumerate(effects):
                 snapshot.add(event, [effect])
+                # This is None unless the effect sends a signature of this replica for the first time.
                 message = signatures.message_of(effect)
                 if message is None or isinstance(event, bytes):
                     continue
                 situation = message.kind, _cause(event), *dict.fromkeys(map(label_of, effects))
-                seen[situation] += 1
-                if seen[situation] - 1 not in CHECKED:
+                occurrences[situation] += 1
+                if occurrences[situation] - 1 not in CHECKED:
                     continue
                 if remembers is not None:
-                    is_kept = remembers(_restarted(snapshot, snapshot.disk.records, event.now)[0], message)
+                    is_remembered = remembers(_restarted(snapshot, snapshot.disk.records, event.now)[0], message)
                 else:
-                    is_kept = words.read(message) is None or not _is_late(snapshot, effects[place:], message, event.now)
-                if not is_kept:
+                    is_remembered = reader.read(message) is None or not _is_late(
+                        snapshot, effects[index:], message, event.now
+                    )
+                if not is_remembered:
                     fail(f"{message.kind}: a node that crashes right after sending it (on {_cause(event)}) forgets it")
 
 
@@ -60,7 +67,7 @@ def _restarted(snapshot: Snapshot, records: Mapping[bytes, bytes], now: int) -> 
     replica, chain = snapshot.replica, snapshot.chain()
     engine, signatures = replica.world.new_engine(replica.node_id, chain, records), NewSignatures(replica.node_id)
     for effect in feed(engine, chain, Started(now)):
-        signatures.message_of(effect)
+        signatures.message_of(effect)  # collects the engine's signatures in `shown`
     return engine, signatures.shown
 
 
@@ -70,7 +77,7 @@ def _is_late(snapshot: Snapshot, following: Sequence[Effect], message: Message, 
     for effect in following:
         if isinstance(effect, Persist):
             later.store(effect)
-    signature = message.claims()[0].signature
+    signature = message.claims()[0].signature  # the author's signature comes first
     if later.records == snapshot.disk.records or signature in _restarted(snapshot, snapshot.disk.records, now)[1]:
         return False
     return signature in _restarted(snapshot, later.records, now)[1]

@@ -4,6 +4,10 @@ Two halves of a network build two branches, with different block times and, wher
 engine gets both branches in turn, and a second engine only the current one. Whenever they have the same head, they must
 name the same validators, mine on the same block with the same target and time, and accept the same headers. The first
 must also have restarted the timers that the second restarts at each new head, and may not finalise more blocks.
+
+A *world* is a simulated network of engines; `grown` is the one that built the branches. Each engine under test runs
+alone in a world of its own. A miner's *candidate* is the header that it mines (`replica.search.header`). An engine with
+`needs_certificate` finalises by quorum, so only a separate mined chain that elects its voters can reorganise.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -24,8 +28,9 @@ from raclette.primitives.units import HOUR, MILLISECOND, SECOND
 from raclette.protocols.mining.engine import RuleEngine
 from raclette.sim.harness.replica import Replica
 
-# The first turn gives SHORTEST blocks of a branch, or more until the validators differ, but at most LONGEST. Each
-# further turn gives the other branch with LEAD more.
+# The branches are delivered alternately, in TURNS turns. The first turn has SHORTEST blocks, or more until the
+# branches' validators differ, but at most LONGEST. Each further turn extends the other branch until it is LEAD blocks
+# longer.
 SHORTEST, LONGEST, LEAD, TURNS = 7, 48, 3, 3
 # Most events while the branches grow.
 EVENTS = 8_000
@@ -33,9 +38,10 @@ EVENTS = 8_000
 SLOWER = 3
 # Time for an engine to act on a message.
 SETTLE_MS = 10
-# Ancestors whose times are tried in a candidate: more than half of those that a median may cover.
+# A *probe* is a candidate with an ancestor's timestamp. Probes go this many blocks below the head: more than half of
+# the ancestors whose median may bound a timestamp.
 PROBES = 8
-# Time on a branch after which a wait for finality is over.
+# A stay on one branch that outlasts the time for which an engine waits before it finalises a block.
 PAUSE = HOUR
 
 
@@ -45,8 +51,12 @@ class _Staked(LightChain):
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
         if not self.roll or block_hash == self.genesis.hash:
             return self.roll
-        staked = [one._replace(stake=one.stake + byte // 64) for one, byte in zip(self.roll, block_hash, strict=False)]
-        return tuple(sorted([*staked, Member(block_hash, block_hash[:20], 1)]))
+        # `roll` is the validator registry of genesis. Each stake grows by 0 to 3, by one byte of the block's hash.
+        staked = [
+            member._replace(stake=member.stake + byte // 64)
+            for member, byte in zip(self.roll, block_hash, strict=False)
+        ]
+        return tuple(sorted([*staked, Member(block_hash, block_hash[:20], stake=1)]))
 
 
 class ForkedWorld(ExamWorld):
@@ -63,42 +73,46 @@ class ForkedWorld(ExamWorld):
 def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) -> bool:
     """Compare engines with and without reorganisations; return whether there were any. Raises InvariantBroken.
 
-    Their clocks lag by almost the `limit` (s) that blocks may be ahead, so that a branch can date a candidate.
+    `limit` is the time (s) by which a block may be ahead of the clock. The engines' clocks lag by almost that much, so
+    that a candidate's timestamp depends on its ancestors, and thus on the branch, rather than on the clock.
     """
     grown = make()
-    first = _grow(grown)
-    if not first:
+    first_length = _grow(grown)
+    if not first_length:
         return False
     branches = _branches(grown)
+    # `both` gets both branches, and `straight[i]` only branch i.
     both, *straight = (_Follower(make(), grown) for _ in range(3))
     compared = False
     for turn in range(TURNS):
         other = straight[turn % 2]
-        while _height(other.node) <= first + turn * LEAD and (said := next(branches[turn % 2], None)) is not None:
-            now = max(both.world.now, _due(said[1], limit, grown))
+        while (
+            _height(other.node) <= first_length + turn * LEAD and (sent := next(branches[turn % 2], None)) is not None
+        ):
+            now = max(both.world.now, _due(sent[1], limit, grown))
             for follower in (both, other):
-                follower.hear(now, *said)
+                follower.hear(now, *sent)
             if turn and both.tip == other.tip:
                 compared = True
                 _compare(both, other)
     reasons = both.accusations - straight[0].accusations - straight[1].accusations
     if reasons:
         fail(f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch")
-    _check_finality(make, grown, first)
+    _check_finality(make, grown, first_length)
     return compared
 
 
-def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first: int) -> None:
+def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first_length: int) -> None:
     """Check that the time that an engine spent on one branch does not make the blocks of another final."""
     both, straight = (_Follower(make(), grown) for _ in range(2))
     old, new = _branches(grown)
-    while _height(both.node) <= first and (said := next(old, None)) is not None:
-        both.hear(max(both.world.now, grown.now), *said)
+    while _height(both.node) <= first_length and (sent := next(old, None)) is not None:
+        both.hear(max(both.world.now, grown.now), *sent)
     later = both.world.now + PAUSE
-    for said in new:
+    for sent in new:
         now = max(both.world.now, later)
         for follower in (both, straight):
-            follower.hear(now, *said)
+            follower.hear(now, *sent)
         final, expected = (follower.node.chain.finalized.number for follower in (both, straight))
         if both.tip == straight.tip and final > expected:
             fail(f"block {final} is final after a reorganisation, but not at an engine that went straight to that head")
@@ -112,18 +126,20 @@ def _due(message: Message, limit: int | None, grown: ExamWorld) -> int:
 
 
 def _grow(world: ForkedWorld) -> int:
-    """Let both halves of a fresh world build a branch; return the blocks for the first turn, or 0 if they cannot."""
+    """Let both halves of a fresh world build a branch; return the first turn's length, or 0 if they stay too short."""
     half = len(world.ids) // 2
     world.isolate(*range(half))
     world.start_now()
     # Both halves need transactions, in case they mine no empty blocks.
-    world.load(2 * SECOND)
+    world.load(period=2 * SECOND)
     sides = (world[0], world[half])
 
     def reaches(length: int) -> bool:
+        """Run until both branches have `length` blocks; return False if the events run out first."""
         return all(world.run_actions(EVENTS - world.events, partial(_exceeds, side, length)) for side in sides)
 
     def are_alike() -> bool:
+        """Return whether there are validators, and the slow half's still equal the fast half's or the initial ones."""
         fast, slow = (side.engine.validators() for side in sides)
         return bool(fast) and (fast == slow or slow == initial)
 
@@ -149,7 +165,7 @@ def _branches(world: ExamWorld) -> list[Iterator[tuple[bytes, Message]]]:
 
 
 def _messages(world: ExamWorld, senders: Sequence[bytes]) -> list[tuple[bytes, Message]]:
-    """Return what these nodes sent. Where a vote is final, only the messages of the chain that elects the voters."""
+    """Return (sender, message) of all that these nodes sent; with quorum finality, without votes and proposals."""
     sent = [(sender, message) for sender, message in world.sent if sender in senders]
     if not world[0].engine.needs_certificate:
         return sent
@@ -167,6 +183,7 @@ class _Follower:
         world.finds_nonces = False
         if not grown[0].engine.needs_certificate:
             world.fetch = self._fetch  # type: ignore[method-assign]
+        # The engine only listens: a silent node's messages are dropped.
         world.silent, world.silent_from = NON_MEMBER, world.now
         self.node.node_id = NON_MEMBER
         self.node.start()
@@ -177,7 +194,7 @@ class _Follower:
             for source in self._grown.instances:
                 self.world.transfer(source, replica, effect.block_hash)
 
-        # Each refused block may be requested again, with all its descendants.
+        # Answer once per block: an engine that refuses a block may request it again for each of its descendants.
         if effect.block_hash not in self._fetched:
             self._fetched.add(effect.block_hash)
             self.world.at(MILLISECOND, answer)
@@ -190,7 +207,7 @@ class _Follower:
 
     @property
     def tip(self) -> tuple[bytes, bytes]:
-        """The head, and for an engine that mines another chain than that of the ledger, its head there."""
+        """The hashes of the head, and of the head of a separate chain that the engine mines (empty if it has none)."""
         search = self.node.search
         is_other = search is not None and self.node.chain.header(search.header.parent_hash) is None
         return self.node.chain.head.hash, search.header.parent_hash if search is not None and is_other else b""
@@ -211,13 +228,18 @@ class _Follower:
         yield "set of validators", node.engine.validators()
         yield "block to mine on", search and search.header.parent_hash
         yield "difficulty", search and (search.header.difficulty, search.target)
-        # A candidate may be older than the clock; only its ancestors can date it later.
+        # Timestamps behind the clock may differ, since the candidates may be built at different times. One that is
+        # ahead of the clock can only result from its ancestors.
         yield "time in its candidate", search and max(search.header.timestamp, self.world.now // SECOND)
         yield "verdict on a header", [self.verdict(header) for header in probes]
 
     def verdict(self, header: Header, miner: "_Follower | None" = None) -> str:
-        """Seal a header, which may be a candidate of `miner`; return the engine's answer to it on its head."""
+        """Give a header a proof of work and check it as a child of the head; return "taken" or the reason for refusal.
+
+        `miner` is the follower whose candidate it is, if any.
+        """
         chain, sealed = self.node.chain, self.world.sealed_again(header)
+        # A `RuleEngine` mines a header without its references to stale blocks; `completed` puts them back.
         if miner is not None and isinstance(miner.node.engine, RuleEngine):
             sealed = miner.node.engine.completed(sealed)
         return answer_to(self.node.engine, sealed, chain.head, chain.header, self.world.now)
@@ -225,16 +247,21 @@ class _Follower:
 
 def _compare(reorganised: _Follower, straight: _Follower) -> None:
     probes = list(_probes(straight))
-    for (name, found), (_, expected) in zip(reorganised.traits(probes), straight.traits(probes), strict=True):
-        if found != expected:
+    for (name, actual), (_, expected) in zip(reorganised.traits(probes), straight.traits(probes), strict=True):
+        if actual != expected:
             fail(f"an engine has another {name} after a reorganisation than one that went straight to that head")
-    own = [
-        straight.verdict(one.node.search.header, one) for one in (reorganised, straight) if probes and one.node.search
+    # The straight engine must judge the other's candidate as it judges its own.
+    verdicts = [
+        straight.verdict(miner.node.search.header, miner)
+        for miner in (reorganised, straight)
+        if probes and miner.node.search
     ]
-    if len(set(own)) > 1:
-        fail(f"after a reorganisation an engine mines a block that others refuse: {own[0]}")
-    usual = straight.restarted_timers()
-    for name in sorted(set.intersection(*usual) - reorganised.restarted_timers()[-1]) if usual else ():
+    if len(set(verdicts)) > 1:
+        fail(f"after a reorganisation an engine mines a block that others refuse: {verdicts[0]}")
+    timers_per_head = straight.restarted_timers()
+    for name in (
+        sorted(set.intersection(*timers_per_head) - reorganised.restarted_timers()[-1]) if timers_per_head else ()
+    ):
         fail(f"timer {name!r} is restarted at each new head, but not after a reorganisation")
 
 

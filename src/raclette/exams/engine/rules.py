@@ -3,6 +3,10 @@
 All engines judge a header alike, whatever their history; a later clock rejects nothing more; no signature counts twice,
 and a single node proves nothing. Engines must also work with all parameters that the protocol's model accepts; the exam
 tries range limits and small odd numbers.
+
+A *world* is a simulated network of engines; `exam` is one that has run without faults, and `exam[i]` its i-th replica.
+A *claim* is a signature with its author and digest. To *seal* a header is to find its proof of work. `fail` raises
+InvariantBroken with the property that should have held.
 """
 
 from collections import Counter
@@ -28,37 +32,39 @@ from raclette.primitives.units import HOUR, SECOND
 
 # Blocks whose headers are changed.
 BLOCKS = 3
-# Seconds from a header's parent, and from now, at which a block is put.
+# Offsets (s) of the timestamps that are tried, from the parent's timestamp and from the clock.
 SECONDS = (-1, 0, 1, 2, 5, 15, 16, 60, 3_601)
 # Random parameter sets tried besides the range limits, changes per set, and events per world.
 SETS, CHANGES, EVENTS = 4, 2, 300
 # More events of one engine at one instant indicate a loop of zero-delay timers.
 AT_ONCE_MAX = 60
-# Blocks with a higher difficulty are not mined.
+# The highest difficulty (expected number of hashes) for which these checks compute a proof of work.
 TRIES_MAX = 1 << 10
 
 
 def check_headers(exam: ExamWorld) -> None:
     """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
     chain = exam[0].chain
-    fresh = exam.new_engine(exam[3].node_id, exam.new_chain(), {})
+    fresh = exam.new_engine(exam[3].node_id, exam.new_chain(), records={})
     engines = [exam[0].engine, exam[1].engine, fresh]
     for number in range(1, min(chain.head.number, BLOCKS) + 1):
         header, parent = chain.canonical(number), chain.canonical(number - 1)
         if header is None or parent is None:
             return
-        for what, changed in _odd_headers(header, parent, exam.now // SECOND):
-            odd = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
-            now = exam.now if number % 2 else odd.timestamp * SECOND
-            answers = [answer_to(engine, odd, parent, chain.header, now) for engine in engines]
+        for field_name, changed in _odd_headers(header, parent, exam.now // SECOND):
+            mutated = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
+            # For every second block, set the clock to the header's own time, so that it is not refused for being ahead.
+            now = exam.now if number % 2 else mutated.timestamp * SECOND
+            answers = [answer_to(engine, mutated, parent, chain.header, now) for engine in engines]
             if len(set(answers)) > 1:
-                fail(f"all engines judge a header alike: with another {what} they say {', '.join(answers)}")
-            if answers[0] == "taken" and answer_to(fresh, odd, parent, chain.header, now + HOUR) != "taken":
-                fail(f"a header that is taken now is taken an hour later: not so with another {what}")
-            _check_refusal(fresh, header, odd, what, is_taken=answers[0] == "taken")
+                fail(f"all engines judge a header alike: with another {field_name} they say {', '.join(answers)}")
+            if answers[0] == "taken" and answer_to(fresh, mutated, parent, chain.header, now + HOUR) != "taken":
+                fail(f"a header that is taken now is taken an hour later: not so with another {field_name}")
+            _check_refusal(fresh, header, mutated, field_name, is_taken=answers[0] == "taken")
 
 
 def _odd_headers(header: Header, parent: Header, now: int) -> Iterator[tuple[str, Header]]:
+    """Yield (field name, header with that field changed). `now` is in seconds."""
     for seconds in SECONDS:
         for base in (parent.timestamp, now):
             yield "timestamp", replace(header, timestamp=max(0, base + seconds))
@@ -88,10 +94,11 @@ def answer_to(
     return "taken"
 
 
-def _check_refusal(engine: Engine, header: Header, odd: Header, what: str, *, is_taken: bool) -> None:
-    if is_taken and what in ("number", "parent_hash"):
-        fail(f"a header with another {what} does not follow its parent")
-    if is_taken and what == "difficulty" and engine.weight(odd) != engine.weight(header):
+def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: str, *, is_taken: bool) -> None:
+    """Fail if the engine accepted a change of a field that a proposer must not be free to choose."""
+    if is_taken and field_name in ("number", "parent_hash"):
+        fail(f"a header with another {field_name} does not follow its parent")
+    if is_taken and field_name == "difficulty" and engine.weight(mutated) != engine.weight(header):
         fail("a proposer cannot choose its block's weight: another difficulty is refused or ignored")
 
 
@@ -103,22 +110,23 @@ def check_certificates(exam: ExamWorld) -> None:
     chain = exam[0].chain
     header = chain.canonical(1) if exam[0].engine.needs_certificate and chain.finalized.number else None
     block = chain.block(header.hash) if header is not None else None
-    left: bytes | None = chain.certificate(block.hash) if block is not None else None
-    if block is None or not left:
+    remaining: bytes | None = chain.certificate(block.hash) if block is not None else None
+    if block is None or not remaining:
         return
-    if not _proved_by(exam, block, left):
+    if not _proved_by(exam, block, remaining):
         fail("a syncing node accepts a final block with its certificate")
-    while left:
-        whole, left = left, None
-        signed = len(_proved_by(exam, block, whole))
-        for changed in (whole, *_changed(whole)):
+    # Each pass tries all variants, and the next continues with one that is still valid with fewer signers.
+    while remaining:
+        certificate, remaining = remaining, None
+        signer_count = len(_proved_by(exam, block, certificate))
+        for changed in (certificate, *_changed(certificate)):
             signers = _proved_by(exam, block, changed)
-            if _repeats(signers) and _is_proved_by_repeating(exam, block, whole):
+            if _repeats(signers) and _is_proved_by_repeating(exam, block, certificate):
                 fail("a certificate counts no signature twice")
             if len(signers) == 1 and _counts_alike(exam):
                 fail("a single signature is no certificate if one node may be Byzantine")
-            if 0 < len(signers) < signed:
-                left = changed
+            if 0 < len(signers) < signer_count:
+                remaining = changed
 
 
 def _repeats(signers: list[bytes]) -> bool:
@@ -126,7 +134,10 @@ def _repeats(signers: list[bytes]) -> bool:
 
 
 def _is_proved_by_repeating(exam: ExamWorld, block: Block, certificate: bytes) -> bool:
-    """Return whether a repeated signature makes up for a missing one. An engine may also ignore repeats."""
+    """Return whether a rejected variant of the certificate becomes valid when one of its signatures is repeated.
+
+    A repeat in a valid certificate proves no bug by itself, since the engine may just ignore it.
+    """
     refused = (short for short in _changed(certificate) if not _proved_by(exam, block, short))
     return any(_repeats(_proved_by(exam, block, padded)) for short in refused for padded in _changed(short))
 
@@ -148,12 +159,14 @@ def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]
 
 def _signers(claims: Sequence[Claim]) -> list[bytes]:
     """Return the authors of the signatures over the most common digest."""
+    # Claims of another length are lottery (VRF) proofs.
     signed = [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES]
-    most = Counter(claim.digest for claim in signed).most_common(1)
-    return [claim.author for claim in signed if claim.digest == most[0][0]] if most else []
+    commonest = Counter(claim.digest for claim in signed).most_common(1)
+    return [claim.author for claim in signed if claim.digest == commonest[0][0]] if commonest else []
 
 
 def _counts_alike(exam: ExamWorld) -> bool:
+    """Return whether all votes weigh about the same: no explicit weights, and stakes within 25 % of each other."""
     stakes = [member.stake for member in exam.roll]
     return not exam.parameters.get("weights") and (not stakes or 4 * max(stakes) <= 5 * min(stakes))
 
@@ -170,13 +183,14 @@ def _changed(certificate: bytes) -> Iterator[bytes]:
 
 
 def _changed_lists(items: list[Item]) -> Iterator[list[Any]]:
-    for place, item in enumerate(items):
-        before, after = items[:place], items[place + 1 :]
+    for index, item in enumerate(items):
+        before, after = items[:index], items[index + 1 :]
         if isinstance(item, list):
             yield from ([*before, changed, *after] for changed in _changed_lists(item))
             yield from ([*before, item[:at] + item[at + 1 :], *after] for at in range(len(item)))
             yield from ([*before, item[: at + 1] + item[at:], *after] for at in range(len(item)))
         elif after and isinstance(after[0], bytes) and after[0] and len(after[0]) % SIGNATURE_BYTES == 0:
+            # The next item looks like concatenated signatures, so read this one as the bit field of their signers.
             for bits, joined in _without_a_bit(int.from_bytes(item, "big"), after[0]):
                 yield [*before, bits, joined, *after[1:]]
 
@@ -184,10 +198,10 @@ def _changed_lists(items: list[Item]) -> Iterator[list[Any]]:
 def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yield the signer bit field and the joined signatures without each signer in turn."""
     signers = [bit for bit in range(bits.bit_length()) if bits >> bit & 1]
-    for at, bit in enumerate(signers):
+    for index, bit in enumerate(signers):
         rest = bits ^ (1 << bit)
-        kept = joined[: at * SIGNATURE_BYTES] + joined[(at + 1) * SIGNATURE_BYTES :]
-        yield rest.to_bytes((rest.bit_length() + 7) // 8, "big"), kept
+        remaining = joined[: index * SIGNATURE_BYTES] + joined[(index + 1) * SIGNATURE_BYTES :]
+        yield rest.to_bytes((rest.bit_length() + 7) // 8, "big"), remaining
 
 
 # --- parameters -------------------------------------------------------------------------------------------------------
@@ -195,41 +209,49 @@ def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
     """Run short worlds with other parameters that the model accepts. Raises InvariantBroken."""
-    ends = [at_the_end(model, exam.parameters, highest=highest) for highest in (False, True)]
-    for parameters in (*ends, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
-        said = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}
+    # One set has every parameter at its lowest accepted value, and one at its highest.
+    extremes = [at_the_end(model, exam.parameters, highest=highest) for highest in (False, True)]
+    for parameters in (*extremes, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
+        changes = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}
         try:
             world = ExamWorld(
-                exam.factory, parameters, 1, _at_most(exam.sealer), lambda ids: exam.roll, engines=len(exam.ids)
+                exam.factory,
+                parameters,
+                seed=1,
+                sealer=_at_most(exam.sealer),
+                roll=lambda ids: exam.roll,
+                engines=len(exam.ids),
             )
             world.run(EVENTS)
         except ConfigError as error:
             fail(f"what its model accepts, an engine accepts: {error}")
         except Exception as error:
-            fail(f"engines work with all parameters that the model accepts: {error!r} with {said}")
-        _check_world(world, said)
+            fail(f"engines work with all parameters that the model accepts: {error!r} with {changes}")
+        _check_world(world, changes)
 
 
 def _at_most(sealer: Sealer) -> Sealer:
+    """Return a sealer that gives up at once if the target needs more than TRIES_MAX hashes on average."""
     return lambda header, target: sealer(header, target) if (target + 1) * TRIES_MAX >= 1 << 256 else None
 
 
-def _check_world(world: ExamWorld, said: Mapping[str, Any]) -> None:
+def _check_world(world: ExamWorld, changes: Mapping[str, Any]) -> None:
+    """Check that time advanced and that the engines accept each other's blocks. `changes` is for error messages."""
     for replica in world.instances:
-        moments = Counter(step.event.now for step in replica.history if not isinstance(step.event, bytes))
-        if max(moments.values(), default=0) > AT_ONCE_MAX:
-            fail(f"time goes on: {max(moments.values())} events at one moment with {said}")
+        events_at = Counter(step.event.now for step in replica.history if not isinstance(step.event, bytes))
+        if max(events_at.values(), default=0) > AT_ONCE_MAX:
+            fail(f"time goes on: {max(events_at.values())} events at one moment with {changes}")
         for number in range(1, replica.chain.head.number + 1):
             header, parent = replica.chain.canonical(number), replica.chain.canonical(number - 1)
             if header is None or parent is None:
-                fail(f"the adopted branch is unbroken, also with {said}")
+                fail(f"the adopted branch is unbroken, also with {changes}")
             for other in world.instances:
                 answer = answer_to(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
-                    fail(f"what one engine adopts, another takes: {answer} with {said}")
+                    fail(f"what one engine adopts, another takes: {answer} with {changes}")
     finals = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
     if world[0].engine.needs_certificate and None not in finals and finals[0] != finals[1]:
-        fail(f"all engines agree on block 1, also with {said}")
+        fail(f"all engines agree on block 1, also with {changes}")
 
 
 __all__ = ["check_boundary_values", "check_certificates", "check_headers"]

@@ -1,11 +1,12 @@
-"""Engine exam: a signature covers the whole message.
+"""Engine exam (conformance test): a signature covers the whole message.
 
-Untrusted peers relay messages and may alter them. The exam changes each byte, swaps each range in which two messages of
-one author differ, and removes or replaces each nested item. If the author's claim is unchanged and all claims verify,
-the message must be the same. The exam needs no knowledge of message fields.
+Untrusted peers relay messages and may alter them. The exam changes single bytes, swaps each range in which two messages
+of one author differ, and removes or replaces each nested item. It needs no knowledge of message fields. A *claim* is
+(author, digest, signature), with the digest computed from the decoded fields. If the author's claim is unchanged and
+all claims verify, the message must be the same.
 
-Two differences are allowed: any quorum may replace another for the same statement, and an attachment to a vote that is
-also sent alone is verified separately.
+Two differences are allowed. Any quorum may replace another for the same statement. And if the author's signature is
+also sent alone, as a vote of another kind, it need not cover the attached proofs, which are verified separately.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -18,10 +19,11 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvariantBroken
 from raclette.primitives.signing import Claim
 
-# Messages mutated per kind, and leading bytes of each: fields come first, and proofs usually follow.
+# SAMPLES messages of each kind are mutated. Only their first BYTES_MAX bytes are changed singly: a message's own fields
+# come first, and proofs usually follow.
 SAMPLES = 2
 BYTES_MAX = 250
-# Messages of the same kind that donate items, by any author and by the same author.
+# Replacement items come from this many messages of the same kind by any author, and as many by the same author.
 DONORS = 3
 
 
@@ -44,22 +46,26 @@ class Said(NamedTuple):
 
 
 def check_signatures(engine: Engine, messages: Sequence[Message], holds: Callable[[Claim], bool]) -> None:
-    """Run the mutations on messages of honest engines. Raises InvariantBroken."""
+    """Run the mutations on messages of honest engines. `holds` verifies a claim. Raises InvariantBroken."""
     by_kind: dict[str, dict[bytes, Said]] = {}
     for message in filter(_is_word, messages):
         payload = engine.encode(message)
         by_kind.setdefault(message.kind, {})[payload] = Said(message.kind, message.claims(), payload)
-    words = [one for said in by_kind.values() for one in said.values()]
-    for kind, known in by_kind.items():
-        votes = {one.claims[0].digest for one in words if one.kind != kind and one.is_alone}
-        said = list(known.values())
-        for one in _samples(said):
-            for changed in [*_flipped(one), *_mixed(one, said), *_reformed(one, said)]:
-                _check(engine, one, changed, holds, is_vote=one.claims[0].digest in votes)
+    originals = [original for of_kind in by_kind.values() for original in of_kind.values()]
+    for kind, by_payload in by_kind.items():
+        # The digests that messages of other kinds sign without attaching other nodes' signatures.
+        vote_digests = {
+            original.claims[0].digest for original in originals if original.kind != kind and original.is_alone
+        }
+        of_kind = list(by_payload.values())
+        for original in _samples(of_kind):
+            for changed in [*_flipped(original), *_mixed(original, of_kind), *_reformed(original, of_kind)]:
+                _check(engine, original, changed, holds, is_vote=original.claims[0].digest in vote_digests)
 
 
 def _is_word(message: Message) -> bool:
     """Return whether a message has one author. Mined blocks are excluded: proof of work covers their unsigned parts."""
+    # A closed message is an undecoded envelope for a nested engine that is not running.
     if _difficulty(message) > 1 or is_closed(message):
         return False
     return author_of(message) is not None or len({claim.author for claim in message.claims()}) == 1
@@ -70,31 +76,34 @@ def _difficulty(message: Message) -> int:
     return 0 if header is None else int(header.difficulty)
 
 
-def _samples(said: Sequence[Said]) -> list[Said]:
+def _samples(messages: Sequence[Said]) -> list[Said]:
     """Return a few messages, plus the one with the most claims."""
-    chosen = _some(said, SAMPLES)
-    richest = max(said, key=lambda one: len(one.claims))
-    return chosen if richest.is_alone or richest in chosen else [richest, *chosen]
+    chosen = _some(messages, SAMPLES)
+    most_signed = max(messages, key=lambda message: len(message.claims))
+    return chosen if most_signed.is_alone or most_signed in chosen else [most_signed, *chosen]
 
 
-def _some(said: Sequence[Said], count: int) -> list[Said]:
-    return list(said[:: max(1, len(said) // count)][:count])
+def _some(messages: Sequence[Said], count: int) -> list[Said]:
+    """Return at most `count` evenly spaced messages."""
+    return list(messages[:: max(1, len(messages) // count)][:count])
 
 
-def _check(engine: Engine, said: Said, changed: bytes, holds: Callable[[Claim], bool], *, is_vote: bool) -> None:
+def _check(engine: Engine, original: Said, changed: bytes, holds: Callable[[Claim], bool], *, is_vote: bool) -> None:
+    """Fail if `changed` decodes to another message than the original, with the same valid signature of its author."""
     try:
         message = engine.decode(changed)
         claims = () if is_closed(message) else message.claims()
-        if claims[:1] != said.claims[:1] or not all(map(holds, claims)):
+        if claims[:1] != original.claims[:1] or not all(map(holds, claims)):
             return
     except DecodeError:
         return
-    if set(claims) != set(said.claims) and (is_vote or _digests(claims) == _digests(said.claims)):
+    # These are the two allowed differences: other attachments to a vote, or other signers of the same digests.
+    if set(claims) != set(original.claims) and (is_vote or _digests(claims) == _digests(original.claims)):
         return
-    if engine.encode(message) != said.payload:
+    if engine.encode(message) != original.payload:
         raise InvariantBroken(
-            f"engine exam: {said.kind}: a signature covers the whole message: "
-            f"{said.payload.hex()} and {changed.hex()} have the same one"
+            f"engine exam: {original.kind}: a signature covers the whole message: "
+            f"{original.payload.hex()} and {changed.hex()} have the same one"
         )
 
 
@@ -102,42 +111,51 @@ def _digests(claims: Sequence[Claim]) -> set[bytes]:
     return {claim.digest for claim in claims}
 
 
-def _flipped(one: Said) -> Iterator[bytes]:
-    """Yield single-byte mutations: all values for the two type bytes, fewer for messages with several signers."""
-    payload = one.payload
-    for place, byte in enumerate(payload[:BYTES_MAX]):
-        few = {byte ^ 1, byte ^ 0x80, 1, 2} if one.is_alone else {byte ^ 1}
-        for value in range(256) if place < 2 else few:
+def _flipped(original: Said) -> Iterator[bytes]:
+    """Yield single-byte mutations, fewer for a message with several signers.
+
+    The first two bytes may encode the message's type, so they get every value.
+    """
+    payload = original.payload
+    for offset, byte in enumerate(payload[:BYTES_MAX]):
+        few = {byte ^ 1, byte ^ 0x80, 1, 2} if original.is_alone else {byte ^ 1}
+        for value in range(256) if offset < 2 else few:
             if value != byte:
-                yield payload[:place] + bytes((value,)) + payload[place + 1 :]
+                yield payload[:offset] + bytes((value,)) + payload[offset + 1 :]
 
 
-def _mixed(one: Said, others: Sequence[Said]) -> Iterator[bytes]:
+def _mixed(original: Said, others: Sequence[Said]) -> Iterator[bytes]:
     """Yield variants with one byte range taken from another message of the same author."""
-    alike = (other.payload for other in others if other.author == one.author and len(other.payload) == len(one.payload))
-    other = next((payload for payload in alike if payload != one.payload), None)
+    alike = (
+        other.payload
+        for other in others
+        if other.author == original.author and len(other.payload) == len(original.payload)
+    )
+    other = next((payload for payload in alike if payload != original.payload), None)
     if other is None:
         return
-    place = 0
-    while place < len(other):
-        start = place
-        while place < len(other) and other[place] != one.payload[place]:
-            place += 1
-        if place > start:
-            yield one.payload[:start] + other[start:place] + one.payload[place:]
-        place += 1
+    offset = 0
+    while offset < len(other):
+        start = offset
+        while offset < len(other) and other[offset] != original.payload[offset]:
+            offset += 1
+        if offset > start:
+            yield original.payload[:start] + other[start:offset] + original.payload[offset:]
+        offset += 1
 
 
-def _reformed(one: Said, others: Sequence[Said]) -> Iterator[bytes]:
+def _reformed(original: Said, others: Sequence[Said]) -> Iterator[bytes]:
     """Yield variants of an RLP message with one item removed, or exchanged with another message's."""
-    kind, whole = one.payload[:1], items_of(one.payload)
-    own = [other for other in others if other.author == one.author]
+    kind, items = original.payload[:1], items_of(original.payload)
+    own = [other for other in others if other.author == original.author]
     donors = [items_of(other.payload) for other in (*_some(others, DONORS), *_some(own, DONORS))]
-    for _ in exchange(whole, donors):
-        yield kind + rlp.encode(whole)
+    # `exchange` empties or replaces one nested item in place for each iteration.
+    for _ in exchange(items, donors):
+        yield kind + rlp.encode(items)
+    # The reverse: each donor with one top-level item of the original.
     for donor in donors:
-        for place, item in enumerate(whole[: len(donor)]):
-            yield kind + rlp.encode([*donor[:place], item, *donor[place + 1 :]])
+        for index, item in enumerate(items[: len(donor)]):
+            yield kind + rlp.encode([*donor[:index], item, *donor[index + 1 :]])
 
 
 __all__ = ["check_signatures"]

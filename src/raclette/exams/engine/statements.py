@@ -1,8 +1,12 @@
-"""Protocol-independent detection of equivocation: splits a signed message into a position and a statement.
+"""Protocol-independent detection of equivocation, for the conformance tests of crash recovery.
 
-For votes, `ballot` gives both. For other messages, the position consists of their numbers and hashes, except block
-hashes; the rest is the statement. This is learned from runs without crashes. A message kind is not binding if honest
-engines send several statements for one position.
+A signed message is split into a *position*, such as phase, view and height, and the *statement* that its author makes
+there. Two statements of one author for one position are equivocation. If the engine describes its votes by a method
+`ballot`, that gives both. For other messages, the position consists of their numbers and hashes, except block hashes,
+and the statement is the signed digest.
+
+Which fields hold block hashes is learned from runs without crashes. So is which kinds are not *binding*: those for
+which honest engines send several statements for one position.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -35,7 +39,7 @@ class StatementReader:
         self._engine = engine
         self._ballot = engine.ballot if isinstance(engine, CountsVotes) else None
         self._names_block = names_block
-        self._free: set[str] = set()
+        self._free: set[str] = set()  # the message kinds that are not binding
         # (kind, field) of hashes that name a block.
         self._blocks: set[tuple[str, str]] = set()
 
@@ -44,42 +48,49 @@ class StatementReader:
         for message in messages:
             self._blocks.update(
                 (message.kind, name)
-                for name, held in _position_fields(message)
-                if isinstance(held, bytes) and self._names_block(held)
+                for name, value in _position_fields(message)
+                if isinstance(value, bytes) and self._names_block(value)
             )
-        said: dict[tuple[bytes, Hashable], bytes] = {}
+        statements: dict[tuple[bytes, Hashable], bytes] = {}
         for message in messages:
-            word = self.read(message)
-            if word is not None and said.setdefault((word.author, word.place), word.statement) != word.statement:
-                self._free.add(word.kind)
+            signed = self.read(message)
+            if (
+                signed is not None
+                and statements.setdefault((signed.author, signed.place), signed.statement) != signed.statement
+            ):
+                self._free.add(signed.kind)
 
     def read(self, message: Message) -> SignedStatement | None:
         """Return a message's position and statement, or None if it is not binding."""
         ballot = self._ballot(message) if self._ballot is not None else None
         if ballot is not None:
             return SignedStatement(message.kind, ballot.author, ballot.place, ballot.statement)
-        # Where forks are allowed, a signed block is not binding.
-        is_free = carries_block(message) and not self._engine.needs_certificate
-        if is_free or is_closed(message) or message.kind in self._free:
+        # An engine that needs no certificates allows forks, so a signed block does not bind it.
+        may_fork = carries_block(message) and not self._engine.needs_certificate
+        # A closed message is an undecoded envelope for a nested engine that is not running.
+        if may_fork or is_closed(message) or message.kind in self._free:
             return None
+        # A claim is a signature with its author and digest. The first is that of the message's author.
         authors = {claim.author for claim in message.claims()}
         author = author_of(message) or (min(authors) if len(authors) == 1 else None)
         if author is None:
             return None
         # Many protocols name the round of a block in its extra data only.
         block = (message.header.number, message.header.extra_data) if carries_block(message) else ()
-        where = [(name, held) for name, held in _position_fields(message) if (message.kind, name) not in self._blocks]
-        return SignedStatement(message.kind, author, (message.kind, *block, *where), message.claims()[0].digest)
+        position = [
+            (name, value) for name, value in _position_fields(message) if (message.kind, name) not in self._blocks
+        ]
+        return SignedStatement(message.kind, author, (message.kind, *block, *position), message.claims()[0].digest)
 
 
 def _position_fields(value: Any) -> Iterator[tuple[str, Hashable]]:
     """Yield the name and value of each integer and hash field, recursively."""
     for name in _names_of(value):
-        held = getattr(value, name)
-        if isinstance(held, int) or (isinstance(held, bytes) and len(held) == HASH_BYTES):
-            yield name, held
-        elif not isinstance(held, Claim | Header | Block):
-            yield from _position_fields(held)
+        member = getattr(value, name)
+        if isinstance(member, int) or (isinstance(member, bytes) and len(member) == HASH_BYTES):
+            yield name, member
+        elif not isinstance(member, Claim | Header | Block):
+            yield from _position_fields(member)
 
 
 def _names_of(value: Any) -> tuple[str, ...]:

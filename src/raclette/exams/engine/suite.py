@@ -18,7 +18,12 @@ certificates:
 - unknown parameters are rejected with their path;
 - after a crash between any two effects no engine equivocates, and the chain grows (`crashes`; slowest, so last).
 
-These checks do not test whether the protocol itself is correct; `invariants`, `direct`, the hunt and simulations do.
+These checks do not test the protocol's own correctness; `invariants`, `direct`, `raclette hunt` and simulations do.
+
+A *world* is one such network, and `world[i]` its i-th replica, with a recorded `history`. `exam` is the world without
+faults; in `degraded`, the first engine stops sending. Light chains execute no transactions. *Records* are what an
+engine persists. A *claim* is a signature with its author and digest; `signatures.holds` verifies it. `fail` raises
+InvariantBroken, and its text usually states the property that should have held.
 """
 
 import json
@@ -97,7 +102,7 @@ def questions(
     bears_one: bool = False,
     engines: int = EXAM_ENGINES,
 ) -> Iterator[Question]:
-    """Run the exam step by step, yielding each question before its check.
+    """Run the exam step by step, yielding each `Question` (title, hint for a failure) before its check.
 
     With `bears_one`, the protocol must tolerate the loss of one of the `engines`.
     """
@@ -201,9 +206,9 @@ def questions(
 
 
 def _stalled(normal: ExamWorld) -> ExamWorld:
-    """Run a finished world again, so that its engines time out and send their proofs.
+    """Run a new world like `normal` in which finality stalls, so that its engines time out and send their proofs.
 
-    From FAULTS_START on, the message kinds that finalised its blocks are dropped.
+    From FAULTS_START on, it drops the kinds of messages that finalised blocks in `normal`.
     """
     lost = {
         step.event.message.kind
@@ -212,7 +217,12 @@ def _stalled(normal: ExamWorld) -> ExamWorld:
         if isinstance(step.event, Received) and any(isinstance(effect, Finalize) for effect in step.effects)
     }
     world = ExamWorld(
-        normal.factory, normal.parameters, 1, normal.sealer, lambda ids: normal.roll, engines=len(normal.ids)
+        normal.factory,
+        normal.parameters,
+        seed=1,
+        sealer=normal.sealer,
+        roll=lambda ids: normal.roll,
+        engines=len(normal.ids),
     )
     world.drops = lambda sender, receiver, message: message.kind in lost and world.now >= FAULTS_START
     world.run(STALLED_EVENTS)
@@ -220,6 +230,7 @@ def _stalled(normal: ExamWorld) -> ExamWorld:
 
 
 def _check_surface(exam: ExamWorld) -> None:
+    """Check the basics on a finished world: the types that an engine returns, chain growth, headers, certificates."""
     replica = exam[0]
     engine, chain = replica.engine, replica.chain
     if not isinstance(engine.name, str) or not engine.name:
@@ -247,8 +258,8 @@ def _check_surface(exam: ExamWorld) -> None:
             claims = engine.check_certificate(header, certificate)
             if not claims or not all(exam.signatures.holds(claim) for claim in claims):
                 fail(f"the certificate of block {number} proves it")
-    heads = {other.chain.canonical(1) for other in exam.instances}
-    if engine.needs_certificate and len(heads) != 1:
+    first_blocks = {other.chain.canonical(1) for other in exam.instances}
+    if engine.needs_certificate and len(first_blocks) != 1:
         fail("all engines agree on block 1")
 
 
@@ -256,24 +267,25 @@ def _check_purity(exam: ExamWorld) -> None:
     """Replay an engine's history in a second engine and compare the effects."""
     for replica in exam.instances[:2]:
         chain = exam.new_chain()
-        engine = exam.new_engine(replica.node_id, chain, {})
-        for place, step in enumerate(replica.history):
+        engine = exam.new_engine(replica.node_id, chain, records={})
+        for index, step in enumerate(replica.history):
+            # `feed` passes the event to the engine, applies its effects on the chain, and returns all its effects.
             if feed(engine, chain, step.event) != step.effects:
-                fail(f"the same events give the same effects (event {place}, {type(step.event).__name__})")
+                fail(f"the same events give the same effects (event {index}, {type(step.event).__name__})")
 
 
 def _check_copies(exam: ExamWorld) -> None:
     """Check that a copy of a running engine, and then the original, both repeat the recorded history."""
     history, chain = exam[1].history, exam.new_chain()
     engine = exam.new_engine(exam[1].node_id, chain, {})
-    before = min(COPY_EVENTS, len(history) // 2)
-    _repeats(engine, chain, history[:before])
+    copied_at = min(COPY_EVENTS, len(history) // 2)
+    _repeats(engine, chain, history[:copied_at])
     try:
         copied = deepcopy((engine, chain))
     except Exception as error:
         fail(f"an engine can be copied: {error!r}")
     for pair in (copied, (engine, chain)):
-        if not _repeats(*pair, history[before : before + COPY_EVENTS]):
+        if not _repeats(*pair, history[copied_at : copied_at + COPY_EVENTS]):
             fail("an engine can be copied, and the copy is independent")
 
 
@@ -294,9 +306,9 @@ def check_absence(degraded: ExamWorld, *, bears_one: bool) -> bool:
     chains = [replica.chain for replica in degraded.connected]
     if degraded.run_actions(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in chains)):
         return True
-    most = max(chains, key=lambda chain: len(chain.pool))
-    if bears_one or len(most.included) > len(most.pool):
-        fail(f"transactions are executed when one replica has failed: {len(most.pool)} stay pending")
+    slowest = max(chains, key=lambda chain: len(chain.pool))
+    if bears_one or len(slowest.included) > len(slowest.pool):
+        fail(f"transactions are executed when one replica has failed: {len(slowest.pool)} stay pending")
     return False
 
 
@@ -308,6 +320,7 @@ def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:
         decoded = engine.decode(payload)
         if engine.encode(decoded) != payload:
             fail(f"{message.kind}: decoding and encoding gives the same bytes")
+        # A closed message is an undecoded envelope for a nested engine that is not running.
         if is_closed(decoded):
             if decoded.claims():
                 fail(f"{message.kind}: a closed message has no claims")
@@ -326,6 +339,7 @@ def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:
 
 
 def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
+    """Check that random and damaged bytes raise only the documented errors, as a message and as a certificate."""
     rng = exam.rng
     payloads = [engine.encode(message) for _, message in exam.sent[:: max(1, len(exam.sent) // 200)]]
     samples = [b"", b"\x00", b"\xff" * 40, *(rng.bytes(rng.between(1, 300)) for _ in range(300))]
@@ -352,23 +366,27 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
 
 def _check_records(exam: ExamWorld) -> None:
     """Check that Persist precedes signed messages, and that the records of any moment can be loaded."""
-    signed = sorted({message.kind for author, message in exam.sent if _has_signed(author, message)})
-    if signed and not any(isinstance(effect, Persist) for replica in exam.instances for effect in replica.effects()):
-        fail(f"engines that sign ({', '.join(signed)}) keep records, or they may equivocate after a crash")
+    signed_kinds = sorted({message.kind for author, message in exam.sent if _has_signed(author, message)})
+    if signed_kinds and not any(
+        isinstance(effect, Persist) for replica in exam.instances for effect in replica.effects()
+    ):
+        fail(f"engines that sign ({', '.join(signed_kinds)}) keep records, or they may equivocate after a crash")
     replica, disk = exam[0], Disk()
-    for place, step in enumerate(replica.history):
-        spoke = False
+    for index, step in enumerate(replica.history):
+        has_sent_signed = False
         for effect in step.effects:
             if isinstance(effect, Broadcast | Send | Publish):
-                spoke = spoke or _has_signed(replica.node_id, effect.message)
+                has_sent_signed = has_sent_signed or _has_signed(replica.node_id, effect.message)
             elif isinstance(effect, Persist):
-                if spoke and not disk.records:
-                    fail(f"the first record is written before the first signed message (event {place})")
+                if has_sent_signed and not disk.records:
+                    fail(f"the first record is written before the first signed message (event {index})")
                 disk.store(effect)
-        if place % max(1, len(replica.history) // 25) == 0 and not isinstance(step.event, bytes):
+        # At about 25 points of the history, start an engine from the records so far and give it the last 20 steps
+        # again. The only requirement is that it does not raise.
+        if index % max(1, len(replica.history) // 25) == 0 and not isinstance(step.event, bytes):
             engine = exam.new_engine(replica.node_id, exam.new_chain(), disk.records)
             engine.handle(Started(step.event.now))
-            for repeated in replica.history[max(0, place - 20) : place]:
+            for repeated in replica.history[max(0, index - 20) : index]:
                 if not isinstance(repeated.event, bytes):
                     engine.handle(repeated.event)
 
@@ -383,23 +401,25 @@ def _check_invalid_events(exam: ExamWorld) -> None:
     chain = exam.new_chain()
     engine = exam.new_engine(exam[2].node_id, chain, {})
     engine.handle(Started(EXAM_START))
-    own = exam[2].node_id
-    heard = [message for author, message in exam.sent if author != own]
-    blocks = [message.block for message in heard if carries_block(message) and message.block is not None]
+    own_id = exam[2].node_id
+    messages = [message for author, message in exam.sent if author != own_id]
+    blocks = [message.block for message in messages if carries_block(message) and message.block is not None]
     for number in range(600):
         now = EXAM_START + rng.below(1 << 40)
+        # 0: a block with a random certificate; 1: an unknown timer; 2: a proof of work that the engine did not request;
+        # otherwise a recorded message, out of order.
         kind = rng.below(8)
         if kind == 0 and blocks:
             block = rng.choice(blocks)
-            false = Block(block.header, (*block.transactions, b"slipped in"))
-            event: Event = BlockReceived(now, rng.bytes(32), rng.choice((block, false)), rng.bytes(rng.below(200)))
+            tampered = Block(block.header, (*block.transactions, b"slipped in"))
+            event: Event = BlockReceived(now, rng.bytes(32), rng.choice((block, tampered)), rng.bytes(rng.below(200)))
         elif kind == 1:
             event = TimerFired(now, f"no such timer {number}")
         elif kind == 2:
             event = Sealed(now, Header(parent_hash=rng.bytes(32), number=rng.below(9), timestamp=rng.next64() >> 1))
-        elif heard:
+        elif messages:
             peer = rng.choice((rng.bytes(32), exam[0].node_id))
-            event = Received(now, peer, rng.choice(heard))
+            event = Received(now, peer, rng.choice(messages))
         else:
             event = Pending(now)
         try:
@@ -414,6 +434,7 @@ def _check_invalid_events(exam: ExamWorld) -> None:
 
 
 def _check_invalid_headers(exam: ExamWorld, engine: Engine) -> None:
+    """Check that headers dated before their parent or far ahead are rejected, whatever their other fields are."""
     rng = exam.rng
     parent = exam[0].chain.genesis
     for _ in range(50):
@@ -446,7 +467,11 @@ def _check_votes(exam: ExamWorld) -> None:
 def _check_parameters(exam: ExamWorld) -> None:
     key = "no_such_parameter"
     setup = EngineSetup(
-        {**exam.parameters, key: 1}, exam.new_chain(), exam.signatures.signer(exam[0].node_id), bytes(20), {}
+        {**exam.parameters, key: 1},
+        exam.new_chain(),
+        exam.signatures.signer(exam[0].node_id),
+        beneficiary=bytes(20),
+        records={},
     )
     try:
         exam.factory(setup)

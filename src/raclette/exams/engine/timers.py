@@ -1,7 +1,12 @@
 """Engine exam: timers restart with progress, and one Byzantine replica can neither postpone nor lengthen them.
 
-The exam needs no knowledge of their names. It attacks the timers on whose expiry an engine signed something new. Of
-these, *timeouts* cause a kind of message that the first block did not need.
+This conformance test needs no knowledge of the timers' names. It reads a run with message loss, and attacks the timers
+on whose expiry an engine signed something new. Of these, *timeouts* cause a kind of message that the first block did
+not need, such as a view change.
+
+A *world* is a simulated network of engines. A replica's *history* lists its steps: an event with its effects, or the
+bytes of a submitted transaction. `signed_steps` yields the newly signed messages of each step, and `feed` replays a
+step on another engine. A *claim* is a signature with its author. The *liar* is the Byzantine replica.
 """
 
 import re
@@ -25,21 +30,24 @@ from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.replica import Replica, feed
 
-# Replicas whose timers are attacked, situations per timer, and attacks per replica.
+# The indices of the attacked replicas, the most situations per timer, and the most attacks per replica. A situation is
+# the kind of message that the replica signed last before the expiry.
 VICTIMS, SITUATIONS, EXPIRIES_MAX = (1, 2), 3, 12
-# Waves of messages, half a timeout apart. A timer that survives all of them can be postponed for ever.
+# An attack sends this many waves of messages, half the timer's delay apart. A timer that each wave postpones counts as
+# one that can be postponed for ever.
 WAVES = 6
 # Numbers that the Byzantine replica raises in each of its messages, and values per number and wave.
 NUMBERS_MAX, VALUES = 4, 3
-# Events after an expiry in which timeouts are compared, and the factor allowed: a leader that speaks may cost one
-# doubling more than a silent one.
+# After an attack, timers' delays are compared with the recorded ones for COMPARED_EVENTS events. They may be LONGER_MAX
+# times as long, since a faulty leader that sends messages may cause one more doubling than a silent one.
 COMPARED_EVENTS, LONGER_MAX = 80, 2
-# Under steady load: hops per timeout, blocks after which a timer must have restarted, and most events.
+# Under steady load, a message takes 1/HOPS of the shortest timeout, and a timeout must restart within BLOCKS final
+# blocks. Each stage of a run has at most STEADY_EVENTS events.
 HOPS, BLOCKS, STEADY_EVENTS = 40, 4, 6_000
 
 
 class Running(NamedTuple):
-    """A running timer: its delay and deadline in ns, and the `Finalize` effects before it was set."""
+    """A running timer: its delay and deadline in ns, and the value of `Timers.finals` when it was set."""
 
     delay: int
     deadline: int
@@ -51,7 +59,7 @@ class Timers:
 
     def __init__(self) -> None:
         self.running: dict[str, Running] = {}
-        self.finals = 0
+        self.finals = 0  # the number of events so far that finalised a block
 
     def add(self, event: Event | bytes, effects: Sequence[Effect]) -> None:
         """Include an event and its effects."""
@@ -68,7 +76,10 @@ class Timers:
 
 
 class Expiry(NamedTuple):
-    """The expiry of a timer at step `step` of a history, with the kind of the message that it caused."""
+    """The expiry of a timer at step `step` of a history, with the kind of the message that it caused.
+
+    `finals` is the value of `Timers.finals` at the expiry.
+    """
 
     step: int
     name: str
@@ -91,17 +102,17 @@ def _expiries(replica: RecordedReplica, *, also_repeated: bool = False) -> Itera
 def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
     """Check the timers that expired in the finished world `outages`. Raises InvariantBroken.
 
-    With `strict`, retransmission timers are attacked too, `status` must name the view or round of one leader, and
-    a single message may not restart a timer even once.
+    With `strict`, retransmission timers are attacked too, and a single message may not restart a timer even once.
+    That mode assumes that the "view" or "round" in `engine.status()` is the period of one leader.
     """
-    timeouts = [one for replica in outages.instances for one in _timeouts(replica)]
+    timeouts = [expiry for replica in outages.instances for expiry in _timeouts(replica)]
     if timeouts:
         _check_steady_load(make(), timeouts)
-        _check_second_timeout(make(), {one.kind for one in timeouts})
-    for place in VICTIMS:
-        _check_attacks(outages[place], also_repeated=strict)
+        _check_second_timeout(make(), {expiry.kind for expiry in timeouts})
+    for index in VICTIMS:
+        _check_attacks(outages[index], also_repeated=strict)
         if strict:
-            _check_views(outages[place])
+            _check_views(outages[index])
 
 
 # --- restart ----------------------------------------------------------------------------------------------------------
@@ -109,8 +120,8 @@ def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: b
 
 def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
     """Check that none of these timeouts occurs while blocks keep becoming final, unless its expiry starts it again."""
-    names, kinds = {one.name for one in timeouts}, {one.kind for one in timeouts}
-    hop_ms = max(1, min(one.timer.delay for one in timeouts) // HOPS // MILLISECOND)
+    names, kinds = {expiry.name for expiry in timeouts}, {expiry.kind for expiry in timeouts}
+    hop_ms = max(1, min(expiry.timer.delay for expiry in timeouts) // HOPS // MILLISECOND)
     world.delay = (hop_ms, hop_ms)
     world.start_now()
     world.load(hop_ms * MILLISECOND)
@@ -119,15 +130,16 @@ def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
     deadlines = [deadline for replica in world.instances for deadline in _outlived(replica, names)]
     world.run_actions(STEADY_EVENTS, lambda: world.now > max(deadlines, default=0))
     for replica in world.instances:
-        for one in _expiries(replica):
-            blocks = one.finals - one.timer.finals
-            is_periodic = one.name in _timers_after([replica.history[one.step]]).running
-            if one.kind in kinds and blocks >= BLOCKS and not is_periodic:
-                fail(f"timer {one.name!r} is not restarted: it causes a {one.kind} after {blocks} final blocks")
+        for expiry in _expiries(replica):
+            blocks = expiry.finals - expiry.timer.finals
+            is_periodic = expiry.name in _timers_after([replica.history[expiry.step]]).running
+            if expiry.kind in kinds and blocks >= BLOCKS and not is_periodic:
+                fail(f"timer {expiry.name!r} is not restarted: it causes a {expiry.kind} after {blocks} final blocks")
 
 
 def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
-    """Check that a replica that gives up one leader also gives up the next, while all proposals are lost."""
+    """Check that a replica that times out on one leader also times out on the next, while all proposals are lost."""
+    # Each replica's own signatures on timeout messages (`kinds`). Each distinct one counts as one abandoned leader.
     signed: dict[bytes, set[Claim]] = {node_id: set() for node_id in world.ids}
 
     def drops(sender: Replica, receiver: Replica, message: Message) -> bool:
@@ -148,26 +160,34 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
 
 def _check_views(replica: RecordedReplica) -> None:
     """Check that no timeout runs on through two changes of the view, and that no timer restarts without progress."""
-    chain, names = replica.world.new_chain(), {one.name for one in _timeouts(replica)}
-    acting = {one.name for one in _expiries(replica)}
-    engine, timers = replica.world.new_engine(replica.node_id, chain, {}), Timers()
-    view, name, changes = 0, "", 0
+    chain, timeout_names = replica.world.new_chain(), {item.name for item in _timeouts(replica)}
+    signing_timers = {item.name for item in _expiries(replica)}
+    engine, timers = replica.world.new_engine(replica.node_id, chain, records={}), Timers()
+    # `view_changes` counts from the moment at which the timer `last_timeout` was set.
+    view, last_timeout, view_changes = 0, "", 0
     for (event, effects), signed in zip(replica.history, signed_steps(replica), strict=True):
         feed(engine, chain, event)
-        restarted = acting & timers.running.keys() & {one.name for one in effects if isinstance(one, SetTimer)}
+        restarted = (
+            signing_timers & timers.running.keys() & {item.name for item in effects if isinstance(item, SetTimer)}
+        )
         timers.add(event, effects)
         if not effects:
             continue
-        status, before = engine.status(), view
+        status, previous_view = engine.status(), view
         view = status.get("view", status.get("round", 0))
-        changes += view > before
-        if restarted and isinstance(event, Received) and view == before and not (signed or _advances(event, effects)):
+        view_changes += view > previous_view
+        if (
+            restarted
+            and isinstance(event, Received)
+            and view == previous_view
+            and not (signed or _advances(event, effects))
+        ):
             fail(f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress")
         for effect in effects:
-            if isinstance(effect, SetTimer) and effect.name in names:
-                name, changes = effect.name, 0
-        if changes > 1 and name in timers.running:
-            fail(f"timer {name!r} is not restarted for a new leader: it still runs in view {view}")
+            if isinstance(effect, SetTimer) and effect.name in timeout_names:
+                last_timeout, view_changes = effect.name, 0
+        if view_changes > 1 and last_timeout in timers.running:
+            fail(f"timer {last_timeout!r} is not restarted for a new leader: it still runs in view {view}")
 
 
 def _advances(event: Received, effects: Sequence[Effect]) -> bool:
@@ -178,17 +198,19 @@ def _advances(event: Received, effects: Sequence[Effect]) -> bool:
 
 def _timeouts(replica: RecordedReplica) -> list[Expiry]:
     """Return the expiries that caused a kind of message that the first block did not need, except periodic ones."""
+    # How often each timer was set other than by its own expiry. For a periodic timer that happens only once.
     started = Counter(
         effect.name
         for event, effects in replica.history
         for effect in effects
         if isinstance(effect, SetTimer) and not (isinstance(event, TimerFired) and event.name == effect.name)
     )
-    usual = _kinds_before_finality(cast(ExamWorld, replica.world))
-    return [one for one in _expiries(replica) if one.kind not in usual and started[one.name] > 1]
+    normal_kinds = _kinds_before_finality(cast(ExamWorld, replica.world))
+    return [expiry for expiry in _expiries(replica) if expiry.kind not in normal_kinds and started[expiry.name] > 1]
 
 
 def _kinds_before_finality(world: ExamWorld) -> set[str]:
+    """Return the kinds of messages that the replicas signed up to their first final block."""
     kinds: set[str] = set()
     for replica in world.instances:
         for step, signed in zip(replica.history, signed_steps(replica), strict=True):
@@ -209,7 +231,7 @@ def _outlived(replica: RecordedReplica, names: Collection[str]) -> list[int]:
     """Return the deadlines of those of the named timers that have been running for BLOCKS final blocks."""
     timers = _timers_after(replica.history)
     running = [timers.running[name] for name in names if name in timers.running]
-    return [one.deadline for one in running if timers.finals - one.finals >= BLOCKS]
+    return [timer.deadline for timer in running if timers.finals - timer.finals >= BLOCKS]
 
 
 # --- attacks ----------------------------------------------------------------------------------------------------------
@@ -218,25 +240,29 @@ def _outlived(replica: RecordedReplica, names: Collection[str]) -> list[int]:
 def _check_attacks(replica: RecordedReplica, *, also_repeated: bool) -> None:
     """Attack a replica's timers just before they expire, each after different messages of its own."""
     signed = list(signed_steps(replica))
+    # The first expiry by timer name, then by the kind of the last signed message. Names that differ only in digits
+    # count as one timer.
     situations: dict[str, dict[str, Expiry]] = {}
-    for one in _expiries(replica, also_repeated=also_repeated):
-        before = next((said[-1].kind for said in reversed(signed[: one.step]) if said), "")
-        situations.setdefault(re.sub(r"\d+", "", one.name), {}).setdefault(before, one)
-    chosen = sorted(one for by_message in situations.values() for one in list(by_message.values())[:SITUATIONS])
+    for candidate in _expiries(replica, also_repeated=also_repeated):
+        last_kind = next((messages[-1].kind for messages in reversed(signed[: candidate.step]) if messages), "")
+        situations.setdefault(re.sub(r"\d+", "", candidate.name), {}).setdefault(last_kind, candidate)
+    chosen = sorted(
+        candidate for by_message in situations.values() for candidate in list(by_message.values())[:SITUATIONS]
+    )
     others = [node_id for node_id in replica.world.ids if node_id != replica.node_id]
-    # The delay of another timer may rightly vary, as that of the time that is left of a slot does.
-    compared = {one.name for one in (chosen if also_repeated else _timeouts(replica))}
-    chain, done = replica.world.new_chain(), 0
+    # The timers whose delays are compared. Others may rightly vary, such as one that waits for the rest of a slot.
+    compared = {candidate.name for candidate in (chosen if also_repeated else _timeouts(replica))}
+    chain, replayed = replica.world.new_chain(), 0
     engine = replica.world.new_engine(replica.node_id, chain, {})
     for number, expiry in enumerate(chosen[:EXPIRIES_MAX]):
-        for step in replica.history[done : expiry.step]:
+        for step in replica.history[replayed : expiry.step]:
             feed(engine, chain, step.event)
-        done = expiry.step
+        replayed = expiry.step
         _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)], compared)
 
 
 class _Attack:
-    """A copy of an engine just before one expiry, which gets old messages again, and new ones of one replica."""
+    """An attack on a copy of an engine just before one expiry: it gets old messages again, and new ones of the liar."""
 
     def __init__(
         self,
@@ -251,30 +277,37 @@ class _Attack:
         self._timers.running[expiry.name] = expiry.timer
         # The timers that ran before the attack, and that it has neither restarted nor cancelled.
         self._untouched = _timers_after(replica.history[: expiry.step]).running
-        shown = {claim.signature for said in signed[: expiry.step] for one in said for claim in one.claims()}
+        shown = {
+            claim.signature for messages in signed[: expiry.step] for message in messages for claim in message.claims()
+        }
+        # Its `message_of(effect)` returns a message only if that has a signature that the replica has not sent before.
         self._signatures = NewSignatures(replica.node_id, shown)
 
     def run(self, liar: bytes, compared: Collection[str]) -> None:
         """Send waves of messages until the timer expires or the engine moves on; then check the `compared` timers."""
         name, timer = self._expiry.name, self._expiry.timer
-        repeated, patterns, pushing = self._heard(), self._patterns(liar), ""
+        repeated, patterns, postponing_kind = self._heard(), self._patterns(liar), ""
         for wave in range(WAVES):
             now = timer.deadline + wave * timer.delay // 2
             for peer, message in (*repeated, *((liar, lie) for lie in self._lies(liar, patterns, wave))):
                 before = self._timers.running.get(name)
                 if self._acts(Received(now, peer, message)):
                     return
-                pushing = message.kind if self._timers.running.get(name) != before else pushing
+                postponing_kind = message.kind if self._timers.running.get(name) != before else postponing_kind
             running = self._timers.running.get(name)
+            # The timer was cancelled, or expires by the next wave: the attack has not postponed it.
             if running is None or running.deadline <= now + timer.delay // 2:
                 if running == timer:
                     self._compare_delays(compared)
                 return
         if not self._has_backup(now):
-            fail(f"timer {name!r} never expires while one replica keeps sending {pushing} messages")
+            fail(f"timer {name!r} never expires while one replica keeps sending {postponing_kind} messages")
 
     def _has_backup(self, now: int) -> bool:
-        """Return whether an untouched timer causes the same message, as a round's timer does beside a heartbeat's."""
+        """Return whether a timer that the attack left untouched causes the same kind of message as the postponed one.
+
+        For example, a leader may postpone a heartbeat timer for ever if the timer of its round still expires.
+        """
         for name, timer in sorted(self._untouched.items(), key=lambda item: item[1].deadline):
             effects = feed(self._engine, self._chain, TimerFired(max(now, timer.deadline), name))
             if self._expiry.kind in [message.kind for message in map(self._signatures.message_of, effects) if message]:
@@ -301,9 +334,14 @@ class _Attack:
     def _patterns(self, liar: bytes) -> list[Message]:
         """Return a message of each kind that the liar can sign alone: its next one, or else its last."""
         step = self._expiry.step
+        # The last entry of a kind wins below, so the future events come last, in reverse.
         events = [*self._received(slice(step)), *reversed(self._received(slice(step, None)))]
         own = [event.message for event in events if event.peer == liar]
-        return list({one.kind: one for one in own if all(claim.author == liar for claim in one.claims())}.values())
+        return list(
+            {
+                message.kind: message for message in own if all(claim.author == liar for claim in message.claims())
+            }.values()
+        )
 
     def _lies(self, liar: bytes, patterns: Sequence[Message], wave: int) -> Iterator[Message]:
         """Yield the patterns, validly signed, with one number higher than in the waves before."""
@@ -311,6 +349,7 @@ class _Attack:
             for field in islice(numbers_of(self._engine.encode(pattern)), NUMBERS_MAX):
                 for step in range(wave * VALUES + 1, (wave + 1) * VALUES + 1):
                     lie = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(step))
+                    # The encoding omits a block's body. Attach it again, unless the header has changed.
                     if lie is not None and carries_block(lie) and carries_block(pattern) and pattern.block is not None:
                         lie = lie.with_block(pattern.block) if lie.header == pattern.header else None
                     if lie is not None:
@@ -320,6 +359,7 @@ class _Attack:
         """Continue with the recorded events while the engine acts as recorded, and compare the delays of timers."""
         first = self._expiry.step
         steps = self._replica.history[first : first + COMPARED_EVENTS]
+        # The reference is a timer's longest delay in the compared steps, or else in the whole history.
         longest = _longest_delays(self._replica.history) | _longest_delays(steps)
         longest[self._expiry.name] = max(self._expiry.timer.delay, _longest_delays(steps).get(self._expiry.name, 0))
         for (event, effects), signed in zip(steps, self._signed[first:], strict=False):

@@ -1,4 +1,4 @@
-"""The recorded events of a failed check, as text."""
+"""Text transcript of a failed conformance check: the events that each consensus engine got, and its effects."""
 
 from collections.abc import Iterator
 
@@ -9,22 +9,26 @@ from raclette.sim.harness.world import describe
 
 
 def lines_of(events: Recorded) -> Iterator[str]:
-    """Yield each event with its effects. A check may consist of several runs, each from its own start."""
+    """Yield a line for each event, with its virtual time and its engine's name, and one for each of its effects.
+
+    A check may consist of several runs, so the time can start again from zero.
+    """
     for name, event, effects in events:
         yield f"{(event.now - EXAM_START) / SECOND:10.3f} s  {name:<6} {_short(event)}"
         yield from (f"{'':21}-> {_short(effect)}" for effect in effects)
 
 
-def _short(thing: object) -> str:
-    words = [type(thing).__name__]
-    if (message := getattr(thing, "message", None)) is not None:
+def _short(item: object) -> str:
+    """Describe an event or effect by its type and whichever it has of message, block, peer, timer name, record key."""
+    words = [type(item).__name__]
+    if (message := getattr(item, "message", None)) is not None:
         words += [message.kind, describe(message)]
-    if (block := getattr(thing, "block", None)) is not None:
+    if (block := getattr(item, "block", None)) is not None:
         words.append(f"block={block.number}/{block.hash.hex()[:8]}")
-    if block_hash := getattr(thing, "block_hash", b""):
+    if block_hash := getattr(item, "block_hash", b""):
         words.append(f"block={block_hash.hex()[:8]}")
-    if (peer := getattr(thing, "peer", None)) in EXAM_IDS:
+    if (peer := getattr(item, "peer", None)) in EXAM_IDS:
         words.append(f"peer=r{EXAM_IDS.index(peer)}")
-    if name := getattr(thing, "name", "") or getattr(thing, "key", b""):
+    if name := getattr(item, "name", "") or getattr(item, "key", b""):
         words.append(f"{name!r:.40}")
     return " ".join(words)

@@ -1,7 +1,9 @@
-"""Engine exam: vote counting by the host (`engine.vote_counting`).
+"""Engine exam (conformance test): vote counting by the *host*, the code that feeds events to an engine.
 
-A ballot must depend on the message alone, be signed by its author, and be consistent. Votes delivered in a batch must
-have the same effects as votes delivered singly.
+A host may hold votes back and deliver them together, as one `Gathered` event (`engine.vote_counting`). For that, the
+engine describes each vote as a *ballot*: its author, its `place` (phase, view and height) and the `statement` that it
+supports there. A ballot must depend on the message alone, be signed by its author, and be consistent. Votes delivered
+in a batch must have the same effects as votes delivered singly. `fail` raises with the property that should have held.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -25,7 +27,7 @@ History = Sequence[Event | bytes]
 
 def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Message]]) -> None:
     """Check the ballots of honest engines' (sender id, message) pairs. Raises InvariantBroken."""
-    said: dict[tuple[bytes, object], bytes] = {}
+    statements: dict[tuple[bytes, object], bytes] = {}
     readers = [engine.ballot if isinstance(engine, CountsVotes) else None for engine in engines]
     for _, message in messages:
         ballots = [read(message) if read is not None else None for read in readers]
@@ -35,17 +37,19 @@ def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Mes
         if ballot is None:
             continue
         _check_ballot(message, ballot)
-        if said.setdefault((ballot.author, ballot.place), ballot.statement) != ballot.statement:
+        if statements.setdefault((ballot.author, ballot.place), ballot.statement) != ballot.statement:
             fail(f"{message.kind}: an honest engine makes one statement per ballot place")
 
 
 def _check_ballot(message: Message, ballot: VoteInfo) -> None:
-    hash(ballot.place)
+    hash(ballot.place)  # raises TypeError unless a host can use it as a key
     if ballot.author not in {claim.author for claim in message.claims()}:
         fail(f"{message.kind}: a vote's author has signed it")
     acts_at = ballot.acts_at
     if not acts_at or acts_at[0] < 1 or any(a >= b for a, b in pairwise(acts_at)):
         fail(f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}")
+    # Both are heights. A host may drop the vote once block `useless_from` is final, or already at `spent_from` if the
+    # last count of `acts_at` was reached.
     if ballot.spent_from > ballot.useless_from:
         fail(f"{message.kind}: a ballot's spent_from is at most its useless_from")
 
@@ -53,7 +57,7 @@ def _check_ballot(message: Message, ballot: VoteInfo) -> None:
 def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
     """Replay a replica's history with simultaneous votes batched, and compare the effects. Raises InvariantBroken."""
     chain = exam.new_chain()
-    engine = exam.new_engine(replica.node_id, chain, {})
+    engine = exam.new_engine(replica.node_id, chain, records={})
     if not isinstance(engine, CountsVotes):
         return
     events = gathered(engine, [step.event for step in replica.history])
@@ -66,8 +70,10 @@ def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
     """Yield the history with each run of two or more simultaneous votes merged into one `Gathered`."""
 
     def instant(event: Event | bytes) -> tuple[int, int]:
+        """Return a grouping key: (time, 0) for a vote that may be batched, and (-1, its id) for any other event."""
         if isinstance(event, Received):
             ballot = engine.ballot(event.message)
+            # `alone` marks a message that holds more than a vote, and so must be delivered at once.
             if ballot is not None and not ballot.alone and ballot.author == event.peer:
                 return event.now, 0
         return -1, id(event)

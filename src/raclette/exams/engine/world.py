@@ -1,4 +1,9 @@
-"""The engine world of the exam: ordered delivery after 1 ms, real seals, and a history of each engine."""
+"""The simulated network (*world*) in which the conformance tests (*exam*) run consensus engines.
+
+By default, messages arrive in order after 1 ms, and *seals* (proofs of work) are really computed. A *replica* is one
+engine with its chain, and its *place* is its index in the world. Each replica records its events and effects, which the
+checks then inspect or replay. A `LightChain` stores blocks but executes no transactions.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,7 +29,7 @@ from raclette.sim.harness.world import EPOCH_S, EngineWorld
 
 # Engines in the exam's world: the fewest that survive one fault, unless a protocol states its `faults_and_quorum`.
 EXAM_ENGINES = 4
-# A world takes as many of these as it has engines.
+# Node ids for the largest supported committee. A world takes as many as it has engines.
 EXAM_IDS = tuple(bytes((0xE0 + number,)) * 32 for number in range(max(TOOL_SIZES)))
 # Events each exam runs through; enough for dozens of blocks of any engine that makes them in under a second.
 EXAM_EVENTS = 3_000
@@ -38,8 +43,9 @@ FAULTS_START = EXAM_START + 60 * MILLISECOND
 
 # Genesis parameters, either fixed or made from the node ids of the exam's engines (for protocols with a committee).
 ExamParameters = Mapping[str, Any] | Callable[[Sequence[bytes]], Mapping[str, Any]]
-# The enrolled nodes, made from those ids (for protocols that weigh votes by stake).
+# A function from those ids to the validator registry (*roll*), for protocols that weigh votes by stake.
 ExamRoll = Callable[[Sequence[bytes]], tuple[Member, ...]]
+# `sealer(header, target)` returns the header with a proof of work, or None if it finds none.
 Sealer = Callable[[Header, int], Header | None]
 
 
@@ -60,6 +66,7 @@ class RecordedReplica(Replica):
     def handle(self, event: Event) -> tuple[Effect, ...]:
         effects = super().handle(event)
         self.history.append(Step(event, effects))
+        # Add the event to the transcript that can be printed if the check fails.
         record(self.name, event, effects)
         return effects
 
@@ -107,15 +114,16 @@ class ExamWorld(EngineWorld):
         super().__init__(factory, parameters(ids) if callable(parameters) else parameters, ids, seed=seed)
         self.genesis = Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S)
         self.signatures = IdealSignatures(b"exam")
-        # The exam checks the codec itself.
+        # Pass messages as objects, since the codec has a check of its own. `delay` is (minimum, maximum) in ms.
         self.wire, self.delay = False, (1, 1)
         self.sealer = sealer
+        # While this is False, a search for a proof of work never ends.
         self.finds_nonces = True
         self.roll = roll(ids)
         self.silent = None if silent is None else ids[silent]
         self.silent_from = FAULTS_START
         self.sent: list[tuple[bytes, Message]] = []
-        self._fired: Counter[str] = Counter()
+        self._fired: Counter[str] = Counter()  # expiries by timer name, of all replicas together
 
     def __getitem__(self, place: int) -> RecordedReplica:
         return self.instances[place]
@@ -138,10 +146,10 @@ class ExamWorld(EngineWorld):
         """Create the engines that do not exist yet, without starting them."""
         for replica in self.instances:
             if not replica.up:
-                replica.boot(self.new_chain(), {})
+                replica.boot(self.new_chain(), records={})
 
     def begin(self, transactions: Sequence[bytes]) -> None:
-        """Schedule every engine's start and the submission of these transactions."""
+        """Schedule every engine's start, and the submission of these transactions to all engines, 7 ms apart."""
         self.boot()
         for replica in self.instances:
             self.at(0, partial(replica.handle, Started(self.now)))
@@ -176,10 +184,10 @@ class ExamWorld(EngineWorld):
             for replica in self.instances:
                 self.transfer(source, replica, newest.hash)
 
-    # --- differences from the hunt's world ----------------------------------------------------------------------------
+    # --- hooks of EngineWorld, for replicas ---------------------------------------------------------------------------
 
     def count(self, replica: Replica, event: Event) -> None:
-        """Fail if a timer uses up the exam's events while hardly any time passes."""
+        """Count timer events; fail if one timer uses up half of the exam's events within the first second."""
         if isinstance(event, TimerFired):
             self._fired[event.name] += 1
             if self._fired[event.name] > EXAM_EVENTS // 2 and self.now < self.start_time + SECOND:
@@ -191,11 +199,13 @@ class ExamWorld(EngineWorld):
         super().timer(replica, name, delay)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        """Record and send a message, unless its sender has fallen silent."""
         if sender.node_id != self.silent or self.now < self.silent_from:
             self.sent.append((sender.node_id, effect.message))
             super().say(sender, effect)
 
     def search_time(self, replica: Replica, target: int) -> int | None:
+        """Draw the duration (ns) of a search for a proof of work, whatever its target; None if it never ends."""
         return self.rng.between(10, 2_000) * MILLISECOND if self.finds_nonces else None
 
     def sealed(self, effect: Seal) -> Header | None:
