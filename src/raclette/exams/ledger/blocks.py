@@ -1,4 +1,9 @@
-"""Ledger exam: blocks match their headers and respect the chain's limits exactly."""
+"""Ledger exam (conformance test): blocks match their headers and respect the chain's limits exactly.
+
+The checks run the *ledger*, the application that executes transactions, inside a real `Chain`. `ground_of` sets up a
+genesis whose child can hold the valid sample transactions. `claim` raises unless its condition holds. `suite` runs the
+checks in BLOCKS; it prints a check's name as its title, and its docstring as advice to the ledger's author if it fails.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -20,28 +25,29 @@ from raclette.store.memory import MemoryStore
 
 def _a_block_must_match_its_header(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compare every root, price and total in the header with the result of execution."""
-    ground = ground_of(make_ledger, samples.alloc, samples.context)
-    if not _is_next(ground, samples):
+    setup = ground_of(make_ledger, samples.alloc, samples.context)
+    if not _is_next(setup, samples):
         return
-    block = _build(ground, samples, ChainLimits())
+    block = _build(setup, samples, ChainLimits())
     claim(block.transactions == tuple(samples.valid), "a chain makes the block that the samples are for")
-    checker = _open(ground, ChainLimits())
-    claim(_is_valid(checker, block), "a block built by one node is valid at another")
-    for name, lie in _lies(block.header):
-        false = Block(replace(block.header, **{name: lie}), block.transactions)
-        claim(not _is_valid(checker, false), f"a header with a wrong {name} is refused")
+    validator = _open(setup, ChainLimits())
+    claim(_is_valid(validator, block), "a block built by one node is valid at another")
+    for name, wrong_value in _lies(block.header):
+        tampered = Block(replace(block.header, **{name: wrong_value}), block.transactions)
+        claim(not _is_valid(validator, tampered), f"a header with a wrong {name} is refused")
     *others, last = block.transactions
     for body in (tuple(others), (*others, last, last), (*others, last, samples.invalid[0])):
-        claim(not _is_valid(checker, Block(block.header, body)), "a body that does not match its header is refused")
+        claim(not _is_valid(validator, Block(block.header, body)), "a body that does not match its header is refused")
         header = replace(block.header, transactions_root=ordered_root(body))
         claim(
-            not _is_valid(checker, Block(header, body)),
+            not _is_valid(validator, Block(header, body)),
             "a changed body is refused, also with a matching transactions root",
         )
 
 
 def _lies(header: Header) -> Iterator[tuple[str, Any]]:
-    """Yield minimal changes to the header fields that the chain checks; the engine checks time, author and seal."""
+    """Yield (field, wrong value) for each header field that the chain checks; consensus checks the others."""
+    # `later` is the number of optional trailing fields that the header has.
     for name in ("number", "gas_limit", "gas_used", "base_fee", "blob_gas", "later"):
         value = getattr(header, name)
         yield name, value + 1
@@ -55,42 +61,45 @@ def _lies(header: Header) -> Iterator[tuple[str, Any]]:
 
 def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Count transactions and bytes in the same way when building and when validating a block."""
-    ground = ground_of(make_ledger, samples.alloc, samples.context)
-    if not _is_next(ground, samples):
+    setup = ground_of(make_ledger, samples.alloc, samples.context)
+    if not _is_next(setup, samples):
         return
-    whole = _build(ground, samples, ChainLimits())
+    whole = _build(setup, samples, ChainLimits())
     sizes = list(accumulate(map(len, samples.valid)))
+    # Each entry is (limits, number of samples that fit).
     limits = [(ChainLimits(transactions_max=count), count) for count in range(1, len(sizes) + 1)]
     limits += [(ChainLimits(bytes_max=size), count) for count, size in enumerate(sizes, 1)]
     limits += [(ChainLimits(bytes_max=size - 1), count) for count, size in enumerate(sizes)]
     for limit, count in limits:
-        block = _build(ground, samples, limit)
+        block = _build(setup, samples, limit)
         claim(len(block.transactions) == count, "a block has as many transactions, and bytes, as the chain allows")
-        checker = _open(ground, limit)
-        claim(_is_valid(checker, block), "a block at the limits is valid")
-        claim(_is_valid(checker, whole) == (count == len(sizes)), "a block beyond the limits is invalid")
+        validator = _open(setup, limit)
+        claim(_is_valid(validator, block), "a block at the limits is valid")
+        claim(_is_valid(validator, whole) == (count == len(sizes)), "a block beyond the limits is invalid")
 
 
-def _is_next(ground: ChainSetup, samples: LedgerSamples) -> bool:
-    """Return whether the samples' block can follow the first one; with a dynamic base fee it may not."""
-    terms = terms_after(ground.make_ledger(), ground.first.header)
+def _is_next(setup: ChainSetup, samples: LedgerSamples) -> bool:
+    """Return whether the child of genesis has the samples' base fee and gas limit; with dynamic fees it may not."""
+    terms = terms_after(setup.make_ledger(), setup.first.header)
     return terms == (samples.context.base_fee, samples.context.gas_limit)
 
 
-def _open(ground: ChainSetup, limits: ChainLimits) -> Chain:
-    return ground.open(MemoryStore(), ground.make_ledger(), lambda skip: (), limits)
+def _open(setup: ChainSetup, limits: ChainLimits) -> Chain:
+    """Open a new chain that only validates: it has no candidate transactions."""
+    return setup.open(MemoryStore(), setup.make_ledger(), lambda skip: (), limits)
 
 
-def _build(ground: ChainSetup, samples: LedgerSamples, limits: ChainLimits) -> Block:
+def _build(setup: ChainSetup, samples: LedgerSamples, limits: ChainLimits) -> Block:
     """Build a block from the valid samples."""
-    context, ledger = samples.context, ground.make_ledger()
-    chain = ground.open(MemoryStore(), ledger, lambda skip: map(ledger.decode, samples.valid), limits)
+    context, ledger = samples.context, setup.make_ledger()
+    # The lambda stands in for a mempool. It ignores `skip`, the hashes to leave out.
+    chain = setup.open(MemoryStore(), ledger, lambda skip: map(ledger.decode, samples.valid), limits)
     return chain.build(chain.head, Plan(context.timestamp, beneficiary=context.beneficiary))
 
 
 def _is_valid(chain: Chain, block: Block) -> bool:
     try:
-        chain.examine(block)
+        chain.examine(block)  # validates the block without storing it
     except InvalidBlock:
         return False
     return True

@@ -1,7 +1,12 @@
-"""Ledger exam: boundary values of balances, nonces and gas.
+"""Ledger exam (conformance test): boundary values of balances, nonces and gas.
 
-The checks do not interpret transactions. Admission and execution implement the same rules, so any disagreement between
-them is a bug.
+The checks do not interpret transactions. *Admission* to the mempool and execution implement the same rules, so any
+disagreement between them is a bug. Admission returns a *standing*: the sender's next nonce and funds, the transaction's
+maximum cost, and in `futile` the reason if it would fail.
+
+`begin` returns a new ledger, its genesis state (`entries`) and the valid samples. `run` executes a block on a copy of a
+state; with `strict=False` it skips invalid transactions, as a proposer does. `claim` raises unless its condition holds.
+`suite` runs the checks in BORDERS; it prints a check's name as its title, and its docstring as advice if it fails.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,6 +26,7 @@ def _admission_and_execution_agree(make_ledger: MakeLedger, samples: LedgerSampl
     ledger, entries, valid = begin(make_ledger, samples)
     candidates = [*valid, *map(ledger.decode, samples.invalid)]
     context, state = samples.context, entries
+    # Try every sample on the state after each prefix of the valid ones.
     for count in range(len(valid) + 1):
         if count:
             _, state = run(ledger, samples.context, valid[:count], entries)
@@ -33,19 +39,23 @@ def _compare(ledger: Ledger, context: BlockContext, transaction: Transaction, en
     """Compare admission on this state with execution in the next block."""
     standing = _admitted(ledger, context, transaction, entries)
     execution, after = run(ledger, context, [transaction], entries, strict=False)
-    is_next = standing is not None and standing.next_nonce == transaction.nonce and standing.cost <= standing.funds
+    is_executable = (
+        standing is not None and standing.next_nonce == transaction.nonce and standing.cost <= standing.funds
+    )
     if execution.included != [transaction]:
-        claim(not is_next or standing is None or standing.futile is not None, "what is admitted can be executed")
-        _, empty = run(ledger, context, [], entries)
-        claim(after == empty, "what cannot be executed leaves no trace")
+        claim(not is_executable or standing is None or standing.futile is not None, "what is admitted can be executed")
+        _, after_empty_block = run(ledger, context, [], entries)
+        claim(after == after_empty_block, "what cannot be executed leaves no trace")
     elif execution.receipts[0].succeeded:
-        claim(is_next, "what a block carries out is admitted, with the next nonce, and covered")
-    money = ledger.supply(after.items()) - ledger.supply(entries.items())
-    claim(money == context.reward, "supply grows by the reward and by nothing else, at the borders too")
+        claim(is_executable, "what a block carries out is admitted, with the next nonce, and covered")
+    supply_growth = ledger.supply(after.items()) - ledger.supply(entries.items())
+    claim(supply_growth == context.reward, "supply grows by the reward and by nothing else, at the borders too")
 
 
 def _admitted(ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State) -> Standing | None:
+    """Return the standing if a mempool would admit the transaction for the block `context`; otherwise None."""
     try:
+        # An adaptive ledger's base fee and gas limit can change from block to block.
         if isinstance(ledger, Adaptive):
             ledger.check_next(transaction, context)
             if ledger.price_at(transaction, context.base_fee) < context.base_fee:
@@ -63,12 +73,12 @@ def _a_balance_equal_to_the_cost_suffices(make_ledger: MakeLedger, samples: Ledg
         if standing is None or standing.next_nonce != transaction.nonce or not standing.cost:
             continue
         for balance in (standing.cost - 1, standing.cost, standing.cost + 1):
-            poorer = _with_balance(ledger, samples, transaction.sender, balance)
-            if poorer is None:
+            state = _with_balance(ledger, samples, transaction.sender, balance)
+            if state is None:
                 continue
-            _compare(ledger, samples.context, transaction, poorer)
+            _compare(ledger, samples.context, transaction, state)
             if balance == standing.cost:
-                execution, _ = run(ledger, samples.context, [transaction], poorer, strict=False)
+                execution, _ = run(ledger, samples.context, [transaction], state, strict=False)
                 claim(execution.included == [transaction], "a balance equal to the cost pays for a transaction")
 
 
@@ -87,14 +97,17 @@ def _blocks_are_filled_to_the_last_unit_of_gas(make_ledger: MakeLedger, samples:
     """Include a transaction if `used + gas <= limit`, and only then."""
     ledger, entries, valid = begin(make_ledger, samples)
     sums = list(accumulate(transaction.gas for transaction in valid))
-    for limit in sorted({0, *(total + more for total in sums for more in (-1, 0, 1))}):
+    for limit in sorted({0, *(total + offset for total in sums for offset in (-1, 0, 1))}):
         context = replace(samples.context, gas_limit=limit)
         proposed, state = run(ledger, context, valid, entries, strict=False)
         fitting = sum(total <= limit for total in sums)
         claim(proposed.gas_used <= limit, "a proposer stays under every gas limit")
         claim(proposed.included[:fitting] == valid[:fitting], "what fits a block exactly is in it")
-        checked, same = run(ledger, context, proposed.included, entries)
-        claim(same == state and checked.receipts == proposed.receipts, "at every gas limit a proposal passes the check")
+        checked, checked_state = run(ledger, context, proposed.included, entries)
+        claim(
+            checked_state == state and checked.receipts == proposed.receipts,
+            "at every gas limit a proposal passes the check",
+        )
 
 
 def _a_signature_covers_every_field(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -107,41 +120,44 @@ def _a_signature_covers_every_field(make_ledger: MakeLedger, samples: LedgerSamp
             if forged in raws:
                 continue
             try:
-                found = ledger.decode(forged)
+                decoded = ledger.decode(forged)
             except Refused:
                 continue
-            claim(found.sender != sender, f"a signature covers everything: {forged.hex()} keeps its sender")
+            claim(decoded.sender != sender, f"a signature covers everything: {forged.hex()} keeps its sender")
 
 
 def _exchanged(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
     """Yield variants of an RLP transaction with each field emptied, incremented or taken from another one."""
+    # As in EIP-2718, a first byte below 0x80 is the transaction's type, and precedes the RLP.
     kind = raw[:1] if raw and raw[0] < 0x80 else b""
     try:
-        whole = rlp.decode(raw[len(kind) :])
-        rest = [rlp.decode(other[len(kind) :]) for other in others if other != raw and other.startswith(kind)]
+        fields = rlp.decode(raw[len(kind) :])
+        donors = [rlp.decode(other[len(kind) :]) for other in others if other != raw and other.startswith(kind)]
     except DecodeError:
         return
-    for path, part in _parts(whole):
+    for path, part in _parts(fields):
         changed: list[Item] = [b"", part + b"\x01", part[:-1] + bytes(((part[-1] + 1) % 256,)) if part else b"\x01"]
-        for other in rest:
-            changed += [theirs for place, theirs in _parts(other) if place == path]
+        for other in donors:
+            changed += [theirs for donor_path, theirs in _parts(other) if donor_path == path]
         for new in changed:
             if new != part:
-                yield kind + rlp.encode(_put(whole, path, new))
+                yield kind + rlp.encode(_put(fields, path, new))
 
 
 def _parts(item: Item, path: tuple[int, ...] = ()) -> Iterator[tuple[tuple[int, ...], bytes]]:
+    """Yield (path, value) for each byte string in an RLP item. A path has one list index per level."""
     if isinstance(item, bytes):
         yield path, item
         return
-    for place, part in enumerate(item):
-        yield from _parts(part, (*path, place))
+    for index, part in enumerate(item):
+        yield from _parts(part, (*path, index))
 
 
 def _put(item: Item, path: tuple[int, ...], new: Item) -> Item:
+    """Return a copy of the item with `new` at `path`."""
     if not path or isinstance(item, bytes):
         return new
-    return [_put(part, path[1:], new) if place == path[0] else part for place, part in enumerate(item)]
+    return [_put(part, path[1:], new) if index == path[0] else part for index, part in enumerate(item)]
 
 
 BORDERS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (

@@ -2,6 +2,10 @@
 
 A scenario is a list of small steps. Steps that name a missing block are skipped, so every sublist is a valid scenario
 and failures can be shrunk.
+
+The *subject* is the chain and mempool under test. The comparison requires that it equals a reference chain that got
+only the head's branch. In steps, `numbers` are indices into `clients`, the list of available transactions. A block's
+`name` is an integer label, not its height; genesis is 0.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -38,9 +42,10 @@ class Relay:
 
 @dataclass(frozen=True, slots=True)
 class Make:
-    """Creation of block `name` on block `on` (0: genesis) from the first `most` (0: all) valid transactions listed.
+    """Creation of block `name` as a child of block `on`, from the valid ones among the transactions `numbers`.
 
-    A `late` block reaches the chain only when it is needed. With `own`, the chain builds it from its mempool.
+    It holds at most `most` transactions (0: no limit). A `late` block reaches the subject only when a later step needs
+    it. With `own`, the subject builds the block from its mempool instead.
     """
 
     name: int
@@ -99,12 +104,13 @@ class Look:
 
 @dataclass(frozen=True, slots=True)
 class Examine:
-    """A database check, run once as is and once with a flipped bit in the row that `place` selects."""
+    """A database check, run once as is and once with a flipped bit. `place` is any integer, and selects that bit."""
 
     place: int
 
 
 Step: TypeAlias = Send | Relay | Make | Spoil | Adopt | Settle | Prove | Restart | Look | Compare | Examine
+# A logging callback: (step index, kind of outcome, details).
 Note: TypeAlias = Callable[[int, str, dict[str, Any]], None]
 
 
@@ -113,6 +119,7 @@ class Builder:
 
     def __init__(self, open_chain: Callable[[Candidates], Chain]) -> None:
         self._offered: Sequence[Transaction] = ()
+        # The lambda stands in for a mempool; `skip` has the hashes that the chain wants left out.
         self.chain = open_chain(lambda skip: (item for item in self._offered if item.hash not in skip))
 
     def build(self, parent: Block, plan: Plan, offered: Sequence[Transaction]) -> Block:
@@ -136,23 +143,25 @@ class ScenarioRunner:
         self._begin()
 
     def _begin(self) -> None:
+        """Start a new subject on an empty store. The blocks made so far stay available."""
         self._open(MemoryStore(crash_model=True))
         self._certificates: dict[bytes, bytes] = {}
-        # Client transactions that were acknowledged: in earlier steps (synced), and in this one.
-        self._promised: list[Transaction] = []
-        self._told: list[Transaction] = []
+        # Client transactions that the subject acknowledged. Those of earlier steps are synced to disk; those of the
+        # current step may still be lost in a crash.
+        self._acked_synced: list[Transaction] = []
+        self._acked_unsynced: list[Transaction] = []
 
     def _open(self, store: MemoryStore) -> None:
         self._subject = subject = self._make(store)
         self._index = Index(subject.chain, subject.ledger, store)
 
     def run(self, steps: Iterable[Step]) -> None:
-        """Run all steps and the final comparison. Raises Unlike."""
+        """Run all steps and the final comparison. Raises Mismatch."""
         for step in steps:
             if not isinstance(step, Restart):
                 self._subject.store.sync()
-                self._promised += self._told
-                self._told = []
+                self._acked_synced += self._acked_unsynced
+                self._acked_unsynced = []
             self._play(step)
             self.step += 1
         self._compare()
@@ -188,6 +197,7 @@ class ScenarioRunner:
 
     def _compare(self) -> None:
         self._tell("compared", head=self._names[self._subject.chain.head.hash])
+        # Bring the address index up to date. `turn` does a slice of that work, and returns False if none is left.
         while self._index.turn():
             pass
         compare(
@@ -195,6 +205,7 @@ class ScenarioRunner:
         )
 
     def _tell(self, what: str, **detail: Any) -> None:
+        """Count and log an outcome."""
         self.happened[what] = self.happened.get(what, 0) + 1
         self._note(self.step, what, detail)
 
@@ -209,11 +220,11 @@ class ScenarioRunner:
             except Refused as refused:
                 answer = refused.reason
             else:
-                self._told.append(transaction)
+                self._acked_unsynced.append(transaction)
             self._tell("sent", transaction=transaction.hash.hex()[:12], answer=answer)
 
     def _relay(self, transactions: Sequence[Transaction]) -> None:
-        """Relay the transactions until the pool gains no other, since some depend on others."""
+        """Relay the transactions repeatedly until the pool gains no new one, since some depend on others."""
         pool = self._subject.pool
         evicted, seen = pool.stats()["evicted"], set(pool.hashes())
         self._subject.relay(transactions)
@@ -243,16 +254,16 @@ class ScenarioRunner:
         if not step.late:
             self._bring(block)
 
-    def _plan(self, parent: Block, name: int, most: int) -> Plan:
-        """Plan a block; every third one has a client as its beneficiary."""
+    def _plan(self, parent: Block, name: int, transactions_max: int) -> Plan:
+        """Return a block's header fields. Its name makes it unique, and every third block rewards a client."""
         beneficiary = self._clients[name % len(self._clients)].sender if name % 3 == 0 else keccak256(b"miner")[:20]
-        return Plan(parent.header.timestamp + 1, b"%d" % name, beneficiary, most)
+        return Plan(parent.header.timestamp + 1, b"%d" % name, beneficiary, transactions_max)
 
     def _spoil(self, on: int, transactions: Sequence[Transaction]) -> None:
         parent = self._blocks.get(on)
         if parent is None or not self._bring(parent):
             return
-        good = self._builder.build(parent, self._plan(parent, 1, 0), transactions)
+        good = self._builder.build(parent, self._plan(parent, name=1, transactions_max=0), transactions)
         bad = Block(replace(good.header, state_root=keccak256(good.header.state_root)), good.transactions)
         self._tell("spoiled", on=on)
         with suppress(InvalidBlock):
@@ -261,14 +272,14 @@ class ScenarioRunner:
             raise Mismatch("blocks", "a block with a false state root was taken")
 
     def _bring(self, block: Block) -> bool:
-        """Give the chain this block, and what it lacks below it. False if it can no longer be adopted."""
+        """Have the subject validate this block and its missing ancestors; return False if finality has excluded it."""
         chain = self._subject.chain
         branch = list(self._down(block))
-        if all(each.hash != chain.finalized.hash for each in branch):
+        if all(ancestor.hash != chain.finalized.hash for ancestor in branch):
             return False
-        for each in reversed(branch):
-            if chain.header(each.hash) is None:
-                self._subject.offer(each)
+        for ancestor in reversed(branch):
+            if chain.header(ancestor.hash) is None:
+                self._subject.offer(ancestor)
         return True
 
     def _down(self, block: Block) -> Iterator[Block]:
@@ -281,37 +292,39 @@ class ScenarioRunner:
     # The head
 
     def _adopt(self, block: Block) -> None:
+        """Move the head, and check that no valid transaction of the mempool or of a reverted block is lost."""
         subject, chain, pool = self._subject, self._subject.chain, self._subject.pool
-        before = [transaction for item in pool.hashes() if (transaction := pool.get(item)) is not None]
-        old = self._blocks[self._names[chain.head.hash]]
-        kept = {each.hash for each in self._down(block)}
-        left = [each for each in self._down(old) if each.hash not in kept]
-        for each in left:
-            before += chain.executed(each.hash).transactions
+        expected = [transaction for tx_hash in pool.hashes() if (transaction := pool.get(tx_hash)) is not None]
+        old_head = self._blocks[self._names[chain.head.hash]]
+        new_branch = {ancestor.hash for ancestor in self._down(block)}
+        reverted = [ancestor for ancestor in self._down(old_head) if ancestor.hash not in new_branch]
+        for ancestor in reverted:
+            expected += chain.executed(ancestor.hash).transactions
         evicted = pool.stats()["evicted"]
         subject.adopt(block.hash)
-        self._tell("reorganised" if left else "adopted", block=self._names[block.hash], left=len(left))
+        self._tell("reorganised" if reverted else "adopted", block=self._names[block.hash], left=len(reverted))
         if chain.head.hash != block.hash:
             raise Mismatch("blocks", f"the head is {chain.head.number}, and not the adopted {block.number}")
-        self._claim_nothing_lost(before, evicted)
+        self._claim_nothing_lost(expected, evicted)
 
-    def _claim_nothing_lost(self, before: Iterable[Transaction], evicted: int = 0) -> None:
-        """Check that each transaction of `before` is in the pool, unless it would be refused.
+    def _claim_nothing_lost(self, expected: Iterable[Transaction], evicted: int = 0) -> None:
+        """Check that each transaction of `expected` is in the pool, unless it would be refused.
 
         The check stops if the eviction count is no longer `evicted`: evictions also remove dependent transactions.
         """
         subject, pool = self._subject, self._subject.pool
         state = subject.chain.state(subject.chain.head.hash)
-        for transaction in before:
+        for transaction in expected:
             if transaction.hash in pool:
                 continue
             if pool.stats()["evicted"] != evicted:
                 return
+            # If the pool takes the missing transaction back without displacing another, it had no reason to drop it.
             try:
-                instead = pool.add(transaction, state, relayed=True)
+                replaced = pool.add(transaction, state, relayed=True)
             except Refused:
                 continue
-            if instead is None and pool.stats()["evicted"] == evicted:
+            if replaced is None and pool.stats()["evicted"] == evicted:
                 raise Mismatch("pool", f"{transaction.hash.hex()[:12]} left the mempool, though it is still valid")
 
     def _settle(self, depth: int) -> None:
@@ -325,34 +338,38 @@ class ScenarioRunner:
 
     def _restart(self, lost: int) -> None:
         store, chain = self._subject.store, self._subject.chain
-        self._promised += [] if lost else self._told
-        self._told = []
-        self._open(store.crash(max(0, store.unsynced - lost)))
-        again = self._subject.chain
-        self._tell("restarted", lost=lost, head=self._names[again.head.hash])
-        if not lost and (again.head, again.finalized) != (chain.head, chain.finalized):
+        self._acked_synced += [] if lost else self._acked_unsynced
+        self._acked_unsynced = []
+        self._open(store.crash(keep=max(0, store.unsynced - lost)))
+        reopened = self._subject.chain
+        self._tell("restarted", lost=lost, head=self._names[reopened.head.hash])
+        if not lost and (reopened.head, reopened.finalized) != (chain.head, chain.finalized):
             raise Mismatch("blocks", "after a restart the head or the final block is another one")
+        # `delivers` means that the subject persists acknowledged transactions.
         if self._subject.delivers:
-            self._claim_nothing_lost(self._promised)
+            self._claim_nothing_lost(self._acked_synced)
 
     def _look(self) -> None:
         """Check that each block's ancestors, state and receipts do not depend on the head."""
-        chain, other = self._subject.chain, self._builder.chain
+        chain, reference = self._subject.chain, self._builder.chain
+        # Index only two transactions, so that a later step can meet an unfinished index.
         self._index.turn(2)
+        # The state keys of the validator registry (roll) and of each sender's account.
         keys = [ROLL_KEY, *{transaction.sender: None for transaction in self._clients}]
         for block in self._blocks.values():
             header, state = chain.header(block.hash), chain.state_or_none(block.hash)
             if header is None or state is None:
                 continue
-            name, right = self._names[block.hash], other.state(block.hash)
+            name, expected = self._names[block.hash], reference.state(block.hash)
             for key in keys:
-                if state.get(key) != right.get(key):
+                if state.get(key) != expected.get(key):
                     raise Mismatch("state", f"what {key.hex()} holds after block {name} is another block's")
-            for each in self._down(block):
-                if chain.hash_before(block.hash, each.number) != each.hash:
-                    raise Mismatch("blocks", f"block {name} does not know its ancestor {self._names[each.hash]}")
-            if chain.receipts(block.hash) != other.receipts(block.hash):
+            for ancestor in self._down(block):
+                if chain.hash_before(block.hash, ancestor.number) != ancestor.hash:
+                    raise Mismatch("blocks", f"block {name} does not know its ancestor {self._names[ancestor.hash]}")
+            if chain.receipts(block.hash) != reference.receipts(block.hash):
                 raise Mismatch("blocks", f"the receipts of block {name} are another block's")
+            # These calls and the `build` below only fill caches, which a later reorganisation could leave stale.
             chain.members(block.hash)
             chain.prove(block.hash, ROLL_KEY)
         chain.build(chain.head, Plan(chain.head.timestamp + 1, b"look"))
@@ -361,12 +378,15 @@ class ScenarioRunner:
 
 # Random scenarios
 
-# Number of client transaction lists; each is valid in its order and conflicts with the others.
+# `clients` may interleave this many lists of transactions. Each is valid in its order and conflicts with the others.
 LISTS = 3
 
 
 def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> list[Step]:
-    """Draw a scenario of at least `count` steps over `clients` transactions."""
+    """Draw a scenario of at least `count` steps over `clients` transactions.
+
+    Without `finality`, it has no `Settle` steps.
+    """
     steps: list[Step] = []
     names = [0]
     while len(steps) < count:
@@ -374,7 +394,7 @@ def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> l
             case 0 | 1 | 2 | 3 | 4 | 5 | 6:
                 steps += _branch(random, names, clients, finality)
             case 7 | 8 | 9:
-                steps.append(Send(_numbers(random, clients, 5)))
+                steps.append(Send(_numbers(random, clients, size=5)))
             case 10 | 11:
                 steps += _head(random, random.choice(names), finality)
             case 12:
@@ -389,23 +409,23 @@ def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> l
 
 
 def _branch(random: Random, names: list[int], clients: int, finality: bool) -> list[Step]:
-    """Draw a short branch from a random block; usually adopt its tip."""
+    """Draw a short branch from a random block, and append its names to `names`; usually adopt its tip."""
     steps: list[Step] = []
     on = random.choice(names[-2:] if random.chance(1, 3) else names)
     for _ in range(random.choice((1, 1, 2, 3, 4))):
         name = len(names)
-        numbers, most = _numbers(random, clients, 8), random.choice((0, 1, 2, 3))
+        numbers, most = _numbers(random, clients, size=8), random.choice((0, 1, 2, 3))
         steps.append(Make(name, on, numbers, most, late=random.chance(1, 4), own=random.chance(1, 4)))
         names.append(name)
         on = name
     return steps + (_head(random, on, finality) if random.chance(3, 4) else [])
 
 
-def _numbers(random: Random, clients: int, most: int) -> tuple[int, ...]:
-    """Draw transaction numbers: a prefix of the interleaved lists, or a random subset."""
+def _numbers(random: Random, clients: int, size: int) -> tuple[int, ...]:
+    """Draw transaction numbers: up to `2 * size` in order, from one list or all; or up to `size` at random."""
     if random.chance(1, 2):
-        return tuple(range(random.below(LISTS), clients, random.choice((1, LISTS))))[: 2 * most]
-    return tuple(sorted(random.sample(range(clients), random.between(0, min(clients, most)))))
+        return tuple(range(random.below(LISTS), clients, random.choice((1, LISTS))))[: 2 * size]
+    return tuple(sorted(random.sample(range(clients), random.between(0, min(clients, size)))))
 
 
 def _head(random: Random, name: int, finality: bool) -> list[Step]:

@@ -1,11 +1,15 @@
-"""Test of `raclette db check`: it must detect one flipped bit and report nothing for an intact database."""
+"""Test of `raclette db check`: it must detect one flipped bit and report nothing for an intact database.
+
+This is a step of the reorganisation scenarios in `branches`. `make` opens a chain on a store, and `Chain.verify` is the
+check that the command runs.
+"""
 
 from raclette.exams.ledger.equivalence import MakeSubject, Mismatch
 from raclette.primitives.errors import StoreDamaged
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
-# Tables of which the chain can confirm each row.
+# The tables in which the check can verify every row, so that any flipped bit must be reported.
 TABLES = (
     Table.CANONICAL,
     Table.HEADERS,
@@ -19,21 +23,26 @@ TABLES = (
 
 
 def examine_copies(make: MakeSubject, store: MemoryStore, place: int) -> None:
-    """Examine a copy of `store`, and one with a changed bit in a row that `place` chooses. Raises Unlike."""
-    if found := _problems(make, _copy(store)):
-        raise Mismatch("check", f"the check of a sound database reports: {found[0]}")
+    """Check an intact copy of `store`, and a copy with one flipped bit. Raises Mismatch.
+
+    `place` is an arbitrary integer, from which the table, the row and the byte are derived.
+    """
+    if problems := _problems(make, _copy(store)):
+        raise Mismatch("check", f"the check of a sound database reports: {problems[0]}")
     copy = _copy(store)
     table = TABLES[place % len(TABLES)]
     rows = [(key, value) for key, value in copy.scan(table) if value]
     if not rows:
         return
     key, value = rows[place // len(TABLES) % len(rows)]
-    at = place % len(value)
+    offset = place % len(value)
     batch = Batch()
-    batch.put(table, key, value[:at] + bytes((value[at] ^ 1,)) + value[at + 1 :])
+    batch.put(table, key, value[:offset] + bytes((value[offset] ^ 1,)) + value[offset + 1 :])
     copy.write(batch)
     if not _problems(make, copy):
-        raise Mismatch("check", f"the check misses a changed bit in byte {at} of table {table.value}, key {key.hex()}")
+        raise Mismatch(
+            "check", f"the check misses a changed bit in byte {offset} of table {table.value}, key {key.hex()}"
+        )
 
 
 def _copy(store: MemoryStore) -> MemoryStore:
@@ -45,6 +54,7 @@ def _copy(store: MemoryStore) -> MemoryStore:
 
 
 def _problems(make: MakeSubject, store: MemoryStore) -> list[str]:
+    """Return what the check reports, including damage that prevents the chain from opening."""
     try:
         chain = make(store).chain
         return list(chain.verify(chain.reward_of))

@@ -2,6 +2,9 @@
 
 `found` is the chain under test; `straight` received only the blocks of the head's branch. Both must answer all queries
 alike. After the head is finalised, their databases must be equal row by row.
+
+The ledgers' conformance tests end each reorganisation scenario (`branches`) with `compare`. A *mention* is a row of the
+address index, which maps an address to the transactions that involve it. The *roll* is the validator registry.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -24,7 +27,7 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 
-# Keys whose proofs are compared, and historical states that are read.
+# About this many state keys have their Merkle proofs compared, and about this many older states are read.
 PROVEN = 3
 OLD_STATES = 4
 
@@ -70,7 +73,10 @@ MakeSubject: TypeAlias = Callable[[MemoryStore], Subject]
 
 
 class Plan(NamedTuple):
-    """The header fields that a proposer chooses (`execution.DraftLike`)."""
+    """The header fields that a proposer chooses (`execution.DraftLike`).
+
+    `transactions_max` 0 means no limit. The scenarios leave the fields after it at their defaults.
+    """
 
     timestamp: int
     extra_data: bytes = b""
@@ -91,6 +97,7 @@ class ReferenceChain:
     def __init__(self, make: MakeSubject, found: Subject, certificates: Mapping[bytes, bytes]) -> None:
         """Replay the branch. `certificates` are those of the finalised blocks, in order."""
         subject = make(MemoryStore())
+        # The whole state after each block, by height.
         self.states = {subject.chain.head.number: dict(subject.chain.entries())}
         for block in branch_of(found.chain):
             subject.offer(block)
@@ -123,7 +130,7 @@ def branch_of(chain: Chain) -> list[Block]:
 def compare(
     found: Subject, straight: ReferenceChain, clients: Sequence[Transaction], blocks: Iterable[bytes] = ()
 ) -> None:
-    """Run all comparisons, which modifies both chains. Raises Unlike.
+    """Run all comparisons, which modifies both chains. Raises Mismatch.
 
     `clients` are the transactions to look up and submit; `blocks` are the hashes of all blocks ever made.
     """
@@ -132,12 +139,14 @@ def compare(
     compare_mentions(found, straight.subject)
     compare_pools(found, straight.subject, clients)
     compare_records(found, straight.subject)
-    for name in blocks:
-        header = found.chain.header(name)
-        _same("blocks", "a block that can no longer be adopted", header, straight.subject.chain.header(name))
+    # `compare_records` has finalised the head, so the blocks of all other branches must be gone.
+    for block_hash in blocks:
+        header = found.chain.header(block_hash)
+        _same("blocks", "a block that can no longer be adopted", header, straight.subject.chain.header(block_hash))
 
 
 def _same(what: str, about: str, found: Any, straight: Any) -> None:
+    """Raise a Mismatch of the category `what` unless the values are equal. `about` names them in its message."""
     if found != straight:
         raise Mismatch(what, f"{about}: {_brief(found)}, where the reference chain has {_brief(straight)}")
 
@@ -150,43 +159,52 @@ def compare_blocks(found: Chain, straight: Chain, clients: Sequence[Transaction]
     """Compare headers, bodies, receipts, certificates and transaction locations."""
     _same("blocks", "the head", found.head, straight.head)
     _same("blocks", "the final block", found.finalized, straight.finalized)
+    # Go two heights beyond the head, where a reverted branch must have left nothing.
     for number in range(straight.genesis.number, straight.head.number + 3):
         header = straight.canonical(number)
         _same("blocks", f"block {number}", found.canonical(number), header)
         if header is not None:
-            name = header.hash
-            _same("blocks", f"the body of block {number}", found.block(name), straight.block(name))
-            _same("blocks", f"the receipts of block {number}", found.receipts(name), straight.receipts(name))
-            _same("blocks", f"the certificate of block {number}", found.certificate(name), straight.certificate(name))
+            block_hash = header.hash
+            _same("blocks", f"the body of block {number}", found.block(block_hash), straight.block(block_hash))
+            _same(
+                "blocks", f"the receipts of block {number}", found.receipts(block_hash), straight.receipts(block_hash)
+            )
+            _same(
+                "blocks",
+                f"the certificate of block {number}",
+                found.certificate(block_hash),
+                straight.certificate(block_hash),
+            )
     for transaction in clients:
-        place = found.locate(transaction.hash)
-        _same("index", f"the place of {_brief(transaction.hash)}", place, straight.locate(transaction.hash))
+        location = found.locate(transaction.hash)
+        _same("index", f"the place of {_brief(transaction.hash)}", location, straight.locate(transaction.hash))
 
 
 def compare_states(found: Chain, straight: ReferenceChain) -> None:
     """Compare the head's state and proofs, the retained older states, and the validator registry."""
-    head, other = found.head.hash, straight.subject.chain
+    head, reference = found.head.hash, straight.subject.chain
     _same("state", "the entries of the state", dict(found.entries()), straight.states[found.head.number])
     keys = sorted({key for state in straight.states.values() for key in state})
-    first = max(found.oldest_state, other.oldest_state)
+    first = max(found.oldest_state, reference.oldest_state)
     numbers = range(first, found.head.number + 1)
     for number in numbers[:: max(1, len(numbers) // OLD_STATES)]:
-        header = other.canonical(number)
+        header = reference.canonical(number)
         state = None if header is None else found.state_or_none(header.hash)
         if state is None:
             raise Mismatch("state", f"the state of block {number} is not there, though block {first} has one")
         for key in keys:
             _same("state", f"{_brief(key)} after block {number}", state.get(key), straight.states[number].get(key))
     for key in keys[:: max(1, len(keys) // PROVEN)]:
-        _same("state", f"the proof of {_brief(key)}", found.prove(head, key), other.prove(head, key))
-    _same("state", "the roll", found.members(head), other.members(head))
+        _same("state", f"the proof of {_brief(key)}", found.prove(head, key), reference.prove(head, key))
+    _same("state", "the roll", found.members(head), reference.members(head))
 
 
 def compare_mentions(found: Subject, straight: Subject) -> None:
-    """Check that no index row is missing. Rows are hints, so those of other branches may remain."""
+    """Check that the address index lacks no row. Rows of other branches may remain, since readers verify each row."""
     rows: list[set[bytes]] = []
     for subject in (found, straight):
         index = Index(subject.chain, subject.ledger, subject.store)
+        # `turn` indexes some transactions, and returns False once it is up to date. MARK is the rows' key prefix.
         while index.turn():
             pass
         _same("index", "the last block that explorers find", index.reached, subject.chain.head.number)
@@ -201,15 +219,17 @@ def compare_mentions(found: Subject, straight: Subject) -> None:
 def compare_pools(found: Subject, straight: Subject, clients: Sequence[Transaction]) -> None:
     """Compare the mempools' contents and order, the next block, and the answers to new submissions."""
     _refill(found, straight)
+    # Without fees to rank by, senders take turns, in an order that depends on the pool's history. So compare each
+    # sender's order first, then reset that history.
     if has_free_gas(found.ledger):
         _same_pools(found, straight, "a pool that was given the same transactions now", by_sender=True)
         _restart_turns(found, straight)
     _same_pools(found, straight, "a pool that was given the same transactions now")
     head = straight.chain.head
-    plan = Plan(head.timestamp + 1, b"next")
-    mine, other = (subject.chain.build(subject.chain.head, plan) for subject in (found, straight))
-    _same("pool", "the next block's transactions", mine.transaction_hashes, other.transaction_hashes)
-    _same("pool", "the next block", mine.header, other.header)
+    plan = Plan(head.timestamp + 1, extra_data=b"next")
+    actual, expected = (subject.chain.build(subject.chain.head, plan) for subject in (found, straight))
+    _same("pool", "the next block's transactions", actual.transaction_hashes, expected.transaction_hashes)
+    _same("pool", "the next block", actual.header, expected.header)
     for transaction in clients:
         answers = [answer_of(subject, transaction) for subject in (found, straight)]
         _same("pool", f"the answer to {_brief(transaction.hash)}", *answers)
@@ -217,7 +237,7 @@ def compare_pools(found: Subject, straight: Subject, clients: Sequence[Transacti
 
 
 def answer_of(subject: Subject, transaction: Transaction) -> str:
-    """Submit a transaction and return the outcome. Raises Unlike if a refusal changes the pool."""
+    """Submit a transaction and return the outcome. Raises Mismatch if a refusal changes the pool."""
     pool, chain = subject.pool, subject.chain
     before = pool.version
     try:
@@ -235,29 +255,32 @@ def _refill(found: Subject, straight: Subject) -> None:
     """
     state = straight.chain.state(straight.chain.head.hash)
     spent = set(_spent(straight.chain))
-    for item in list(found.pool.hashes()):
-        transaction = found.pool.get(item)
+    for tx_hash in list(found.pool.hashes()):
+        transaction = found.pool.get(tx_hash)
         if transaction is None:
-            raise Mismatch("pool", f"{_brief(item)} is listed, and not there")
+            raise Mismatch("pool", f"{_brief(tx_hash)} is listed, and not there")
+        # `add` may accept a transaction that depends on pooled ones, while `admit` judges it by the state alone.
         try:
             straight.pool.add(transaction, state, relayed=True)
             straight.pool.admit(transaction, state)
         except Refused as refused:
             if spent.intersection(_uses(transaction)):
                 raise Mismatch(
-                    "pool", f"{_brief(item)} is still in the mempool, though it is invalid: {refused}"
+                    "pool", f"{_brief(tx_hash)} is still in the mempool, though it is invalid: {refused}"
                 ) from refused
-            found.pool.discard(item)
-            if item in straight.pool:  # behind others that wait
+            # It is not executable now. Keep it in the tested pool only if the reference pool accepted it too.
+            found.pool.discard(tx_hash)
+            if tx_hash in straight.pool:
                 found.pool.add(transaction, state, relayed=True)
 
 
 def _restart_turns(*subjects: Subject) -> None:
-    """Add the waiting transactions anew: with free gas, the order between senders follows from their earlier turns."""
+    """Remove the pooled transactions and add them again, so that senders take turns in the same order in all pools."""
     waiting = [transaction for transaction, _ in subjects[0].pool.waiting()]
     for subject in subjects:
         for transaction in waiting:
             subject.pool.discard(transaction.hash)
+        # The last argument is the time of arrival.
         subject.pool.returned(waiting, subject.chain.state(subject.chain.head.hash), 0)
 
 
@@ -276,6 +299,7 @@ def _spent(chain: Chain) -> Iterator[Any]:
 
 
 def _same_pools(found: Subject, straight: Subject, when: str, *, by_sender: bool = False) -> None:
+    """Compare contents, proposal order, counts and next nonces. `by_sender` ignores the order between senders."""
     pools = found.pool, straight.pool
     waiting = [[(transaction.hash, pending) for transaction, pending in pool.waiting()] for pool in pools]
     _same("pool", f"what waits, {when}", *waiting)
@@ -296,16 +320,16 @@ def compare_records(found: Subject, straight: Subject) -> None:
     """Finalise a new block on both chains and compare their databases row by row."""
     rows = []
     head = straight.chain.head
-    last = straight.chain.build(head, Plan(head.timestamp + 1, b"last"))
+    last = straight.chain.build(head, Plan(head.timestamp + 1, extra_data=b"last"))
     for subject in (found, straight):
         subject.offer(last)
         subject.adopt(last.hash)
         subject.finalize(last.hash, b"")
         subject.chain.flush()
         rows.append({(table, key): value for table in _TABLES for key, value in _rows(subject.store, table)})
-    for place in sorted(rows[0].keys() | rows[1].keys()):
-        table, key = place
-        _same("records", f"table {table.value}, key {key.hex()}", rows[0].get(place), rows[1].get(place))
+    for row_id in sorted(rows[0].keys() | rows[1].keys()):
+        table, key = row_id
+        _same("records", f"table {table.value}, key {key.hex()}", rows[0].get(row_id), rows[1].get(row_id))
 
 
 _TABLES = (
@@ -320,14 +344,17 @@ _TABLES = (
     Table.UNDO,
     Table.INDEX,
 )
-# Not compared: a format upgrade by any branch is permanent, and `compare_mentions` checks index progress.
+# Keys that are not compared. The format version stays raised even if the branch that raised it is reverted, and
+# `compare_mentions` checks how far the address index has got.
 _APART = (FORMAT_KEY, REACHED_KEY)
 
 
 def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
     """Yield the rows to compare, skipping expired history rows, which are deleted lazily."""
+    # The lowest height for which the chain still keeps old state values.
     oldest = int.from_bytes((store.get(Table.META, HISTORY_KEY) or b"")[:NUMBER_BYTES])
     for key, value in store.scan(table):
+        # This table holds each block's undo record, and history rows: the prefix ROW, a state key, then a height.
         if table is Table.UNDO:
             if key.startswith(ROW):
                 if int.from_bytes(key[-NUMBER_BYTES:]) >= oldest:

@@ -1,4 +1,8 @@
-"""Sample data and shared helpers of the ledger exam."""
+"""Sample data and shared helpers of the ledger exam, the conformance tests in `suite`.
+
+A *ledger* is the application that executes transactions on a key-value state. `alloc` is the table of initial accounts
+in genesis, and a *context* the block data that execution may read: number, time, fees and reward.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -56,7 +60,11 @@ def run(
     *,
     strict: bool = True,
 ) -> tuple[Execution, State]:
-    """Execute a block on a copy of `entries`; return the execution and the new state."""
+    """Execute a block on a copy of `entries`; return the execution and the new state.
+
+    With `strict`, an invalid transaction raises InvalidBlock, as at a validator. Otherwise it is left out, as by a
+    proposer.
+    """
     state = ExamState(entries)
     return ledger.execute(context, transactions, state, strict=strict), state.entries
 

@@ -4,6 +4,13 @@ The exam does not know the ledger's rules. It needs samples: a genesis, valid an
 context. It checks what consensus relies on: execution is deterministic, a proposer's block passes validation, a refusal
 has no effect, nothing is spent twice, money is conserved, admission and execution agree at boundary values
 (`boundary_values`), and reorganisations leave no trace (`undo`).
+
+A *ledger* is the application that executes transactions, and *admission* its check before the mempool takes one. A
+check's docstring is advice to the ledger's author, printed if the check fails. The checks share three helpers:
+
+- `begin` returns a new ledger, its genesis state (`entries`, made from the accounts in `alloc`) and the valid samples.
+- `run` executes a block on a copy of a state. With `strict=False` it skips invalid transactions, as a proposer does.
+- `claim` raises InvariantBroken unless its condition holds.
 """
 
 from collections.abc import Callable, Iterator
@@ -48,9 +55,11 @@ def _genesis_is_a_function_of_alloc(make_ledger: MakeLedger, samples: LedgerSamp
     """Sort the entries of `alloc` before numbering them; `supply` must sum what `genesis` allocated."""
     ledger = make_ledger()
     first = ledger.genesis(samples.alloc)
-    turned = dict(reversed(list(samples.alloc.items())))
+    reversed_alloc = dict(reversed(list(samples.alloc.items())))
     claim(first == ledger.genesis(samples.alloc), "genesis twice gives the same state")
-    claim(first == make_ledger().genesis(turned), "genesis does not depend on the order in which alloc is written")
+    claim(
+        first == make_ledger().genesis(reversed_alloc), "genesis does not depend on the order in which alloc is written"
+    )
     supply = ledger.supply(first.items())
     claim(supply == ledger.supply(reversed(list(first.items()))), "supply does not depend on the order of entries")
     claim(ledger.supply(iter(())) == 0, "the supply of an empty state is 0")
@@ -64,6 +73,7 @@ def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSam
         claim(transaction == other.decode(raw), "two ledgers decode the same bytes to the same transaction")
         claim(transaction.raw == raw and transaction.hash == keccak256(raw), "a transaction keeps its bytes and hash")
         claim(transaction.fee >= 0 and transaction.gas > 0, "a transaction has a price and a positive gas")
+        # `conflicts` are keys that only one transaction may consume, such as the outputs that it spends.
         claim(transaction.nonce is not None or bool(transaction.conflicts), "a nonce or conflicts order a transaction")
 
 
@@ -77,14 +87,15 @@ def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) 
         original = ledger.decode(raw)
         damaged = [raw[: random.below(len(raw))], raw + b"\x00", b"", raw[::-1]]
         for _ in range(_DAMAGES):
-            at = random.below(len(raw))
-            damaged.append(raw[:at] + bytes((raw[at] ^ (1 << random.below(8)),)) + raw[at + 1 :])
+            offset = random.below(len(raw))
+            damaged.append(raw[:offset] + bytes((raw[offset] ^ (1 << random.below(8)),)) + raw[offset + 1 :])
         for copy in damaged:
             forged = _decoded(ledger, copy)
             claim(forged is None or forged.sender != original.sender, "a tampered transaction does not keep its sender")
 
 
 def _decoded(ledger: Ledger, raw: bytes) -> Transaction | None:
+    """Decode a transaction; None if it is refused. The reason must be a *slug*: a code without spaces."""
     try:
         return ledger.decode(raw)
     except Refused as refusal:
@@ -98,6 +109,8 @@ def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> 
     """Make `admit` judge the state as `execute` does, without writing to it."""
     ledger, entries, valid = begin(make_ledger, samples)
     state = ExamState(entries)
+    # A standing has the sender's next nonce and funds, the maximum cost, and in `futile` why the transaction would
+    # fail.
     standing = ledger.admit(valid[0], state)
     claim(standing == ledger.admit(valid[0], state), "admission twice gives the same standing")
     claim(standing.next_nonce == valid[0].nonce, "the first valid transaction has its sender's next nonce")
@@ -118,10 +131,10 @@ def _execution_is_deterministic(make_ledger: MakeLedger, samples: LedgerSamples)
     ledger, entries, valid = begin(make_ledger, samples)
     execution, after = run(ledger, samples.context, valid, entries)
     claim(execution.included == valid and not execution.refused, "valid transactions are included, in order")
-    turned = dict(reversed(list(entries.items())))
-    for again, start in ((ledger, entries), (make_ledger(), turned)):
-        # An iterator too: nothing says that the transactions can be walked twice.
-        repeated, state = run(again, samples.context, iter(valid), start)
+    reversed_entries = dict(reversed(list(entries.items())))
+    for instance, start in ((ledger, entries), (make_ledger(), reversed_entries)):
+        # Pass an iterator, since a ledger may not assume that it can iterate over the transactions twice.
+        repeated, state = run(instance, samples.context, iter(valid), start)
         claim(repeated == execution, "the same block gives the same receipts and gas")
         claim(state == after, "the same block gives the same state, whatever the order in memory")
 
@@ -147,17 +160,17 @@ def _a_bad_block_changes_nothing(make_ledger: MakeLedger, samples: LedgerSamples
     bad.append([*valid, valid[0]])
     for transactions in bad:
         state = ExamState(entries)
-        mark = state.checkpoint()
+        checkpoint = state.checkpoint()
         try:
             ledger.execute(samples.context, transactions, state, strict=True)
         except InvalidBlock:
-            state.revert(mark)
+            state.revert(checkpoint)
             claim(state.entries == entries, "a bad block reverts to the state before")
         else:
             raise InvariantBroken("ledger exam: a block with an invalid transaction raises InvalidBlock")
         execution, after = run(ledger, samples.context, valid, state.entries)
-        _, fresh = run(make_ledger(), samples.context, valid, entries)
-        claim(execution.included == valid and after == fresh, "a ledger remembers nothing of a bad block")
+        _, expected = run(make_ledger(), samples.context, valid, entries)
+        claim(execution.included == valid and after == expected, "a ledger remembers nothing of a bad block")
 
 
 def _nothing_is_spent_twice(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -205,8 +218,8 @@ def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples)
     count = len(proposed.included)
     claim(proposed.included == valid[:count] and count < len(valid), "a proposer stops at the gas limit")
     claim(proposed.refused == [], "what no longer fits is not refused: it waits for the next block")
-    checked, same = run(ledger, tight, proposed.included, entries)
-    claim(same == state and checked.gas_used == proposed.gas_used, "what a proposer made passes the check")
+    checked, checked_state = run(ledger, tight, proposed.included, entries)
+    claim(checked_state == state and checked.gas_used == proposed.gas_used, "what a proposer made passes the check")
     try:
         run(ledger, tight, valid, entries)
     except InvalidBlock:
@@ -217,6 +230,7 @@ def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples)
 def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compute `terms_after` from the parent header alone (`Adaptive` ledgers only)."""
     ledger, other, context = make_ledger(), make_ledger(), samples.context
+    # Only an adaptive ledger changes its *terms*, the base fee and the gas limit, from block to block.
     if not isinstance(ledger, Adaptive) or not isinstance(other, Adaptive):
         return
     for used in (0, context.gas_limit):
@@ -232,7 +246,7 @@ def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samp
         claim(terms == other.terms_after(parent), "two replicas compute the same terms for a block")
         claim(terms.base_fee >= 0 and terms.gas_limit > 0, "the gas limit is positive and the base fee is not negative")
     for transaction in map(ledger.decode, samples.valid):
-        ledger.check_next(transaction, context)
+        ledger.check_next(transaction, context)  # raises Refused if that block cannot include it at any fee
         price = ledger.price_at(transaction, context.base_fee)
         claim(price >= context.base_fee, "a valid transaction covers the base fee")
 
@@ -241,12 +255,13 @@ def _mentions_follow_from_transaction_and_receipt(make_ledger: MakeLedger, sampl
     """Compute mentions from the transaction and its receipt alone (ledgers with `mentions` only)."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
-    tell, other = mention_finder(ledger), mention_finder(make_ledger())
+    # A mention is an entry for the explorer's address index. Its kinds are numbered from SENT to WAS_HAD_BY.
+    mentions_of, other_mentions_of = mention_finder(ledger), mention_finder(make_ledger())
     for transaction, receipt in zip(valid, execution.receipts, strict=True):
-        found = tell(transaction, receipt)
-        claim(found == other(transaction, receipt), "two ledgers mention the same")
+        mentions = mentions_of(transaction, receipt)
+        claim(mentions == other_mentions_of(transaction, receipt), "two ledgers mention the same")
         claim(
-            all(SENT <= kind <= WAS_HAD_BY and len(whom) >= ADDRESS_BYTES for kind, whom, _ in found),
+            all(SENT <= kind <= WAS_HAD_BY and len(subject) >= ADDRESS_BYTES for kind, subject, _ in mentions),
             "each mention has a known kind and an address",
         )
 
@@ -276,7 +291,7 @@ _CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _base_fee_and_gas_limit_follow_from_the_parent,
     _mentions_follow_from_transaction_and_receipt,
     _unknown_queries_raise_misuse,
-    *BORDERS,
+    *BORDERS,  # the checks of boundary values
     *BLOCKS,
 )
 

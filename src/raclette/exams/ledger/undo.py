@@ -2,6 +2,9 @@
 
 Blocks of sample transactions are built on many parents, and the head switches between them. Tight limits force the
 eviction of states, undo records and pooled transactions.
+
+This module sets up the chains; `branches` draws and runs the scenarios. The *ledger* under test is the application that
+executes transactions. An *undo record* holds the state values that one block overwrote.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -22,6 +25,7 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.memory import MemoryStore
 
 CHAIN_ID = 7
+# The number of random scenarios, and the minimum number of steps in each.
 STORIES, STEPS = 12, 14
 
 
@@ -30,7 +34,7 @@ class ChainSetup:
     """Genesis, ledger and limits shared by all chains of one exam."""
 
     make_ledger: Callable[[], Ledger]
-    first: Block
+    first: Block  # the genesis block, whose state is `state`
     state: dict[bytes, bytes]
     reward: int
     decode: Callable[[bytes], Transaction]
@@ -38,7 +42,7 @@ class ChainSetup:
     pool: MempoolLimits = field(default_factory=MempoolLimits)
 
     def open(self, store: MemoryStore, ledger: Ledger, candidates: Candidates, limits: ChainLimits) -> Chain:
-        """Open the chain in `store`."""
+        """Open the chain in `store`. It takes the transactions for new blocks from `candidates`."""
         return Chain.open(
             store,
             self.first,
@@ -56,20 +60,22 @@ class ChainSetup:
 
 
 class MinimalSubject:
-    """A minimal `equivalence.Subject`: a chain and its mempool."""
+    """The chain and mempool under test, without a node around them. `equivalence.Subject` documents the methods."""
 
+    # Acknowledged transactions do not survive a restart, since this mempool is not persisted.
     delivers = False
 
     def __init__(self, ground: ChainSetup, store: MemoryStore) -> None:
         self.store, self.ledger = store, ground.make_ledger()
         self.pool = Mempool(self.ledger, ground.pool)
         self.chain = ground.open(store, self.ledger, self.pool.candidates, ground.limits)
-        self.pool.expect(self.chain.head)
+        self.pool.expect(self.chain.head)  # rank transactions by the fees of the next block
 
     def submit(self, transaction: Transaction) -> None:
         self.pool.add(transaction, self.chain.state(self.chain.head.hash))
 
     def relay(self, transactions: Sequence[Transaction]) -> None:
+        # `returned` adds transactions as relayed ones, and skips those that are refused.
         self.pool.returned(transactions, self.chain.state(self.chain.head.hash))
 
     def offer(self, block: Block) -> None:
@@ -77,6 +83,7 @@ class MinimalSubject:
 
     def adopt(self, block_hash: bytes) -> None:
         moved = self.chain.adopt(block_hash)
+        # The pool takes back the transactions of reverted blocks, and drops those that the new branch includes.
         self.pool.follow(self.chain.head, self.chain.state(block_hash), moved.returned, moved.included)
 
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
@@ -87,7 +94,7 @@ class MinimalSubject:
 
 
 def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> ChainSetup:
-    """Return a setup whose next block can have this `context`."""
+    """Return a setup with the initial accounts `alloc`, whose genesis is the parent of the block `context`."""
     ledger = make_ledger()
     state = ledger.genesis(alloc)
     first = Header(
@@ -104,19 +111,25 @@ def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], conte
 def check_undo(
     make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext, raws: Iterable[bytes]
 ) -> None:
-    """Run random reorganisation scenarios with `raws`, some of which are valid in `context`. Raises Unlike."""
+    """Run random reorganisation scenarios. Raises Mismatch.
+
+    `raws` are encoded transactions, some of which are valid in `context`.
+    """
     common = ground_of(make_ledger, alloc, context)
-    clients = [common.decode(raw) for raw in raws]
+    transactions = [common.decode(raw) for raw in raws]
     for number in range(STORIES):
         random = Random(number)
         limits, pool = draw_limits(random)
-        ground = replace(common, limits=limits, pool=pool)
-        steps = draw_steps(random, STEPS, len(clients), finality=random.chance(1, 2))
-        ScenarioRunner(partial(MinimalSubject, ground), ground.builder(), clients).run(steps)
+        setup = replace(common, limits=limits, pool=pool)
+        steps = draw_steps(random, STEPS, len(transactions), finality=random.chance(1, 2))
+        ScenarioRunner(partial(MinimalSubject, setup), setup.builder(), transactions).run(steps)
 
 
 def draw_limits(random: Random) -> tuple[ChainLimits, MempoolLimits]:
-    """Draw chain and mempool limits, mostly small enough for every scenario to reach them."""
+    """Draw chain and mempool limits, mostly small enough for every scenario to reach them.
+
+    `ChainLimits` and `MempoolLimits` describe the fields. The large values leave a limit out of reach.
+    """
     depth = random.choice((2, 4, 256))
     chain = ChainLimits(
         layers_kept=random.choice((1, 1, 2, 128)),
