@@ -3,6 +3,9 @@
 A custom ledger may define `exam_samples(chain_id)`, which returns `LedgerSamples`. Otherwise `sample_transactions` is
 used: its first transactions are the valid samples, and a much later one, whose predecessors are missing, is the invalid
 one.
+
+An *exam* is a conformance test, and a *ledger* the application that executes transactions. A ledger's package may also
+bring its whole exam, as `EXAM` in its module `lab.exam`, which takes precedence. Those modules use the constants below.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -26,8 +29,10 @@ CHAIN = CHAIN_ID_DEFAULT
 ALICE, BOB, CAROL, DAVE = (AccountKey(bytes((number,)) * 32) for number in (1, 2, 3, 4))
 MINER = b"\x99" * 20
 CONTEXT = BlockContext(number=1, timestamp=1, beneficiary=MINER, base_fee=0, gas_limit=GAS_LIMIT_DEFAULT, reward=50)
+# Byte strings that a ledger must refuse to decode.
 GARBAGE = (b"", b"\x00", b"\xc0", b"cheese", bytes(64))
-# Number of accounts, number of valid samples, and position of the invalid one.
+# For samples from `sample_transactions`: the number of accounts, of valid samples, and of generated transactions, whose
+# last one is the invalid sample.
 _ACCOUNTS, _VALID, _LATE = 4, 12, 60
 
 
@@ -38,12 +43,14 @@ class Exam(NamedTuple):
     samples: LedgerSamples
 
     def questions(self) -> Iterator[Question]:
-        """Yield each question before its check. Raises InvariantBroken for the first violated property."""
+        """Yield each question (title, hint), then run its check. Raises InvariantBroken for the first failure."""
         yield Question(
             "client transactions cause no exception", "reject with Refused(slug, why); any other exception is a bug"
         )
         ledger, state, valid = begin(self.make, self.samples)
         for transaction in valid:
+            # `futile` is (reason code, text) if the ledger foresees that the transaction fails. The code RAISED means
+            # an unexpected exception in a custom ledger's method. `claim` raises unless its condition holds.
             reason, why = ledger.admit(transaction, ExamState(state)).futile or ("", "")
             claim(reason != RAISED, f"client transactions cause no exception, but got {why}")
             _, state = run(ledger, self.samples.context, [transaction], state)
@@ -52,15 +59,16 @@ class Exam(NamedTuple):
 
 def exam_of(name: str) -> Exam:
     """Return the exam of the ledger `name`. Raises ConfigError if it is unknown or has no samples."""
+    # This loads a custom ledger, and raises if the loaded code differs from its files.
     measured_code(ledgers=[name])
     if declared := lab_of(name, "exam"):
         exam: Exam = declared.EXAM
         return exam
     factory = find_ledger(name)
     make = partial(factory, CHAIN, base_fee=0, gas_limit=GAS_LIMIT_DEFAULT, parameters={})
-    own = module_of(name)
-    if own is not None and hasattr(own, "exam_samples"):
-        return Exam(make, own.exam_samples(CHAIN))
+    module = module_of(name)
+    if module is not None and hasattr(module, "exam_samples"):
+        return Exam(make, module.exam_samples(CHAIN))
     return Exam(make, _of_clients(name))
 
 
@@ -78,14 +86,15 @@ def examine(name: str) -> None:
 
 
 def _of_clients(name: str) -> LedgerSamples:
-    kit = kit_of(name)
-    if kit is None:
+    """Build samples from the ledger's workload generator, which simulated clients use too."""
+    workload = kit_of(name)
+    if workload is None:
         raise ConfigError(
             f"the ledger {name!r} has nothing to be examined with; accepted in its module: "
             "sample_transactions(genesis, demand), which simulations send too, or exam_samples(chain_id)"
         )
     genesis = Genesis(protocol="", ledger=name, chain_id=CHAIN, alloc=even_alloc(_ACCOUNTS, SAMPLE_BALANCE))
-    sent = kit.transactions(genesis, Demand(_LATE, 1, _ACCOUNTS))
+    sent = workload.transactions(genesis, Demand(count=_LATE, seed=1, accounts=_ACCOUNTS))
     return LedgerSamples(genesis.alloc, CONTEXT, sent[:_VALID], sent[-1:], GARBAGE)
 
 

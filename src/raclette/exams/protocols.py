@@ -1,7 +1,9 @@
-"""Exam parameters for each protocol, used by `raclette exam PROTOCOL` and the tests.
+"""Assembly of a consensus protocol's *exam* (conformance tests), for `raclette exam PROTOCOL` and the tests.
 
-The exam's engines are the `validators` or the enrolled nodes, and the mining difficulty is low. The protocol's
-declaration (`exam`) adds parameters for fast blocks, one set per run.
+The exam runs a few engines in a simulated network (*world*). They are made the protocol's voters, either in its
+parameter `validators` or in the validator registry (*roll*), and the mining difficulty is low. `protocol.declared.exam`
+adds parameters for fast blocks, one set per run. A *question* is the title and hint of one check; iterating over the
+questions runs the checks.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -37,11 +39,14 @@ def exam_runs(
     `without` names invariants of the protocol that are not checked. Raises ConfigError. Each iterator of questions
     raises InvariantBroken for the first violated property.
     """
+    # This loads a custom protocol, and raises if the loaded code differs from its files.
     measured_code([name])
     protocol = find_protocol(name)
-    of_rule = mining.questions(protocol, chosen or {}, seed) if protocol.has_mining_rule else iter(())
-    for quick in [chosen] if chosen else protocol.declared.exam:
-        parameters = _easy(protocol) | dict(quick)
+    # A mining rule is a variant of Bitcoin's fork choice, rewards or difficulty. Only the first run checks it, since
+    # that run exhausts the iterator.
+    rule_checks = mining.questions(protocol, chosen or {}, seed) if protocol.has_mining_rule else iter(())
+    for overrides in [chosen] if chosen else protocol.declared.exam:
+        parameters = _easy(protocol) | dict(overrides)
         complete, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
         bears_one = not chosen and _bears_one(protocol)
         generic = questions(
@@ -54,22 +59,22 @@ def exam_runs(
             engines=protocol.fewest_nodes,
         )
         make = partial(ExamWorld, protocol.make, complete, seed, roll=roll, engines=protocol.fewest_nodes)
-        own = invariants.questions(protocol, make, chosen=chosen or (), without=without)
-        classes = direct.questions(
+        invariant_checks = invariants.questions(protocol, make, chosen=chosen or (), without=without)
+        direct_checks = direct.questions(
             protocol,
             partial(_with_validators, protocol),
-            quick,
+            overrides,
             seed=seed,
             roll=roll,
             chosen=chosen or (),
             bears_one=bears_one,
             without=without,
         )
-        yield ExamRun(parameters, chain(of_rule, _of_kit(protocol), generic, own, classes))
+        yield ExamRun(parameters, chain(rule_checks, _of_kit(protocol), generic, invariant_checks, direct_checks))
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
-    """Yield the extra questions for kit protocols."""
+    """Yield the extra questions for a protocol that is built on the base classes in `protocols.kit`."""
     if protocol.is_of_kit:
         from raclette.exams.engine.kit import outage_questions, questions
 
@@ -78,7 +83,10 @@ def _of_kit(protocol: Protocol) -> Iterator[Question]:
 
 
 def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
-    """Return a fresh world with the parameters of a protocol's first exam run. Raises ConfigError."""
+    """Return a fresh world with the parameters of a protocol's first exam run. Raises ConfigError.
+
+    `silent` is the index of an engine that stops sending shortly after the start.
+    """
     protocol = find_protocol(name)
     parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
@@ -98,6 +106,7 @@ def examine(name: str, *, without: Collection[str] = ()) -> None:
 
 
 def _easy(protocol: Protocol) -> dict[str, Any]:
+    """Return those of the low difficulties that the protocol has as parameters, if it uses proof of work (`seals`)."""
     return {name: value for name, value in _EASY.items() if protocol.seals and name in protocol.parameters.model_fields}
 
 
@@ -109,13 +118,18 @@ def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Seq
 
 def _bears_one(protocol: Protocol) -> bool:
     """Return whether the protocol claims to tolerate the loss of any one of the exam's engines."""
-    claims = protocol.declared.claim is None and not protocol.enrolls and protocol.liars(protocol.fewest_nodes) > 0
-    return protocol.is_of_kit or claims
+    # `liars(n)` is how many of n nodes may be Byzantine. It does not decide if the protocol declares another bound
+    # (`claim`), or weighs votes by stake (`enrolls`).
+    tolerates_one = (
+        protocol.declared.claim is None and not protocol.enrolls and protocol.liars(protocol.fewest_nodes) > 0
+    )
+    return protocol.is_of_kit or tolerates_one
 
 
 def _registry(protocol: Protocol, ids: Sequence[bytes]) -> tuple[Member, ...]:
     """Enrol all nodes with slightly different stakes, if the protocol has a validator registry."""
-    return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids) if protocol.enrolls)
+    # A node's account is the first 20 bytes of its id.
+    return tuple(Member(node, node[:20], stake=100 + index) for index, node in enumerate(ids) if protocol.enrolls)
 
 
 __all__ = ["ExamRun", "exam_runs", "examine"]

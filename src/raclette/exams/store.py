@@ -1,4 +1,8 @@
-"""Conformance tests of a store. Every store must pass `check_store`; a failure names the violated property."""
+"""Conformance tests of a store. Every store must pass `check_store`; a failure names the violated property.
+
+A *store* is a node's key-value database (`store.contract`): ordered bytes in named tables, written in atomic batches
+that are durable after `sync`. The checks use the tables as arbitrary namespaces.
+"""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -44,7 +48,7 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
         store = disk.start()
         synced = written
         for _ in range(random.below(BATCHES_BETWEEN_CUTS_MAX)):
-            # Small and large: votes, and blocks that go over many pages.
+            # Mix small values, like votes, with large ones that span many disk pages, like blocks.
             size = random.below(100) if random.chance(1, 2) else random.below(30_000)
             store.write(_numbered(written, size))
             written += 1
@@ -53,16 +57,17 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
                 synced = written
         disk.cut_power(random)
         store = disk.start()
-        kept = [int.from_bytes(key) for key, _ in store.scan(Table.CONSENSUS)]
+        votes = [int.from_bytes(key) for key, _ in store.scan(Table.CONSENSUS)]
         blocks = [int.from_bytes(key) for key, _ in store.scan(Table.BODIES)]
         store.close()
-        _claim(kept == list(range(len(kept))), "a power cut takes the last batches, never one before another")
-        _claim(blocks == kept, "a batch survives a power cut whole or not at all")
-        _claim(synced <= len(kept) <= written, "what was synced survives a power cut")
-        written = len(kept)
+        _claim(votes == list(range(len(votes))), "a power cut takes the last batches, never one before another")
+        _claim(blocks == votes, "a batch survives a power cut whole or not at all")
+        _claim(synced <= len(votes) <= written, "what was synced survives a power cut")
+        written = len(votes)
 
 
 def _numbered(number: int, size: int) -> Batch:
+    """Return a batch that writes the key `number` to two tables, so that a half-written batch can be detected."""
     key = number.to_bytes(4)
     return batch_of((Table.CONSENSUS, key, b"vote"), (Table.BODIES, key, Random(number).bytes(size)))
 
@@ -194,6 +199,7 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
     for step in range(300):
         batch = Batch()
         for _ in range(random.below(12)):
+            # Keys have one byte, so that operations often hit the same key.
             table, key = random.choice(tables), random.bytes(1 + random.below(2))[-1:]
             if random.chance(1, 3):
                 batch.delete(table, key)

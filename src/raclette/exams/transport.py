@@ -2,6 +2,10 @@
 
 `make(index, limits)` returns a fresh transport that can reach the others from `make`, and `address_of(transport)` its
 address once it has started.
+
+A *transport* carries *frames* (byte strings) between authenticated peers. Each link has three *lanes*, bounded queues
+of which the one with the lower number is sent first. A frame's *service* says whether it is for the node or the
+tracker. `want` dials a peer and keeps the link up. A peer is *up* while it is linked.
 """
 
 import asyncio
@@ -24,8 +28,8 @@ class Listener:
 
     def __init__(self) -> None:
         self.up: dict[bytes, PeerHello] = {}
-        self.downs: list[tuple[bytes, str]] = []
-        self.frames: list[tuple[bytes, Service, Lane, bytes]] = []
+        self.downs: list[tuple[bytes, str]] = []  # (peer, reason), as in `faults`
+        self.frames: list[tuple[bytes, Service, Lane, bytes]] = []  # (peer, service, lane, frame)
         self.faults: list[tuple[bytes, str]] = []
         self._changed = asyncio.Event()
 
@@ -103,6 +107,7 @@ async def _check_frames_arrive_whole_and_in_order(
     sizes = [0, 1, 5, 70_000, 3, 1_000_000, 2]
     frames = [bytes([number]) * size for number, size in enumerate(sizes)]
     for frame in frames:
+        # The string only labels the frame in traffic statistics.
         alice.send((bob.node_id,), Lane.BLOCKS, frame, "test")
     bob.send((alice.node_id,), Lane.CONSENSUS, b"back", "test", Service.TRACKER)
     await at_bob.until(lambda: len(at_bob.frames) == len(frames), "all frames arrive")
@@ -115,6 +120,7 @@ async def _check_frames_arrive_whole_and_in_order(
     _expect(
         at_alice.frames == [(bob.node_id, Service.TRACKER, Lane.CONSENSUS, b"back")], "the answer is as it was sent"
     )
+    # Sending to an unknown peer must not raise.
     alice.send((b"?" * 32,), Lane.BLOCKS, b"to nobody", "test")
     await bob.stop()
     await at_alice.until(lambda: bob.node_id not in at_alice.up, "a stopped peer goes down")
@@ -126,6 +132,7 @@ async def _check_a_lower_lane_overtakes(
 ) -> None:
     alice, _, bob, at_bob = await _linked(make, address_of, TransportLimits())
     flood = 2_000
+    # Bob stops reading from the link while Alice queues her frames.
     bob.pause(alice.node_id)
     for _ in range(flood):
         alice.send((bob.node_id,), Lane.TRANSACTIONS, bytes(2_000), "transactions")
@@ -155,7 +162,7 @@ async def _check_a_lost_peer_is_dialled_again(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     alice, at_alice, bob, at_bob = await _linked(make, address_of, TransportLimits(redial_first=SECOND // 50))
-    bob.drop(alice.node_id, "test", 0)
+    bob.drop(alice.node_id, "test", 0)  # a reason, and a ban of 0 ns
     await at_alice.until(lambda: len(at_alice.downs) == 1, "a dropped peer hears of it")
     await at_alice.until(lambda: bob.node_id in at_alice.up, "a wanted peer is dialled again")
     await at_bob.until(lambda: alice.node_id in at_bob.up, "and is up on the other side")
@@ -166,6 +173,7 @@ async def _check_a_lost_peer_is_dialled_again(
 async def _check_a_banned_peer_stays_away(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
+    # Alice redials every 10 to 20 ms, so only the ban of half a second keeps the link down.
     limits = TransportLimits(redial_first=SECOND // 100, redial_last=SECOND // 50)
     alice, at_alice, bob, at_bob = await _linked(make, address_of, limits)
     loop = asyncio.get_running_loop()

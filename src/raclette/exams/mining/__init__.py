@@ -1,7 +1,9 @@
 """The exam of a mining rule: its functions return, are deterministic, pay what they declare, and let nodes converge.
 
-`cases` drives engines through forks and long chains; `watch` checks each call that they make. The exam of engines
-follows, as for every protocol.
+An *exam* is a conformance test, and a *mining rule* a class that varies Bitcoin's fork choice, rewards or difficulty.
+`cases` drives engines through scenarios with forks and long chains; `watch` checks each call that they make to the
+rule. A `Question` is the title of a property, with a hint for its failure. `exams.protocols` then runs the exam of
+engines.
 """
 
 from collections.abc import Iterator
@@ -21,15 +23,16 @@ PAYS = Question(
 
 
 def questions(protocol: Protocol, chosen: Values, seed: int = 1) -> Iterator[Question]:
-    """Yield the questions. Raises InvariantBroken with the case, ConfigError for invalid `chosen` parameters.
+    """Run all cases, then yield the questions. Raises InvariantBroken, or ConfigError for invalid `chosen` parameters.
 
-    All cases serve all questions, so the first failure ends the exam with only its own question.
+    Every case tests all properties at once. After a failure, only the failed question is therefore yielded, and the
+    error that follows names the case.
     """
     watch = Watch(protocol)
     try:
         run_cases(watch, chosen, seed)
     except (Failure, RuleError) as caught:
-        # The engine reports a failure of the watch as an exception of the rule.
+        # The engine wraps an exception from a call of the rule in a RuleError, even a Failure of the watch. Unwrap it.
         error = caught.__cause__ if isinstance(caught.__cause__, Failure) else caught
         failed = error.question if isinstance(error, Failure) else PAYS if isinstance(error, Overpayment) else RETURNS
         yield failed
@@ -38,8 +41,8 @@ def questions(protocol: Protocol, chosen: Values, seed: int = 1) -> Iterator[Que
 
 
 def results(protocol: Protocol) -> list[tuple[str, str]]:
-    """Return each call of the rule in the cases and its result, for a comparison between processes."""
+    """Return (call, result) as texts for each call of the rule, so that two processes can be compared."""
     watch = Watch(protocol, repeats=0)
     with suppress(Failure, RuleError):
-        run_cases(watch, {}, 1)
+        run_cases(watch, chosen={}, seed=1)
     return watch.calls

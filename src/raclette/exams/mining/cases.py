@@ -1,4 +1,9 @@
-"""The cases of a mining rule's exam: chains with stale blocks, partitions, late rivals, and lying miners."""
+"""Scenarios (*cases*) that test a mining rule: stale blocks, partitions, late rivals, and Byzantine miners.
+
+A *mining rule* varies Bitcoin's fork choice, rewards or difficulty, and `RuleEngine` runs it. A block's *references*
+are stale headers that it includes, like Ethereum's uncles. `Watch` checks every call of the rule, so some cases assert
+nothing themselves. They keep a description of the current step in `watch.case`, for error messages.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -24,34 +29,40 @@ CONVERGES = Question(
     "nodes converge on one chain under the rule",
     "a branch that is far longer must win, whenever it arrived, and difficulty must follow the hash power",
 )
-# Blocks by which a branch must win; below `decisions.RACE_MAX`, from which the kit decides by work.
+# A branch that is this many blocks longer must win. It is below `decisions.RACE_MAX`, the length above which the engine
+# decides a fork by work instead of asking the rule.
 LEAD = 100
 # Lengths of two branches when a partition ends.
 PARTITIONS = ((1, 1), (2, 1), (1, 2), (3, 3), (6, 5), (2, 9), (25, 24))
-# Blocks of the chain with stale blocks, and of that without: more than Bitcoin's period of difficulty.
+# Lengths of the chains of `_stale_blocks` and `_long_chain`. The latter exceeds Bitcoin's retargeting period.
 FORKED, LONG = 200, 2_100
 # Blocks with extreme timestamps, and the longest pause before one, in block intervals.
 EXTREME, PAUSE_MAX = 60, 10_000
-# Most growth of the difficulty while the hash power is constant.
+# The largest factor by which the difficulty may grow while the hash power is constant.
 GROWTH_MAX = 1_024
+# The timestamp of genesis, and the number of this module's independent stream of random numbers.
 _EPOCH_S = 1_700_000_000
 _STREAM = 173
 
 
 class _AnySeal:
+    """A verifier that accepts every proof of work, so that the cases need no hashing."""
+
     def holds(self, header: Header, target: int) -> bool:
         return True
 
 
 class _Node:
-    """An engine that does not mine itself, on a chain of headers."""
+    """An engine that does not mine. `view` is its chain of headers; its id and address repeat the byte `name`."""
 
     def __init__(self, name: bytes, watch: Watch, parameters: Values) -> None:
         rule = watch.rule(parameters)
         self.name = name
-        self.view = View(Header(bytes(32), 0, _EPOCH_S, difficulty=rule.parameters.initial_difficulty), 1)
+        self.view = View(
+            Header(bytes(32), number=0, timestamp=_EPOCH_S, difficulty=rule.parameters.initial_difficulty), chain_id=1
+        )
         signer = IdealSignatures(bytes(32)).signer(name * 32)
-        setup = EngineSetup(parameters, self.view, signer, name * ADDRESS_BYTES, {}, active=False)
+        setup = EngineSetup(parameters, self.view, signer, name * ADDRESS_BYTES, records={}, active=False)
         self.engine = RuleEngine(setup, rule, _AnySeal(), "exam")
 
 
@@ -72,18 +83,24 @@ class _World:
         references: Sequence[Header] | None = None,
         timestamp: int | None = None,
     ) -> Header:
-        """Mine a block and deliver it. A block on the head takes time; the default references are the rule's."""
-        view, engine, given = node.view, node.engine, self.rule.parameters
+        """Create a block of `node` and deliver it to the nodes `to`. By default, the rule chooses the references.
+
+        Without a `parent`, the block extends the node's head, and the clock advances by the time that mining it takes
+        at constant hash power.
+        """
+        view, engine, parameters = node.view, node.engine, self.rule.parameters
         takes_time, parent = parent is None, parent or view.head
         difficulty = engine.difficulty_after(parent)
         if takes_time:
-            mean = given.block_interval_s * SECOND * difficulty // given.initial_difficulty
+            mean = parameters.block_interval_s * SECOND * difficulty // parameters.initial_difficulty
             self.now += mean * self.random.between(50, 150) // 100
         references = engine.references(parent) if references is None else references
         timestamp = timestamp or max(self.now // SECOND, median_time_past(parent, view.header) + 1)
+        # The random tag makes sibling blocks differ.
         data = extra_data(self.random.bytes(8), references)
         miner = node.name * ADDRESS_BYTES
         header = Header(parent.hash, parent.number + 1, timestamp, miner, difficulty=difficulty, extra_data=data)
+        # No ledger runs here, so ask for the rewards explicitly. This raises if the rule pays too much.
         engine.payments(header)
         self.deliver([header], to)
         return header
@@ -91,7 +108,9 @@ class _World:
     def deliver(self, headers: Sequence[Header], to: Sequence[_Node]) -> None:
         for node in to:
             for header in headers:
-                for effect in node.engine.handle(BlockReceived(self.now, None, Block(header), b"")):
+                for effect in node.engine.handle(
+                    BlockReceived(self.now, peer=None, block=Block(header), certificate=b"")
+                ):
                     if isinstance(effect, Adopt):
                         node.view.adopt(effect.block_hash)
 
@@ -101,6 +120,7 @@ class _World:
 
 def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
     """Run all cases. Raises Failure, RuleError, ConfigError."""
+    # A `finality_depth` of 0 turns finality off, so that a reorganisation of any depth is possible.
     random, parameters = Random(seed, _STREAM), {"difficulty_rule": "ema", **chosen, "finality_depth": 0}
     for lengths in PARTITIONS:
         _partition(watch, _World(watch, parameters, random), *lengths)
@@ -113,6 +133,7 @@ def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
 
 
 def _partition(watch: Watch, world: _World, first: int, second: int) -> None:
+    """Check that B joins A's chain after a partition in which they mined `first` and `second` blocks."""
     watch.case = "a chain of 3 blocks without forks"
     for _ in range(3):
         world.mine(world.first, world.nodes)
@@ -130,13 +151,17 @@ def _partition(watch: Watch, world: _World, first: int, second: int) -> None:
     raise Failure(CONVERGES, f"B stays on its own branch of height {heights[1]} although A's has reached {heights[0]}")
 
 
-def _long_partition(watch: Watch, world: _World, place: int) -> None:
-    """Ask the rule itself: nodes would converge anyway, since the kit decides so long a fork by work."""
-    winner, loser = world.nodes[place], world.nodes[1 - place]
+def _long_partition(watch: Watch, world: _World, winner_index: int) -> None:
+    """Check that the rule always switches to a branch that is LEAD blocks longer.
+
+    The rule is asked directly. The nodes would converge anyway, since the engine decides so long a fork by work.
+    """
+    winner, loser = world.nodes[winner_index], world.nodes[1 - winner_index]
     watch.case = f"a partition in which {winner.name.decode()} mines {2 * LEAD} and {loser.name.decode()} {LEAD} blocks"
     longer = [world.mine(winner, [winner]) for _ in range(2 * LEAD)]
     shorter = [world.mine(loser, [loser]) for _ in range(LEAD)]
     world.deliver(longer, [loser])
+    # `engine.block` wraps a header in the form that a rule sees.
     ours, theirs = [[loser.engine.block(header) for header in side] for side in (shorter, longer)]
     if (chance := decisions.switch_probability(world.rule, ours, theirs)) < 1:
         raise Failure(
@@ -147,16 +172,16 @@ def _long_partition(watch: Watch, world: _World, place: int) -> None:
 def _late_rivals(watch: Watch, world: _World) -> None:
     """Check that an old block is safe from a single rival; otherwise no block ever settles."""
     watch.case = f"a chain of {LEAD + 16} blocks without forks"
-    line = [world.mine(world.first, world.nodes) for _ in range(LEAD + 16)]
-    for place in range(16):
-        node = world.nodes[place % 2]
-        watch.case = f"a chain of {len(line)} blocks; then {node.name.decode()} publishes a rival of block {place + 2}"
+    chain = [world.mine(world.first, world.nodes) for _ in range(LEAD + 16)]
+    for index in range(16):
+        node = world.nodes[index % 2]
+        watch.case = f"a chain of {len(chain)} blocks; then {node.name.decode()} publishes a rival of block {index + 2}"
         world.now += SECOND
-        rival = world.mine(node, [world.first], line[place], ())
-        ours, theirs = [[world.first.engine.block(header) for header in side] for side in (line[place + 1 :], [rival])]
+        rival = world.mine(node, [world.first], parent=chain[index], references=())
+        ours, theirs = [[world.first.engine.block(header) for header in side] for side in (chain[index + 1 :], [rival])]
         if chance := decisions.switch_probability(world.rule, ours, theirs):
-            said = f"a node leaves {len(ours)} blocks for a single late one, with probability {chance}"
-            raise Failure(CONVERGES, f"{said}, so no block ever settles")
+            problem = f"a node leaves {len(ours)} blocks for a single late one, with probability {chance}"
+            raise Failure(CONVERGES, f"{problem}, so no block ever settles")
 
 
 def _stale_blocks(watch: Watch, world: _World) -> None:
@@ -169,9 +194,10 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
         watch.case = f"{count} stale blocks on block {parent.number}, {delay} ms after the last block; then a new block"
         world.now += delay * MILLISECOND
         for _ in range(count):
-            on = stale[-1] if stale and random.chance(1, 8) else parent
-            stale.append(world.mine(random.choice(world.nodes), world.nodes, on))
+            stale_parent = stale[-1] if stale and random.chance(1, 8) else parent
+            stale.append(world.mine(random.choice(world.nodes), world.nodes, stale_parent))
         head = world.first.view.head
+        # A block is referenced by its sealed form: the header with a hash in place of its own references.
         valid = engine.valid_references(head, [sealed_form(header) for header in stale[-24:]])
         orders: list[list[Header]] = [valid[::-1], valid, random.sample(valid, len(valid))]
         picked = random.choice(orders)[: rule.references_max]
@@ -183,6 +209,7 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
 
 
 def _long_chain(watch: Watch, world: _World) -> None:
+    """Check that the difficulty stays bounded on a long chain at constant hash power."""
     initial = world.rule.parameters.initial_difficulty
     for number in range(1, LONG + 1):
         watch.case = f"block {number} of a chain without forks, at constant hash power"
@@ -202,10 +229,13 @@ def _extreme_headers(watch: Watch, world: _World) -> None:
         watch.case = f"block {head.number + 1}, whose timestamp is {timestamp - head.timestamp} s after its parent's"
         forged = []
         for _ in range(rule.references_max if head.number else 0):
+            # Forge a stale block from a recent one of the chain; one in four gets an unknown parent and half the work.
             rival = world.below_head(random.between(0, min(rule.reference_depth, head.number) - 1))
             rival = replace(rival, beneficiary=random.bytes(ADDRESS_BYTES), extra_data=b"")
             if random.chance(1, 4):
                 rival = replace(rival, parent_hash=bytes(32), difficulty=(rival.difficulty + 1) // 2)
             forged.append(replace(rival, timestamp=random.choice((0, timestamp, 2**64 - 1))))
-        watch.case += f", and stale blocks with the timestamps {[one.timestamp for one in forged]}" if forged else ""
+        watch.case += (
+            f", and stale blocks with the timestamps {[header.timestamp for header in forged]}" if forged else ""
+        )
         world.mine(node, [node], head, node.engine.valid_references(head, forged), timestamp)
