@@ -1,4 +1,15 @@
-"""Independent reference model of `bank`. Source: the rules in `bank.bank`, EIP-1559, EIP-161, EIP-2028, EIP-2930."""
+"""Independent reference model of the payment ledger `bank`, with a generator of random input for it.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
+functions make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its
+arguments, sometimes off by one. Test accounts are numbered; `address` and `text_of` give their addresses.
+
+An order's `cap` is its maximum fee per gas, `bid` its maximum tip, and `envelope` its EIP-2718 type. The *registers*
+are the name directory and the validator registry, which a transaction to the address DIRECTORY or ROLL changes.
+
+Source: the rules in `bank.bank`, EIP-1559, EIP-161, EIP-2028, EIP-2930.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -35,10 +46,11 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 
-TRANSFER = 21_000
+TRANSFER = 21_000  # gas of a plain transfer
 SUPPLY_MAX = 2**192
 # Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
 _NOTHING = [keccak256(rlp(b"")), keccak256(b"")]
+# Base fees that a setting draws from, in wei per gas.
 FEES = (0, 0, 0, 1, 2, 7, 10**9, 2**64 - 1)
 
 
@@ -53,13 +65,13 @@ class Accounts(Model):
         self.nonces: dict[bytes, int] = {}
         self.balances: dict[bytes, int] = {}
         for account in range(self.accounts):
-            given = setting.alloc.get(text_of(account), {})
-            self.nonces[address(account)] = int(given.get("nonce", 0))
-            self.balances[address(account)] = number_of(given.get("balance", 0))
+            entry = setting.alloc.get(text_of(account), {})
+            self.nonces[address(account)] = int(entry.get("nonce", 0))
+            self.balances[address(account)] = number_of(entry.get("balance", 0))
         self.supply = sum(self.balances.values())
-        self.refuses = self.supply > SUPPLY_MAX
+        self.refuses = self.supply > SUPPLY_MAX  # whether the ledger must reject this genesis
         self.registers = Registers(dict(setting.alloc), self.accounts)
-        self.sent: list[Order] = []
+        self.sent: list[Order] = []  # the orders drawn so far, for repeats
 
     def pay(self, account: bytes, amount: int) -> None:
         self.balances[account] = self.balances.get(account, 0) + amount
@@ -75,11 +87,11 @@ class Accounts(Model):
 
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return the expected state records; empty accounts are absent (EIP-161)."""
-        found: dict[bytes, bytes | None] = self.registers.roll_record()
+        records: dict[bytes, bytes | None] = self.registers.roll_record()
         for account in {**self.balances, **self.nonces}:
             pair = [self.nonces.get(account, 0), self.balances.get(account, 0)]
-            found[account] = rlp([*pair, *_NOTHING]) if any(pair) else None
-        return found
+            records[account] = rlp([*pair, *_NOTHING]) if any(pair) else None
+        return records
 
 
 def number_of(value: int | str) -> int:
@@ -88,7 +100,7 @@ def number_of(value: int | str) -> int:
 
 
 def gas_of_bytes(order: Order) -> int:
-    """Return the intrinsic gas."""
+    """Return the intrinsic gas: 16 per byte of data, but 4 per zero byte, plus the access list (EIP-2930)."""
     data = order.payload
     gas = TRANSFER + 16 * len(data) - 12 * data.count(0)
     return gas + sum(2_400 + 1_900 * len(slots) for _, *slots in order.access)
@@ -99,11 +111,11 @@ class BankModel(Accounts):
 
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
-        for place in range(ACCOUNTS):
-            who, name = address(place), self.registers.names.get(address(place))
-            key = None if name is None else "0x" + sample_key(place).public_key.hex()
-            account = {"balance": self.balances.get(who, 0), "nonce": self.nonces.get(who, 0)}
-            yield Answer("account", (who,), account | {"name": name, "public_key": key})
+        for index in range(ACCOUNTS):
+            owner, name = address(index), self.registers.names.get(address(index))
+            key = None if name is None else "0x" + sample_key(index).public_key.hex()
+            account = {"balance": self.balances.get(owner, 0), "nonce": self.nonces.get(owner, 0)}
+            yield Answer("account", (owner,), account | {"name": name, "public_key": key})
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
         unprotected = bool(self.setting.parameters.get("allowUnprotected"))
@@ -119,14 +131,14 @@ class BankModel(Accounts):
                 return None
         if not gas <= order.gas <= self.gas_limit:
             return None
-        return Reading(order.sender, order.nonce, min(order.cap, self.base_fee + order.bid), gas)
+        return Reading(order.sender, order.nonce, fee=min(order.cap, self.base_fee + order.bid), gas=gas)
 
     def admit(self, sent: Sent) -> Standing | None:
         order = sent.order
-        has, cost = self.balances[order.sender], order.gas * order.cap + order.value
-        if order.nonce < self.nonces[order.sender] or order.cap < self.base_fee or cost > has:
+        balance, cost = self.balances[order.sender], order.gas * order.cap + order.value
+        if order.nonce < self.nonces[order.sender] or order.cap < self.base_fee or cost > balance:
             return None
-        return Standing(self.nonces[order.sender], has, cost)
+        return Standing(self.nonces[order.sender], balance, cost)
 
     def perform(self, sent: Sent) -> Done | None:
         order, standing = sent.order, self.admit(sent)
@@ -137,16 +149,16 @@ class BankModel(Accounts):
         self.pay(order.sender, -fee - order.value)
         self.pay(self.block.beneficiary, fee)
         self.pay(bytes.fromhex(order.to), order.value)
-        return Done(register(self.registers, order, self.setting.chain), sent.reading.gas)
+        return Done(succeeded=register(self.registers, order, self.setting.chain), gas=sent.reading.gas)
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
         fee = random.choice(FEES)
         alloc = draw_alloc(random, fee)
-        draw_entries(random, alloc)
+        draw_entries(random, alloc)  # gives some accounts a name or a validator node
         parameters = {"allowUnprotected": True} if random.chance(1, 4) else {}
         chain = random.choice((1, 1, 2, 21057, 4503599627370477))
-        return Setting(chain, fee, draw_gas_limit(random), parameters, alloc, draw_limits(random))
+        return Setting(chain, fee, draw_gas_limit(random), parameters, alloc, pool=draw_limits(random))
 
     def draw_order(self, random: Random) -> Order:
         if self.sent and random.chance(1, 6):
@@ -173,9 +185,10 @@ def asks_properly(order: Order, chain: int) -> bool:
     """Return whether a request to the directory or the validator registry is well-formed."""
     if bytes.fromhex(order.to) == DIRECTORY:
         key: AccountKey = sample_key(order.signer)
+        # The data is the sender's compressed public key (33 bytes), then the name.
         return order.payload[:33] == key.public_key and is_name(order.payload[33:])
     try:
-        node_entered(order.payload, order.sender, chain)
+        node_entered(order.payload, order.sender, chain)  # parses a node's id and signature
     except ValueError:
         return False
     return True
@@ -198,24 +211,32 @@ def draw_gas_limit(random: Random) -> int:
 
 def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
     """Draw genesis balances: zero, the exact cost of a transfer, sometimes the maximum supply."""
-    one = max(1, fee) * TRANSFER
+    transfer_cost = max(1, fee) * TRANSFER
     alloc: dict[str, Any] = {}
     for account in range(ACCOUNTS - 1):
         if random.chance(4, 5):
-            wei = near(random, 0, one, 2 * one, 40 * one, 128, *[10**20 + 1_000 * one] * 4)
+            wei = near(
+                random,
+                0,
+                transfer_cost,
+                2 * transfer_cost,
+                40 * transfer_cost,
+                128,
+                *[10**20 + 1_000 * transfer_cost] * 4,
+            )
             alloc[text_of(account)] = {"balance": str(wei)}
         if random.chance(1, 12):
             alloc.setdefault(text_of(account), {})["nonce"] = near(random, 1, 2**32, NONCE_MAX - 1)
     if random.chance(1, 12):
-        rest = sum(number_of(given.get("balance", 0)) for given in alloc.values())
-        alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - rest))}
+        allocated = sum(number_of(entry.get("balance", 0)) for entry in alloc.values())
+        alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - allocated))}
     return alloc
 
 
 def draw_transfer(random: Random, model: Accounts) -> Order:
     """Draw a transfer that is executable now if its signer has funds."""
     chain, fee = model.setting.chain, model.base_fee
-    rich = [place for place in range(ACCOUNTS) if model.balances[address(place)] >= TRANSFER * fee]
+    rich = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * fee]
     signer = random.choice(rich) if rich and random.chance(7, 8) else random.below(ACCOUNTS)
     kind = random.choice((DYNAMIC_FEE, DYNAMIC_FEE, DYNAMIC_FEE, LEGACY, ACCESS_LIST))
     receivers = [address(random.below(ACCOUNTS)), address(signer), model.block.beneficiary, bytes(20), DIRECTORY, ROLL]
@@ -223,15 +244,16 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
     cap = fee + random.choice((0, 0, 0, 1, 10, 1_000))
     data = random.choice(("", "", "", "00", "01", "0001ff"))
     access: tuple[Any, ...] = ()
+    # LEGACY is type 0, and has no access list. An entry is (address, *storage slots).
     if kind and random.chance(1, 6):
-        access = tuple((address(place).hex(), *range(random.below(3))) for place in range(random.below(3)))
+        access = tuple((address(index).hex(), *range(random.below(3))) for index in range(random.below(3)))
     return Order(
         signer,
         kind,
         chain,
         model.nonces[address(signer)],
-        random.choice((0, cap - fee, cap)),
-        cap,
+        tip=random.choice((0, cap - fee, cap)),
+        cap=cap,
         to=to.hex(),
         data=data,
         access=access,
@@ -240,18 +262,21 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
 
 def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
     """Choose an amount that may empty the account, and often move one field to a boundary value."""
-    has = model.balances[order.sender] - order.gas * order.cap
+    spendable = model.balances[order.sender] - order.gas * order.cap
     if bytes.fromhex(order.to) not in (DIRECTORY, ROLL):
-        value = random.choice((0, min(1, has), has // 2, has // 4, has, has, has + 1, has - 128))
+        value = random.choice(
+            (0, min(1, spendable), spendable // 2, spendable // 4, spendable, spendable, spendable + 1, spendable - 128)
+        )
         order = replace(order, value=max(0, value))
     if random.chance(3, 5):
         return order
     if random.chance(1, 40):
+        # Pad the data with 0x01 bytes (`ones`) up to about the size limit of a transaction.
         spare = SIZE_MAX - len(order.encode()) - 6  # longer length prefixes take some bytes
         return replace(order, ones=near(random, spare), gas=order.gas + 16 * (spare + 1))
-    nonce = random.choice((-1, 1))
+    nonce_step = random.choice((-1, 1))
     changes: tuple[dict[str, Any], ...] = (
-        {"nonce": max(0, order.nonce + nonce)},
+        {"nonce": max(0, order.nonce + nonce_step)},
         {"nonce": random.choice((NONCE_MAX, NONCE_MAX + 1, 2**64))},
         {"gas": order.gas - 1},
         {"gas": order.gas + 1},
@@ -266,9 +291,9 @@ def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
         {"chain": 0, "envelope": LEGACY, "access": ()},
         {"signer": (order.signer + 1) % ACCOUNTS},
         {"to": ""},
-        {"to": order.to[2:]},
+        {"to": order.to[2:]},  # an address that is one byte short
         {"envelope": random.choice((3, 4, 5, 127))},
-        {"twist": random.choice(TWISTS)},
+        {"twist": random.choice(TWISTS)},  # a malformed encoding or signature
     )
     return replace(order, **random.choice(changes))
 

@@ -1,4 +1,13 @@
-"""Misbehaving clients of `coins`: double spends, overflowing sums, false inputs and redirected payments."""
+"""Misbehaving clients of the UTXO ledger `coins`: double spends, overflows, false inputs and redirected payments.
+
+Simulations run the functions in ATTACKS. Each gets two accounts of its own, `key` and `other`, and returns its
+submissions as `Attempt(delay in ns, node index, transaction)`. After STEP_NS, a healthy network has executed the
+earlier ones. `lawful=False` marks a transaction that its owner did not sign for this chain.
+
+A *coin* is an output with its location (transaction hash, index). An output's *lock* is the script that names its
+owner, and an input's *unlock* the script with the signature. An input also states the amount of the coin that it
+spends.
+"""
 
 from collections.abc import Sequence
 
@@ -13,7 +22,7 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
-# Word sizes at which two large amounts add up to a small one.
+# Moduli of fixed-width integers, at which two large amounts add up to a small one.
 WORDS = (1 << 64, 1 << 128, 1 << 192, 1 << 256)
 
 
@@ -23,7 +32,7 @@ def coin_of(key: AccountKey) -> Coin:
 
 
 def pays(accounts: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
-    """Sign a payment to the accounts's other account; return it and the change."""
+    """Sign a payment from `accounts.key` to `accounts.other`; return it and the coin with the change."""
     raw, change = sign_split(accounts.key, accounts.chain_id, [coin], [(accounts.other.address, amount)])
     if change is None:
         raise Misuse("an attack that leaves no change")
@@ -40,18 +49,18 @@ def unchecked(accounts: AttackAccounts, coins: Sequence[Coin], outputs: Sequence
 def same_output(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend one output in two transactions, at two nodes at once."""
     coin = coin_of(accounts.key)
-    return [Attempt(0, place, pays(accounts, coin, 1 + place + random.below(1_000))[0]) for place in (0, 1)]
+    return [Attempt(0, node, pays(accounts, coin, 1 + node + random.below(1_000))[0]) for node in (0, 1)]
 
 
 def same_change(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend a payment's change twice right after that payment, and resend one spend later."""
     raw, change = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
-    children = [pays(accounts, change, 1 + place + random.below(1_000))[0] for place in (0, 1)]
-    place = random.below(2)
+    children = [pays(accounts, change, 1 + node + random.below(1_000))[0] for node in (0, 1)]
+    node = random.below(2)
     return [
         Attempt(0, 0, raw),
         Attempt(0, 0, children[0]),
-        Attempt(0, place, children[1]),
+        Attempt(0, node, children[1]),
         Attempt(STEP_NS, 2, children[1]),
     ]
 
@@ -59,7 +68,7 @@ def same_change(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
     raw, _ = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
-    return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
+    return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
 def twice_inside(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
@@ -75,13 +84,11 @@ def overflowing(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     lock = lock_to(accounts.other.address)
     change = Output(1 + random.below(SAMPLE_BALANCE), lock_to(accounts.key.address))
     attempts = []
-    for place, word in enumerate(random.sample(WORDS, 2)):
-        half = min(word // 2, (1 << 256) - 1)
-        attempts.append(
-            Attempt(0, place, unchecked(accounts, [coin], [Output(half, lock), Output(half, lock), change]))
-        )
-        below_zero = Output(word - 1 - random.below(1_000), lock)
-        attempts.append(Attempt(STEP_NS, place, unchecked(accounts, [coin], [below_zero, change])))
+    for node, modulus in enumerate(random.sample(WORDS, 2)):
+        half = min(modulus // 2, (1 << 256) - 1)
+        attempts.append(Attempt(0, node, unchecked(accounts, [coin], [Output(half, lock), Output(half, lock), change])))
+        below_zero = Output(modulus - 1 - random.below(1_000), lock)
+        attempts.append(Attempt(STEP_NS, node, unchecked(accounts, [coin], [below_zero, change])))
     return attempts
 
 
@@ -89,8 +96,8 @@ def dearer(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Overstate the amount of an input."""
     coin = coin_of(accounts.key)
     amount = min(SAMPLE_BALANCE << random.between(1, 8), AMOUNT_MAX)
-    false = coin._replace(output=coin.output._replace(amount=amount))
-    return [Attempt(0, 0, unchecked(accounts, [false], [Output(amount, lock_to(accounts.other.address))]))]
+    overstated = coin._replace(output=coin.output._replace(amount=amount))
+    return [Attempt(0, 0, unchecked(accounts, [overstated], [Output(amount, lock_to(accounts.other.address))]))]
 
 
 def rerouted(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
@@ -100,19 +107,22 @@ def rerouted(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     unlocks = decode_spend(raw, accounts.chain_id).unlocks
     stolen = [Output(SAMPLE_BALANCE - random.below(1_000), lock_to(accounts.other.address))]
     body = body_hash(accounts.chain_id, [coin], stolen)
-    own = [unlock_with(accounts.other.sign_compact(sighash(body, 0)))]
+    thief_unlocks = [unlock_with(accounts.other.sign_compact(sighash(body, 0)))]
     return [
         Attempt(0, 0, encode_spend(accounts.chain_id, [coin], unlocks, stolen), lawful=False),
-        Attempt(0, 1, encode_spend(accounts.chain_id, [coin], own, stolen), lawful=False),
+        Attempt(0, 1, encode_spend(accounts.chain_id, [coin], thief_unlocks, stolen), lawful=False),
         Attempt(STEP_NS, 0, raw),
     ]
 
 
 def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a payment signed for another chain."""
-    far = accounts.chain_id + 1 + random.below(1_000)
+    other_chain_id = accounts.chain_id + 1 + random.below(1_000)
     raw = sign_spend(
-        far, [coin_of(accounts.key)], [Output(SAMPLE_BALANCE, lock_to(accounts.other.address))], [[accounts.key]]
+        other_chain_id,
+        [coin_of(accounts.key)],
+        [Output(SAMPLE_BALANCE, lock_to(accounts.other.address))],
+        [[accounts.key]],
     )
     return [Attempt(0, 0, raw, lawful=False)]
 

@@ -1,4 +1,4 @@
-"""Ledger instance and sample transactions for `raclette exam coins`."""
+"""Ledger factory and sample transactions for `raclette exam coins`, the conformance tests of the UTXO ledger."""
 
 from raclette.exams.ledger.suite import LedgerSamples
 from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, CONTEXT, GARBAGE, Exam, alloc_of
@@ -16,19 +16,23 @@ def _samples() -> LedgerSamples:
         return Output(amount, lock_to(key.address))
 
     alloc = alloc_of({ALICE: 1_000_000, BOB: 500_000})
-    alices, bobs = (genesis_coin(key.address, alloc) for key in (ALICE, BOB))
-    assert alices is not None
-    assert bobs is not None
-    first = [to(BOB, 100_000), Output(400_000, lock_to(ALICE.address, BOB.address)), to(ALICE, 499_000)]
-    pay = sign_spend(CHAIN, [alices], first, [[ALICE]])
-    made = coins_made(keccak256(pay), first)
-    join = sign_spend(CHAIN, [bobs, made[0]], [to(CAROL, 550_000), to(BOB, 49_000)], [[BOB], [BOB]])
+    alice_coin, bob_coin = (genesis_coin(key.address, alloc) for key in (ALICE, BOB))
+    assert alice_coin is not None
+    assert bob_coin is not None
+    # The second output needs the signatures of both owners. What the outputs leave of the inputs is the fee.
+    outputs = [to(BOB, 100_000), Output(400_000, lock_to(ALICE.address, BOB.address)), to(ALICE, 499_000)]
+    # The last argument lists the signing keys of each input.
+    pay = sign_spend(CHAIN, [alice_coin], outputs, [[ALICE]])
+    made = coins_made(keccak256(pay), outputs)
+    join = sign_spend(CHAIN, [bob_coin, made[0]], [to(CAROL, 550_000), to(BOB, 49_000)], [[BOB], [BOB]])
     shared = sign_spend(CHAIN, [made[1]], [to(CAROL, 400_000)], [[ALICE, BOB]])
     unknown = Coin(b"\x07" * 32, 0, to(ALICE, 5))
+    # These decode but cannot run: one spends a coin that does not exist, and one misstates its input's amount.
     invalid = [
         sign_spend(CHAIN, [unknown], [to(BOB, 5)], [[ALICE]]),
-        sign_spend(CHAIN, [alices._replace(output=to(ALICE, 7))], [to(BOB, 7)], [[ALICE]]),
+        sign_spend(CHAIN, [alice_coin._replace(output=to(ALICE, 7))], [to(BOB, 7)], [[ALICE]]),
     ]
+    # 0x55 is the type byte of this ledger's transactions.
     garbage = [*GARBAGE, b"\x55", b"\x55\xc0", b"\x55" + b"\xff" * 9]
     return LedgerSamples(alloc, CONTEXT, [pay, join, shared], invalid, garbage)
 

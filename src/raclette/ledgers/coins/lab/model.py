@@ -1,4 +1,15 @@
-"""Independent reference model of `coins`. Source: the rules in `coins.transaction`, `script` and `limits`."""
+"""Independent reference model of the UTXO ledger `coins`, with a generator of random input for it.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
+methods make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments,
+sometimes off by one. Owners and signers are numbers of test accounts; `address` and `text_of` give their addresses.
+
+A *coin* is an unspent output, and its *lock* the script that demands each owner's signature. The *registers* are the
+name directory and the validator registry, with the addresses DIRECTORY and ROLL.
+
+Source: the rules in `coins.transaction`, `script` and `limits`.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -37,6 +48,7 @@ from raclette.primitives.randomness import Random
 
 INPUTS_MAX, SIGNATURES_MAX, OUTPUTS_MAX, OWNERS_MAX = 64, 64, 256, 16
 GAS_BYTE, GAS_SIGNATURE, GAS_OUTPUT = 16, 3_000, 5_000
+# Malformations that the ledger must refuse: a signature with a high s, a byte after the encoding, and r = 0.
 _TWISTS = ("high-s", "trailing", "no-signature")
 # Unspendable locks: empty, only an address, a check without address, an unknown opcode, truncated addresses.
 BAD_LOCKS = ("0x", "0x0114" + "11" * 20, "0x02", "0x03", "0x0114" + "11" * 10, "0x0113" + "11" * 19 + "02")
@@ -61,10 +73,11 @@ def holder(owners: tuple[int, ...]) -> bytes:
 
 @dataclass(frozen=True)
 class Payment:
-    """Transaction of the model.
+    """An unencoded transaction. Hashes, addresses and data are hex text.
 
-    An input is (hash, index, amount, owners, signers), an output (amount, owners). `asks` are requests to the validator
-    registry or the directory, placed first as outputs of amount zero.
+    An input is (hash, index, amount, owners, signers), and an output (amount, owners). `asks` are requests to a
+    register, as (its address, data); they become the first outputs, with amount zero. `twist` is one of `_TWISTS`, or
+    empty.
     """
 
     chain: int = 1
@@ -76,14 +89,15 @@ class Payment:
     @property
     def made(self) -> list[tuple[int, bytes]]:
         """Amount and script of each output."""
-        asked = ((0, _request(whom, bytes.fromhex(data))) for whom, data in self.asks)
-        return [*asked, *((amount, lock(owners)) for amount, owners in self.outputs)]
+        requests = ((0, _request(register, bytes.fromhex(data))) for register, data in self.asks)
+        return [*requests, *((amount, lock(owners)) for amount, owners in self.outputs)]
 
     def encode(self, *, signed: bool = True) -> bytes:
         """Encode for the wire. Without `signed`, signatures are zeros, which gives the right length."""
         made = [list(output) for output in self.made]
         spent = [
-            [bytes.fromhex(parent), place, amount, lock(owners)] for parent, place, amount, owners, _ in self.inputs
+            [bytes.fromhex(parent), output_index, amount, lock(owners)]
+            for parent, output_index, amount, owners, _ in self.inputs
         ]
         body = keccak256(b"raclette/coins" + rlp([self.chain, spent, made]))
         inputs: list[Plain] = []
@@ -91,6 +105,7 @@ class Payment:
             digest = keccak256(b"raclette/coins" + body + index.to_bytes(4))
             signatures = [self._sign(signer, digest) if signed else bytes(65) for signer in signers]
             inputs.append([*fields, b"".join(map(push, reversed(signatures)))])
+        # 0x55 is the type byte of this ledger's transactions.
         return b"\x55" + rlp([self.chain, inputs, made]) + b"\x00" * (self.twist == "trailing")
 
     def _sign(self, signer: int, digest: bytes) -> bytes:
@@ -113,15 +128,16 @@ class Payment:
 
     def gas(self, size: int) -> int:
         """Return the gas for an encoding of `size` bytes."""
-        checks = sum(len(owners) for _, _, _, owners, _ in self.inputs)
-        extra = sum(GAS_ENTRY if bytes.fromhex(whom) == ROLL else GAS_REGISTRATION for whom, _ in self.asks)
-        return GAS_BYTE * size + GAS_SIGNATURE * checks + GAS_OUTPUT * len(self.made) + extra
+        signatures = sum(len(owners) for _, _, _, owners, _ in self.inputs)
+        extra = sum(GAS_ENTRY if bytes.fromhex(register) == ROLL else GAS_REGISTRATION for register, _ in self.asks)
+        return GAS_BYTE * size + GAS_SIGNATURE * signatures + GAS_OUTPUT * len(self.made) + extra
 
 
-def _request(whom: str, data: bytes) -> bytes:
-    cut = 32 if bytes.fromhex(whom) == ROLL else 33
+def _request(register: str, data: bytes) -> bytes:
+    """Encode a request's script. Its data is a node id (32 bytes) and signature, or a public key (33) and name."""
+    cut = 32 if bytes.fromhex(register) == ROLL else 33
     parts = [data[:cut], data[cut:]] if data else []
-    return b"".join(map(push, (bytes.fromhex(whom), *parts)))
+    return b"".join(map(push, (bytes.fromhex(register), *parts)))
 
 
 class CoinsModel(Model):
@@ -131,47 +147,53 @@ class CoinsModel(Model):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        # By outpoint: (hash, place, amount, owners), or None once spent.
+        # By outpoint (hash, then index): (transaction hash, output index, amount, owners), or None once spent.
         self.coins: dict[bytes, tuple[bytes, int, int, tuple[int, ...]] | None] = {}
         for account in range(ACCOUNTS):
             amount = number_of(setting.alloc.get(text_of(account), {}).get("balance", 0))
             self._add(keccak256(b"raclette/coins/genesis" + address(account)), 0, amount, (account,))
             self.supply += amount
-        self.refuses = self.supply > SUPPLY_MAX
+        self.refuses = self.supply > SUPPLY_MAX  # whether the ledger must reject this genesis
         self.registers = Registers(dict(setting.alloc))
-        self.fees = 0
-        # Where no sample account owns the coinbase, its coins cannot be spent.
+        self.fees = 0  # collected in the current block, and not yet paid out
+        # Balances of block beneficiaries that are no test accounts. No order can spend their coins.
         self.strangers: dict[bytes, int] = {}
-        self.sent: list[Payment] = []
+        self.sent: list[Payment] = []  # the orders drawn so far, for repeats
 
-    def _add(self, parent: bytes, place: int, amount: int, owners: tuple[int, ...]) -> None:
+    def _add(self, parent: bytes, index: int, amount: int, owners: tuple[int, ...]) -> None:
         if amount:
-            self.coins[parent + place.to_bytes(4)] = (parent, place, amount, owners)
+            self.coins[parent + index.to_bytes(4)] = (parent, index, amount, owners)
 
     def read(self, order: Payment, raw: bytes) -> Reading | None:
         inputs, outputs = order.inputs, order.outputs
-        points = [bytes.fromhex(parent) + place.to_bytes(4) for parent, place, *_ in inputs]
+        outpoints = [bytes.fromhex(parent) + index.to_bytes(4) for parent, index, *_ in inputs]
         owners = [owners for *_, owners, _ in inputs]
-        right = order.chain == self.setting.chain and not order.twist and len(raw) <= 2**16
-        right = right and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.made) <= OUTPUTS_MAX
-        right = right and len(set(points)) == len(points) and sum(map(len, owners)) <= SIGNATURES_MAX
-        right = right and all(its == signers and 1 <= len(its) <= OWNERS_MAX for *_, its, signers in inputs)
-        right = right and all(amount > 0 for _, _, amount, _, _ in inputs) and order.brought <= SUPPLY_MAX
-        right = right and all(
-            amount > 0 and not isinstance(whose, str) and 1 <= len(whose) <= OWNERS_MAX for amount, whose in outputs
+        valid = order.chain == self.setting.chain and not order.twist and len(raw) <= 2**16
+        valid = valid and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.made) <= OUTPUTS_MAX
+        valid = valid and len(set(outpoints)) == len(outpoints) and sum(map(len, owners)) <= SIGNATURES_MAX
+        valid = valid and all(
+            required == signers and 1 <= len(required) <= OWNERS_MAX for *_, required, signers in inputs
         )
-        if not right or order.fee < 0 or not self._asks_properly(order, holder(owners[0])):
+        valid = valid and all(amount > 0 for _, _, amount, _, _ in inputs) and order.brought <= SUPPLY_MAX
+        valid = valid and all(
+            amount > 0 and not isinstance(payees, str) and 1 <= len(payees) <= OWNERS_MAX for amount, payees in outputs
+        )
+        if not valid or order.fee < 0 or not self._asks_properly(order, holder(owners[0])):
             return None
         gas = order.gas(len(raw))
-        return None if gas > self.gas_limit else Reading(holder(owners[0]), None, order.fee // gas, gas, tuple(points))
+        # The fields are sender, nonce, fee per gas, gas and conflicts. The first input's holder counts as the sender.
+        return (
+            None if gas > self.gas_limit else Reading(holder(owners[0]), None, order.fee // gas, gas, tuple(outpoints))
+        )
 
     def _asks_properly(self, order: Payment, owner: bytes) -> bool:
+        """Return whether the order has at most one request to a register, and that is well-formed."""
         if len(order.asks) > 1:
             return False
-        for whom, text in order.asks:
+        for register, text in order.asks:
             data = bytes.fromhex(text)
-            if bytes.fromhex(whom) == DIRECTORY:
-                keys = [sample_key(place).public_key for place in range(ACCOUNTS) if address(place) == owner]
+            if bytes.fromhex(register) == DIRECTORY:
+                keys = [sample_key(account).public_key for account in range(ACCOUNTS) if address(account) == owner]
                 return bool(self.setting.parameters.get("names")) and data[:33] in keys and is_name(data[33:])
             try:
                 node_entered(data, owner, self.setting.chain)
@@ -181,24 +203,25 @@ class CoinsModel(Model):
 
     def admit(self, sent: Sent) -> Standing | None:
         order: Payment = sent.order
-        for parent, place, amount, owners, _ in order.inputs:
-            coin = self.coins.get(bytes.fromhex(parent) + place.to_bytes(4))
+        for parent, index, amount, owners, _ in order.inputs:
+            coin = self.coins.get(bytes.fromhex(parent) + index.to_bytes(4))
             if coin is None or coin[2:] != (amount, owners):
                 return None
+        # The fields are next nonce, funds and cost.
         return None if order.fee < self.base_fee * sent.reading.gas else Standing(None, order.brought, order.brought)
 
     def perform(self, sent: Sent) -> Done | None:
         order: Payment = sent.order
         if self.admit(sent) is None:
             return None
-        self.coins |= dict.fromkeys(sent.reading.conflicts)
-        for place, (amount, owners) in enumerate(order.outputs, len(order.asks)):
-            self._add(keccak256(sent.raw), place, amount, owners)
+        self.coins |= dict.fromkeys(sent.reading.conflicts)  # marks the inputs as spent
+        for index, (amount, owners) in enumerate(order.outputs, len(order.asks)):
+            self._add(keccak256(sent.raw), index, amount, owners)
         self.fees += order.fee
         succeeded = True
-        for whom, text in order.asks:
+        for register, text in order.asks:
             data, owner = bytes.fromhex(text), sent.reading.sender
-            if bytes.fromhex(whom) == DIRECTORY:
+            if bytes.fromhex(register) == DIRECTORY:
                 succeeded = self.registers.publish(owner, data[33:].decode())
             else:
                 succeeded = self.registers.enroll(owner, node_entered(data, owner, self.setting.chain))
@@ -207,31 +230,32 @@ class CoinsModel(Model):
     def finish(self) -> None:
         """Pay fees and reward as one coin."""
         super().finish()
+        # The base class calls `pay`, which adds the fees, only if the block has a reward.
         if self.fees:
             self.pay(self.block.beneficiary, 0)
 
     def pay(self, account: bytes, amount: int) -> None:
         amount, self.fees = amount + self.fees, 0
         parent = keccak256(b"raclette/coins/block" + self.block.number.to_bytes(8) + account)
-        ours = [place for place in range(ACCOUNTS) if address(place) == account]
-        if ours:
-            self._add(parent, 0, amount, (ours[0],))
+        matching = [index for index in range(ACCOUNTS) if address(index) == account]
+        if matching:
+            self._add(parent, 0, amount, (matching[0],))
         else:
             self.strangers[account] = self.strangers.get(account, 0) + amount
 
     def answers(self) -> Iterator[Answer]:
-        owned: dict[bytes, list[Any]] = {address(place): [] for place in range(ACCOUNTS)}
-        for point, coin in sorted(self.coins.items()):
-            shown = None
+        owned: dict[bytes, list[Any]] = {address(index): [] for index in range(ACCOUNTS)}
+        for outpoint, coin in sorted(self.coins.items()):
+            expected = None
             if coin is not None:
-                parent, place, amount, owners = coin
-                shown = {"outpoint": "0x" + point.hex(), "hash": "0x" + parent.hex(), "index": place}
-                shown |= {"amount": amount, "lock": "0x" + lock(owners).hex()}
-                shown |= {"owner": checksum_address(holder(owners))}
-                owned.setdefault(holder(owners), []).append(shown)
-            yield Answer("output", (point,), shown)
+                parent, index, amount, owners = coin
+                expected = {"outpoint": "0x" + outpoint.hex(), "hash": "0x" + parent.hex(), "index": index}
+                expected |= {"amount": amount, "lock": "0x" + lock(owners).hex()}
+                expected |= {"owner": checksum_address(holder(owners))}
+                owned.setdefault(holder(owners), []).append(expected)
+            yield Answer("output", (outpoint,), expected)
         for number, (owner, coins) in enumerate(owned.items()):
-            if number == self.block.number % len(owned):  # a slow query
+            if number == self.block.number % len(owned):  # this query is slow, so only one owner per block
                 yield Answer("outputs", (owner,), coins)
             yield Answer("balance", (owner,), sum(coin["amount"] for coin in coins))
         for stranger, amount in self.strangers.items():
@@ -240,10 +264,10 @@ class CoinsModel(Model):
 
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return the expected state records; only unspent outputs have one."""
-        found = self.registers.roll_record()
-        for point, coin in self.coins.items():
-            found[b"\x05" + point] = None if coin is None else rlp([coin[2], lock(coin[3])])
-        return found
+        records = self.registers.roll_record()
+        for outpoint, coin in self.coins.items():
+            records[b"\x05" + outpoint] = None if coin is None else rlp([coin[2], lock(coin[3])])
+        return records
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
@@ -254,9 +278,9 @@ class CoinsModel(Model):
                 amount = near(random, 1, 20_000 * (fee + 1), 10**6 * (fee + 1), 10**24, 10**30)
                 alloc[text_of(account)] = {"balance": amount}
         if random.chance(1, 12):
-            rest = sum(given["balance"] for given in alloc.values())
-            alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - rest))}
-        draw_entries(random, alloc)
+            allocated = sum(entry["balance"] for entry in alloc.values())
+            alloc[text_of(ACCOUNTS - 1)] = {"balance": hex(near(random, SUPPLY_MAX - allocated))}
+        draw_entries(random, alloc)  # gives some accounts a name or a validator node
         parameters = {"names": True} if random.chance(1, 2) else {}
         gas_limit = max(21_000, near(random, 21_000, 25_000, 32_000)) if random.chance(1, 3) else 30_000_000
         return Setting(random.choice((1, 2, 21057)), fee, gas_limit, parameters, alloc)
@@ -266,55 +290,59 @@ class CoinsModel(Model):
         if not coins or (self.sent and random.chance(1, 8)):
             return random.choice(self.sent) if self.sent else Payment(self.setting.chain)
         taken = random.sample(coins, random.choice((1, 1, 1, 2)))
-        inputs = tuple((parent.hex(), place, amount, whose, whose) for parent, place, amount, whose in taken)
+        inputs = tuple((parent.hex(), index, amount, owners, owners) for parent, index, amount, owners in taken)
         asks: tuple[Any, ...] = ()
         if random.chance(1, 6):
-            whom = DIRECTORY if self.setting.parameters.get("names") and random.chance(1, 2) else ROLL
-            asks = ((whom.hex(), draw_data(random, taken[0][3][0], self.setting.chain, whom).hex()),)
-        whose = [self._draw_owners(random) for _ in range(random.between(0 if asks else 1, 3))]
-        order = self._share(random, Payment(self.setting.chain, inputs, (), asks), whose)
+            register = DIRECTORY if self.setting.parameters.get("names") and random.chance(1, 2) else ROLL
+            # The request is made for the first owner of the first input.
+            asks = ((register.hex(), draw_data(random, taken[0][3][0], self.setting.chain, register).hex()),)
+        owners = [self._draw_owners(random) for _ in range(random.between(0 if asks else 1, 3))]
+        order = self._share(random, Payment(self.setting.chain, inputs, (), asks), owners)
         self.sent.append(order)
         return self._change(random, order) if random.chance(1, 3) else order
 
     def _draw_owners(self, random: Random) -> tuple[int, ...]:
         if random.chance(1, 20):
-            return tuple(place % ACCOUNTS for place in range(near(random, OWNERS_MAX)))
+            return tuple(index % ACCOUNTS for index in range(near(random, OWNERS_MAX)))
         return tuple(random.below(ACCOUNTS) for _ in range(random.choice((1, 1, 1, 1, 2))))
 
-    def _share(self, random: Random, order: Payment, whose: list[tuple[int, ...]]) -> Payment:
+    def _share(self, random: Random, order: Payment, payees: list[tuple[int, ...]]) -> Payment:
         """Split the inputs among these owners, often leaving exactly the minimum fee."""
-        first = order.brought // 2 if len(whose) > 1 else 0
-        whose = whose[: order.brought]
-        for _ in range(2):  # a smaller amount can be shorter
+        first = order.brought // 2 if len(payees) > 1 else 0
+        payees = payees[: order.brought]
+        # Two passes, since the fee depends on the encoded size, which depends on the outputs.
+        for _ in range(2):
             fee = self.base_fee * order.gas(len(order.encode(signed=False)))
-            amounts = [first, *[1] * (len(whose) - 2)] if len(whose) > 1 else []
+            amounts = [first, *[1] * (len(payees) - 2)] if len(payees) > 1 else []
             rest = order.brought - sum(amounts)
             rest = max(1, rest - fee if rest > fee else rest)
-            if whose:
-                order = replace(order, outputs=tuple(zip([*amounts, rest], whose, strict=True)))
-        if whose and random.chance(1, 4):
+            if payees:
+                order = replace(order, outputs=tuple(zip([*amounts, rest], payees, strict=True)))
+        if payees and random.chance(1, 4):
             *others, (rest, last) = order.outputs
             order = replace(order, outputs=(*others, (near(random, rest), last)))
         return order
 
     def _change(self, random: Random, order: Payment) -> Payment:
         """Change one field by the smallest amount that affects validity."""
-        (parent, place, amount, owners, signers), *others = order.inputs
-        claims = (
-            (parent, place, amount + 1, owners, signers),
-            (parent, place, amount - 1, owners, signers),
-            (parent, place + 1, amount, owners, signers),
-            (parent, place, amount, owners, ((signers[0] + 1) % ACCOUNTS, *signers[1:])),
-            (parent, place, amount, owners, signers[1:]),
-            (parent, place, amount, owners, signers[::-1]),
-            (parent, place, amount, (*owners, 0), (*signers, 0)),
+        (parent, index, amount, owners, signers), *others = order.inputs
+        false_inputs = (
+            (parent, index, amount + 1, owners, signers),
+            (parent, index, amount - 1, owners, signers),
+            (parent, index + 1, amount, owners, signers),
+            (parent, index, amount, owners, ((signers[0] + 1) % ACCOUNTS, *signers[1:])),
+            (parent, index, amount, owners, signers[1:]),
+            (parent, index, amount, owners, signers[::-1]),
+            (parent, index, amount, (*owners, 0), (*signers, 0)),
         )
-        wrong = random.choice(((0, (0,)), (SUPPLY_MAX + 1, (0,)), (2**256 - 1, (0,)), (1, random.choice(BAD_LOCKS))))
+        bad_output = random.choice(
+            ((0, (0,)), (SUPPLY_MAX + 1, (0,)), (2**256 - 1, (0,)), (1, random.choice(BAD_LOCKS)))
+        )
         changes: list[dict[str, Any]] = [
-            {"inputs": (random.choice(claims), *others)},
-            {"inputs": (random.choice(claims), *others)},
+            {"inputs": (random.choice(false_inputs), *others)},
+            {"inputs": (random.choice(false_inputs), *others)},
             {"inputs": (*order.inputs, order.inputs[0])},
-            {"outputs": (*order.outputs, wrong)},
+            {"outputs": (*order.outputs, bad_output)},
             {"outputs": tuple((amount, random.choice(BAD_LOCKS)) for amount, _ in order.outputs)},
             {"outputs": (*order.outputs, (max(1, order.fee + 1), (0,)))},
             {"chain": order.chain + 1},
@@ -322,12 +350,15 @@ class CoinsModel(Model):
             {"asks": ((DIRECTORY.hex(), (sample_key(signers[0]).public_key + b"a").hex()),)},
             {"twist": random.choice(_TWISTS)},
         ]
+        # Rarely, test the limits on amounts and on the numbers of outputs and inputs, with invented inputs.
         if random.chance(1, 12):
-            most = near(random, SUPPLY_MAX)
-            return replace(order, inputs=(("11" * 32, 0, most, (0,), (0,)),), outputs=((most, (0,)),), asks=())
+            huge_amount = near(random, SUPPLY_MAX)
+            return replace(
+                order, inputs=(("11" * 32, 0, huge_amount, (0,), (0,)),), outputs=((huge_amount, (0,)),), asks=()
+            )
         if random.chance(1, 25):
             outputs = ((1, (0,)),) * near(random, OUTPUTS_MAX)
-            made_up = tuple(("11" * 32, place, 1, (0,), (0,)) for place in range(near(random, INPUTS_MAX)))
+            made_up = tuple(("11" * 32, index, 1, (0,), (0,)) for index in range(near(random, INPUTS_MAX)))
             changes = [{"outputs": outputs, "asks": ()}, {"inputs": made_up, "outputs": ((1, (0,)),), "asks": ()}]
         return replace(order, **random.choice(changes))
 

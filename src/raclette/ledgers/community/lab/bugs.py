@@ -1,4 +1,11 @@
-"""Planted bugs of `community`: in the separation of its parts, the notary, the limit per sender and the treasury."""
+"""Planted bugs of `community`: in the separation of its parts, the notary, the limit per sender and the treasury.
+
+They test the checkers. A *mutant* is the real code with a `Swap(owner, attribute, replacement)` applied. All of these
+should be noticed by RULES, the checkers that compare a ledger with its reference model, under any protocol.
+
+A *part* is an embedded ledger, such as that for elections. A *stamp* is a notarised file hash. A *ticket* is an
+invitation's key, and a *recovery* moves an account to a new key. TRE-n are rules of spec/treasury.md.
+"""
 
 from dataclasses import replace
 
@@ -14,6 +21,7 @@ from raclette.ledgers.community.treasury import effects, ledger, records, rules
 from raclette.ledgers.community.treasury.actions import Action, Claim
 
 _SOURCE = "ours: several ledgers on one chain"
+# The original functions, saved before a swap replaces them.
 _execute = Part.execute
 _charge = SenderLimit.charge
 _join = effects._join
@@ -23,10 +31,12 @@ _recovery_of = records.recovery_of
 def _execute_if_addressed(
     self: Part, context: BlockContext, transactions: list[PartTransaction], state: StateWriter
 ) -> set[bytes]:
+    """Skip a part without transactions, although it must run in every block to record the height."""
     return _execute(self, context, transactions, state) if transactions else set()
 
 
 def _never_repeated(self: notary.Notary, transaction: Transaction, state: StateReader) -> None:
+    # Report no obstacle, although an author's second stamp of one file must fail.
     return None
 
 
@@ -35,23 +45,26 @@ def _charge_first_only(self: SenderLimit, block: Execution, state: StateWriter, 
 
 
 def _join_keeps_ticket(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
+    """Delete the record that marks a ticket as used (breaks TRE-13)."""
     moves = _join(ticket, member, state)
     state.set(records.SUCCESSOR + ticket, None)
     return moves
 
 
 def _never_void(old: bytes, state: StateReader) -> records.Recovery | None:
+    """Return a recovery with the old account's current nonce, as if that had sent nothing since (breaks TRE-15)."""
     recovery = _recovery_of(old, state)
     return recovery and recovery._replace(nonce=records.nonce_of(old, state))
 
 
 def _due_early(sender: bytes, action: Action, state: StateReader, now: int) -> None:
+    """Check a claim as if it were one second later (breaks TRE-16)."""
     rules.check_time(sender, action, state, now + isinstance(action, Claim))
 
 
 def _bug(id: str, title: str, swap: Swap) -> Mutant:
-    found = mutant(id, ON_ANY_CHAIN, title, source=_SOURCE, invariants=RULES, swaps=(swap,))
-    return replace(found, ledger=Community.name)
+    bug = mutant(id, ON_ANY_CHAIN, title, source=_SOURCE, invariants=RULES, swaps=(swap,))
+    return replace(bug, ledger=Community.name)
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -69,5 +82,6 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("M4", "an invitation can be used again", Swap(effects, "_join", _join_keeps_ticket)),
     _bug("M5", "a transaction of the old key does not void its recovery", Swap(records, "recovery_of", _never_void)),
     _bug("M6", "an account can be claimed a second early", Swap(ledger, "check_time", _due_early)),
+    # Breaks TRE-4.
     _bug("M7", "a ticket or a retired account can get a permission", Swap(rules, "_check_grant", do_nothing)),
 )

@@ -1,6 +1,12 @@
 """Independent reference model of `community` without contracts. Source: docs/concepts/ledgers.md.
 
-It combines the models of `bank` and `poll`, and adds entries, stamps and the limit per sender.
+It combines the models of `bank` (payments) and `poll` (elections). It adds *entries* (stored data), *stamps* (notarised
+file hashes), and the limit per sender: a leaky bucket of gas. A transaction's recipient address selects its kind.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. An admitted transaction is `futile` if it
+would fail. A block is `begin`, `take` for each candidate, and `finish`. The `draw_*` methods make the input: a
+*setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments, sometimes off by one.
 """
 
 from collections.abc import Iterator
@@ -33,8 +39,11 @@ ENTRIES, NOTARY = bytes(13) + b"entries", bytes(14) + b"notary"
 GAS_RECORD, GAS_BYTE, GAS_STAMP = 40_000, 200, 60_000
 DATA_MAX = 16 * 1024
 GAS_PER_DAY, DAY_S = 200_000_000, 86_400
+# The file hashes that drawn orders stamp.
 FILES = (b"\x00" * 32, b"\xf1" * 32)
+# The defaults that `community` has for the parameters of `poll`.
 _ASSUMED = {"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
+# Queries about accounts, which the model of `bank` answers instead of that of `poll`.
 _OF_HOST = ("balance", "nonce", "public_key", "whois")
 
 
@@ -49,13 +58,14 @@ class CommunityModel(BankModel):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = {**_ASSUMED, **setting.parameters}
-        # Genesis may restrict only `connect` here, so that administrators differ from others in the limit alone.
+        # `draw_setting` restricts only the permission `connect`, which does not affect transactions. Administrators
+        # therefore differ only in being exempt from the limit per sender.
         self.administrators = rules.pop("permissions", {}).get("admin", ())
         self.poll = PollModel(replace(setting, parameters=rules))
-        self.refuses |= self.poll.refuses or not rules["keepFailed"]
-        self.entries: list[tuple[bytes, bytes]] = []
-        self.stamps: dict[bytes, dict[bytes, dict[str, Any]]] = {}
-        self.gas_per_day = rules.get("gasPerDay", GAS_PER_DAY)
+        self.refuses |= self.poll.refuses or not rules["keepFailed"]  # whether genesis is invalid
+        self.entries: list[tuple[bytes, bytes]] = []  # (author, data)
+        self.stamps: dict[bytes, dict[bytes, dict[str, Any]]] = {}  # by file hash, then by author
+        self.gas_per_day = rules.get("gasPerDay", GAS_PER_DAY)  # 0: no limit
         # Gas in each sender's bucket before this block, and the gas that it has used in this block.
         self.buckets: dict[bytes, Fraction] = {}
         self.spent: dict[bytes, int] = {}
@@ -81,13 +91,14 @@ class CommunityModel(BankModel):
         standing, order = super().admit(sent), sent.order
         if standing is None or order.to != POLL.hex():
             return standing and standing._replace(futile=self._is_repeated(order))
+        # This model owns the nonces, so the model of `poll` gets a copy before each use.
         self.poll.nonces = dict(self.nonces)
         action = self.poll.admit(sent)
         return action and standing._replace(futile=action.futile)
 
     def begin(self, block: Block) -> None:
         drained = Fraction(self.gas_per_day * (block.timestamp - self.block.timestamp), DAY_S)
-        self.buckets = {who: max(Fraction(0), gas - drained) for who, gas in self.buckets.items()}
+        self.buckets = {sender: max(Fraction(0), gas - drained) for sender, gas in self.buckets.items()}
         super().begin(block)
         self.poll.begin(block)
 
@@ -109,6 +120,7 @@ class CommunityModel(BankModel):
         if bytes.fromhex(order.to) not in (POLL, ENTRIES, NOTARY):
             return super().perform(sent)
         succeeded = self._act(sent)
+        # The base fee is 0 here, so the price is the tip (`bid`), up to the fee cap.
         fee = sent.reading.gas * min(order.cap, order.bid)
         self.nonces[order.sender] += 1
         self.pay(order.sender, -fee)
@@ -119,6 +131,7 @@ class CommunityModel(BankModel):
         """Apply a vote, entry or stamp; return its success."""
         order = sent.order
         if order.to == POLL.hex():
+            # Reset its used gas, since this model has already checked that the order fits the block.
             self.poll.nonces, self.poll.used = dict(self.nonces), 0
             done = self.poll.take(sent)
             return isinstance(done, Done) and done.succeeded
@@ -136,8 +149,8 @@ class CommunityModel(BankModel):
         return True
 
     def finish(self) -> None:
-        for who, gas in self.spent.items():
-            self.buckets[who] = self.buckets.get(who, Fraction(0)) + gas
+        for sender, gas in self.spent.items():
+            self.buckets[sender] = self.buckets.get(sender, Fraction(0)) + gas
         self.spent = {}
         self.poll.finish()
         super().finish()
@@ -145,9 +158,9 @@ class CommunityModel(BankModel):
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
         yield from (answer for answer in self.poll.answers() if answer.path not in _OF_HOST)
-        shown = [{"author": checksum_address(who), "data": "0x" + what.hex()} for who, what in self.entries]
-        yield Answer("count", (), len(shown))
-        yield Answer("entries", (0, 1_000), shown)
+        expected = [{"author": checksum_address(signer), "data": "0x" + data.hex()} for signer, data in self.entries]
+        yield Answer("count", (), len(expected))
+        yield Answer("entries", (0, 1_000), expected)
         for file in FILES:
             by_author, text = self.stamps.get(file, {}), "0x" + file.hex()
             stamps = list(by_author.values())
@@ -168,6 +181,7 @@ class CommunityModel(BankModel):
         return replace(setting, parameters=rules)
 
     def draw_order(self, random: Random) -> Order:
+        # Under a low limit, send many plain transfers from two accounts, so that they reach it.
         if 0 < self.gas_per_day < GAS_PER_DAY and random.chance(1, 2):
             signer = random.below(2)
             return Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=address(2).hex())
@@ -179,8 +193,10 @@ class CommunityModel(BankModel):
             return self.poll.draw_order(random)
         signer, data = random.below(3), random.choice(FILES if kind == NOTARY else (b"", b"a", b"\x00b"))
         order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=kind.hex())
-        more = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
-        order = replace(order, data=data.hex(), ones=more)
+        padding = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
+        order = replace(order, data=data.hex(), ones=padding)
+        # `to_the_border` draws a value and often moves one field to a boundary. A value above 0 makes this order
+        # invalid, so it is usually removed again.
         changed = to_the_border(random, replace(order, gas=gas_of_bytes(order) + surcharge(order)), self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 

@@ -1,4 +1,13 @@
-"""Random cases for the treasury's model: actions that suit the state, their rivals, and boundary values."""
+"""Random input for the treasury's reference model: actions that suit the state, their rivals, and boundary values.
+
+The *treasury* (spec/treasury.md) is a community's own money, issued from the account RESERVE. An *action* is a line of
+text sent to that account. A *ticket* is an invitation's key, with which a new member joins. A *recovery* moves an
+account to a new key, which can *claim* it once it is due. `listed` accounts are the members, also suspended ones; the
+keys of `successors` are retired accounts.
+
+A *setting* is a genesis, and an *order* an unencoded transaction. `near` draws one of its arguments, sometimes off by
+one, and `some` a subset. Test accounts are numbered; `address` and `text_of` give their addresses.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -14,6 +23,7 @@ from raclette.ledgers.community.lab.treasury_model import PERMISSIONS, RESERVE, 
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
+# Small changes to an action's text, most of which the ledger must refuse.
 _MISSPELLINGS: tuple[Callable[[bytes], bytes], ...] = (
     lambda line: line + b" ",
     lambda line: line + b"\n",
@@ -29,9 +39,9 @@ _MISSPELLINGS: tuple[Callable[[bytes], bytes], ...] = (
 
 
 class TreasuryModel(TreasuryRules):
-    """Reference model of `community` with a treasury."""
+    """The model of `community` with a treasury: the rules of its base class, and the drawing of input."""
 
-    blocks = (8, 14)
+    blocks = (8, 14)  # the fewest and the most blocks of a drawn chain
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -45,15 +55,16 @@ class TreasuryModel(TreasuryRules):
         labels = {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": decimals}
         if random.chance(9, 10):
             labels["recoverySeconds"] = random.choice((1, 2, 12, WAIT_MAX_S))
-        alloc: dict[str, Any] = {text_of(place): {"balance": unit * near(random, 1, 50)} for place in range(1, 5)}
-        for place in (3, 4):
-            alloc[text_of(place)] |= {"name": NAMES[place - 1], "publicKey": "0x" + sample_key(place).public_key.hex()}
+        alloc: dict[str, Any] = {text_of(index): {"balance": unit * near(random, 1, 50)} for index in range(1, 5)}
+        for index in (3, 4):
+            alloc[text_of(index)] |= {"name": NAMES[index - 1], "publicKey": "0x" + sample_key(index).public_key.hex()}
         alloc[checksum_address(RESERVE)] = {"balance": unit * random.choice((0, 7, 100, 100, 10**30))}
         senders = random.choice(("alloc", [text_of(2), text_of(3), text_of(5)]))
         roles = {"admin": [text_of(0), text_of(1)], "send": senders, "issue": [text_of(2)]}
         if random.chance(1, 2):
             roles["organise"] = some(random, [text_of(3)])
-        odd: tuple[tuple[dict[str, Any], str, Any], ...] = (
+        # (section of genesis, key, a value at or beyond the limit of validity)
+        edge_cases: tuple[tuple[dict[str, Any], str, Any], ...] = (
             (labels, "name", "é" * near(random, 1, 64)),
             (labels, "currency", "é" * near(random, 1, 32)),
             (labels, "symbol", "é" * near(random, 1, 8)),
@@ -64,15 +75,17 @@ class TreasuryModel(TreasuryRules):
             (roles, "issue", [checksum_address(RESERVE)]),
         )
         if random.chance(1, 8):
-            section, key, value = random.choice(odd)
+            section, key, value = random.choice(edge_cases)
             section[key] = value
         limit = {"gasPerDay": near(random, TRANSFER, 2 * TRANSFER)} if random.chance(1, 3) else {}
         return Setting(parameters={"treasury": labels, "permissions": roles, **limit}, alloc=alloc)
 
     def draw_block(self, random: Random) -> Block:
-        """Draw a block without reward, often at or beside the next time at which a rule changes."""
+        """Draw a block without reward, often dated at or beside the next due time of a recovery or ticket's expiry."""
         block, now = super().draw_block(random), self.block.timestamp
-        times = [one.due for one in self.recoveries.values()] + [one.until for one in self.invitations.values()]
+        times = [record.due for record in self.recoveries.values()] + [
+            record.until for record in self.invitations.values()
+        ]
         ahead = [time for time in times if now < time <= now + WAIT_MAX_S]
         time = near(random, min(ahead)) if ahead and random.chance(2, 3) else now + random.below(2)
         return block._replace(timestamp=time, reward=0)
@@ -83,25 +96,32 @@ class TreasuryModel(TreasuryRules):
         order = self._planned.pop()
         if order.to == RESERVE.hex() and random.chance(1, 20):
             order = replace(order, data=random.choice(_MISSPELLINGS)(order.payload).hex())
+        # Intrinsic gas, plus enough for the most expensive kind of order that is drawn here.
         order = replace(order, nonce=self.nonces[order.sender], gas=gas_of_bytes(order) + GAS_STAMP)
+        # Rarely, offer a fee (a tip is invalid here), or move another field to a boundary value.
         if random.chance(1, 40):
             return replace(order, cap=1, tip=random.below(2))
         return to_the_border(random, order, self) if random.chance(1, 30) else order
 
 
 class _Planner:
-    """Source of orders without nonce and gas. Each scene returns an order, then those that could defeat it."""
+    """Source of orders without nonce and gas.
+
+    The methods from `_payment` to `_refusal` are *scenes*. Each returns a main order, followed by its *rivals*:
+    variants, and orders that could make it fail.
+    """
 
     def __init__(self, model: TreasuryRules, random: Random) -> None:
         self._model, self._random = model, random
-        self._keys = [address(place) for place in range(model.accounts)]
+        self._keys = [address(index) for index in range(model.accounts)]
 
     def plan(self) -> list[Order]:
         """Draw the order of a scene, a rival of it, or both in either order."""
         scenes = [self._payment, self._issue, self._permission, self._invitation, self._recovery, self._recovery]
         scenes += [self._join] * (5 if self._usable_tickets() else 1)
         scenes += [self._claim] * 3 + [self._refusal] if self._model.recoveries else [self._claim]
-        if self._random.chance(1, 8) and self._due_accounts():  # rivals alone would end nearly every recovery
+        # Sometimes send a due claim without a rival, since rivals would otherwise end nearly every recovery.
+        if self._random.chance(1, 8) and self._due_accounts():
             return self._claim()[:1]
         order, *rivals = self._random.choice(scenes)()
         rival = self._random.choice(rivals)
@@ -139,6 +159,7 @@ class _Planner:
     def _invitation(self) -> list[Order]:
         random, admin = self._random, self._holder("admin")
         tickets = [self._new() for _ in range(random.choice((1, 1, 2)))]
+        # An invitation may have at most 200 tickets.
         if random.chance(1, 20):
             tickets += [random.bytes(20) for _ in range(near(random, 200) - len(tickets))]
         invite = self._act(admin, "invite", self._amount(RESERVE, len(tickets)), self._time(), *tickets)
@@ -151,6 +172,7 @@ class _Planner:
         return [
             self._act(ticket, "join", new),
             self._act(ticket, "join", self._new()),
+            # The form is "invite AMOUNT UNTIL TICKET...", and UNTIL 0 withdraws the tickets.
             self._act(self._holder("admin"), "invite", 0, 0, ticket, self._one(model.invitations)),
             self._change("grant", "send", ticket),
             self._empty_reserve(),
@@ -192,9 +214,11 @@ class _Planner:
         ]
 
     def _due_accounts(self) -> list[bytes]:
-        """Return the accounts whose recovery is due and not void."""
+        """Return the accounts whose recovery is due, and not voided by a later transaction of theirs."""
         model, now = self._model, self._model.block.timestamp
-        return [old for old, one in model.recoveries.items() if one.due <= now and one.nonce == model.nonces[old]]
+        return [
+            old for old, record in model.recoveries.items() if record.due <= now and record.nonce == model.nonces[old]
+        ]
 
     def _spoilers(self, admin: bytes, new: bytes) -> list[Order]:
         """Return orders after which `admin` no longer administers, or `new` is no longer new."""
@@ -206,14 +230,16 @@ class _Planner:
         return self._act(self._holder("admin"), "issue", self._model.balances[RESERVE])
 
     def _one(self, suitable: Iterable[bytes]) -> bytes:
-        """Draw an account with a key, mostly a suitable one."""
-        found = sorted(set(suitable) & set(self._keys))
-        return self._random.choice(found if found and self._random.chance(11, 12) else self._keys)
+        """Draw the address of a test account: usually one of `suitable`, and otherwise any."""
+        candidates = sorted(set(suitable) & set(self._keys))
+        return self._random.choice(candidates if candidates and self._random.chance(11, 12) else self._keys)
 
     def _holder(self, role: str) -> bytes:
         return self._one(self._model.holders[role])
 
     def _new(self) -> bytes:
+        """Draw an address, usually one that the community does not know yet."""
+        # Addresses that begin with nine zero bytes are reserved, so try both sides of that rule.
         if self._random.chance(1, 20):
             return self._random.choice((RESERVE, bytes(9) + b"\xff" * 11, bytes(8) + b"\x01" * 12))
         return self._one(key for key in self._keys if self._model.status(key) == "new")
@@ -222,12 +248,15 @@ class _Planner:
         return sample_key(self._keys.index(account)).public_key
 
     def _amount(self, source: bytes, shares: int = 1) -> int:
+        """Draw an amount in wei: a few currency units, or about the balance of `source` divided by `shares`."""
         unit = self._model.unit
+        # Rarely, a fraction of a unit, or an amount at the limit of 58 digits.
         if self._random.chance(1, 20):
             return self._random.choice((unit + 1, unit // 10, 10**58 - unit, 10**58))
         return unit * near(self._random, 1, 2, self._model.balances[source] // unit // shares)
 
     def _time(self) -> int:
+        """Draw a time (s): soon, after a recovery's waiting time, or at the limit of 11 digits."""
         now = self._model.block.timestamp
         return near(self._random, now + 1, now + 3, now + 12, now + (self._model.wait or 0), 10**11 - 1)
 
@@ -242,5 +271,6 @@ class _Planner:
         return self._order(sender, to, line.encode())
 
     def _change(self, verb: str, roles: str, *subjects: bytes) -> Order:
+        """Return an order that grants or revokes roles, usually from an administrator who is not among the subjects."""
         others = self._model.holders["admin"].difference(subjects) or self._model.holders["admin"]
         return self._act(self._one(others), verb, roles, *subjects, to=PERMISSIONS)

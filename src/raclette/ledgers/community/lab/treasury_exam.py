@@ -1,4 +1,8 @@
-"""The exam of `community` with a treasury: the general checks, then drawn cases against the model."""
+"""The exam of `community` with a treasury: the general checks, then drawn cases against the model.
+
+The *exam* is a ledger's conformance test, and the *treasury* (spec/treasury.md) a community's own money, issued from
+the account RESERVE. A *case* is a random genesis with blocks, which both the ledger and its reference model execute.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,6 +23,7 @@ from raclette.primitives.question import Question
 CASES = 40
 _PARAMETERS = {
     TREASURY: {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": 18, "recoverySeconds": 1},
+    # Alice administers, and all accounts of genesis ("alloc") may send.
     "permissions": {"admin": [checksum_address(ALICE.address)], "send": "alloc", "issue": []},
 }
 
@@ -28,26 +33,31 @@ def _act(key: AccountKey, nonce: int, verb: str, *arguments: int | bytes) -> byt
 
 
 def _samples() -> LedgerSamples:
-    """Return what the first block can hold; the other actions need an earlier block."""
+    """Return samples for the first block. Actions such as "join" and "claim" are valid only in later ones."""
     valid = [
         sign_transfer(BOB, chain_id=CHAIN, nonce=0, to=ALICE.address, value=100),
         _act(ALICE, 0, "issue", 500),
         sign_transfer(ALICE, chain_id=CHAIN, nonce=1, to=RESERVE, value=100),
+        # An invitation worth 50, valid until the time 100, which Carol's key can redeem.
         _act(ALICE, 2, "invite", 50, 100, CAROL.address),
         _act(ALICE, 3, "recover", BOB.address, DAVE.address),
     ]
+    # A payment to a non-member, an issue without permission, and a join without an invitation.
     invalid = [
         sign_transfer(BOB, chain_id=CHAIN, nonce=0, to=DAVE.address, value=1),
         _act(BOB, 1, "issue", 1),
         _act(DAVE, 0, "join", DAVE.address),
     ]
     alloc = alloc_of({ALICE: 1_000, BOB: 1_000}) | {checksum_address(RESERVE): {"balance": 1_000}}
+    # An issue of 0 must not even decode.
     return LedgerSamples(alloc, replace(CONTEXT, reward=0), valid, invalid, [*GARBAGE, _act(ALICE, 0, "issue", 0)])
 
 
 def run_case(seed: int) -> Outcome:
-    """Draw a case, and compare the ledger with the model."""
-    return play(LedgerSchedule("", seed, (draw_case(Community.name, seed, TREASURY),)), "ledger")
+    """Draw a case, and compare the ledger with the model. The outcome's `breaches` are their disagreements."""
+    return play(
+        LedgerSchedule(protocol="", seed=seed, stories=(draw_case(Community.name, seed, TREASURY),)), tactic="ledger"
+    )
 
 
 def model_questions() -> Iterator[Question]:

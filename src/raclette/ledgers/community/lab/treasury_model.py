@@ -1,6 +1,13 @@
-"""Independent reference model of `community` with a treasury. Source: spec/treasury.md.
+"""Independent reference model of `community` with a treasury. TRE-n are the rules of its source, spec/treasury.md.
 
-Each rule is a table of conditions with names. Elections are left to `model`.
+The *treasury* is a community's own money, issued from the account RESERVE. An *action* is a line of text sent to that
+account; a line sent to PERMISSIONS changes roles. A *ticket* is an invitation's key, with which a new member joins. A
+*recovery* moves an account to a new key, which can *claim* it once it is due. A used ticket and a recovered account are
+*retired*. Each rule is a table of named conditions. Elections are left to the base class.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). An *order* is an unencoded transaction.
+`read` predicts its decoding and `admit` the mempool's check; None means refused. A block calls `take` for each
+candidate, then `settle`. `answers` predicts queries, and `records` the stored state.
 """
 
 import re
@@ -32,7 +39,7 @@ _PREFIX = b"\xc0" + b"treasury".ljust(32, b"\x00")
 
 
 class Invitation(NamedTuple):
-    """The record of a ticket; `until` is 0 once it is withdrawn."""
+    """The record of a ticket. `until` is its expiry (s), or 0 once it is withdrawn; the new member gets `amount`."""
 
     inviter: bytes
     until: int
@@ -40,7 +47,11 @@ class Invitation(NamedTuple):
 
 
 class Recovery(NamedTuple):
-    """The record of an account that is being recovered."""
+    """The record of an account that is being recovered.
+
+    `nonce` is the old account's at the proposal; any change voids the recovery. `new` can claim from the time `due`
+    (s).
+    """
 
     proposer: bytes
     new: bytes
@@ -49,7 +60,10 @@ class Recovery(NamedTuple):
 
 
 def _words(order: Order) -> list[Any]:
-    """Return the verb and the arguments of a decodable order; a verb stands for any that is no line of text."""
+    """Return the verb and the parsed arguments of a decodable order.
+
+    An order without a valid line of text gets a stand-in verb: "pay", "withdraw", "malformed-change" or "other".
+    """
     to = bytes.fromhex(order.to)
     if to == PERMISSIONS and (order.value or not re.fullmatch(_CHANGE.encode(), order.payload)):
         return ["malformed-change"]
@@ -74,31 +88,37 @@ def _text(account: bytes | None) -> str | None:
 
 
 class TreasuryRules(CommunityModel):
-    """The rules and queries. `happened` counts each verb as `done`, `refused` or `failed`."""
+    """The rules and queries; `treasury_draws` adds the drawing of input.
 
-    accounts = 14
+    For coverage reports, `happened` counts each verb as `done`, `refused` (not included) or `failed` (included).
+    """
+
+    accounts = 14  # the number of test accounts
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         self.labels = setting.parameters["treasury"]
-        self.unit: int = 10 ** max(0, 18 - self.labels["decimals"])
-        self.wait: int | None = self.labels.get("recoverySeconds")
+        self.unit: int = 10 ** max(0, 18 - self.labels["decimals"])  # wei in the currency's smallest unit
+        self.wait: int | None = self.labels.get("recoverySeconds")  # None: accounts cannot be recovered
         alloc = {bytes.fromhex(text[2:]): number_of(entry.get("balance", 0)) for text, entry in setting.alloc.items()}
         self.balances |= alloc
         self.supply = sum(alloc.values())
         founders = alloc.keys() - {RESERVE}
         self.holders = {
-            role: set(founders) if given == "alloc" else {bytes.fromhex(text[2:]) for text in given}
-            for role, given in setting.parameters.get("permissions", {}).items()
+            role: set(founders) if granted == "alloc" else {bytes.fromhex(text[2:]) for text in granted}
+            for role, granted in setting.parameters.get("permissions", {}).items()
         }
+        # The list of members, including suspended ones (TRE-3).
         self.listed = sorted(founders.union(*self.holders.values()))
-        self.invitations: dict[bytes, Invitation] = {}
-        self.recoveries: dict[bytes, Recovery] = {}
-        self.successors: dict[bytes, bytes] = {}
-        self.named_by: dict[bytes, bytes] = {}
-        self.included: list[Order] = []
-        # The parent's state differs from the current one only in these, until `settle`.
+        self.invitations: dict[bytes, Invitation] = {}  # by ticket
+        self.recoveries: dict[bytes, Recovery] = {}  # by old account
+        self.successors: dict[bytes, bytes] = {}  # retired account -> the account that replaced it
+        self.named_by: dict[bytes, bytes] = {}  # new account -> old account of the last recovery that named it
+        self.included: list[Order] = []  # the orders of the current block
+        # The nonces and the reserve's balance after the parent block, by which inclusion is judged (TRE-9). All else
+        # that `_obstacle` reads changes only in `settle`.
         self.parent = dict(self.nonces), self.balances.get(RESERVE, 0)
+        # `refuses` means that the ledger must reject this genesis (TRE-1, TRE-2).
         self.refuses |= not (
             RESERVE in alloc
             and self.supply > 0
@@ -135,6 +155,7 @@ class TreasuryRules(CommunityModel):
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
         reading = super().read(order, raw)
+        # A transaction may have no tip (`bid`), and must move whole units (TRE-5).
         if reading is None or order.bid or order.value % self.unit:
             return None
         if order.to != RESERVE.hex() or not order.payload:
@@ -149,39 +170,39 @@ class TreasuryRules(CommunityModel):
         return reading
 
     def _obstacle(self, order: Order, time: int | None, nonces: Mapping[bytes, int], reserve: int) -> str | None:
-        """Return the first condition that the order does not meet. Without a `time`, any time is right."""
-        who, to = order.sender, bytes.fromhex(order.to)
-        needs: dict[str, object] = {"sender-active": who not in self.successors, "active": to not in self.successors}
-        admin, member = {"admin": self.has("admin", who)}, {"member": self.has("send", who)}
+        """Return the name of the first condition that the order does not meet. `time` None skips those on time."""
+        sender, to = order.sender, bytes.fromhex(order.to)
+        needs: dict[str, object] = {"sender-active": sender not in self.successors, "active": to not in self.successors}
+        admin, member = {"admin": self.has("admin", sender)}, {"member": self.has("send", sender)}
         match _words(order):
             case ["pay" | "other"]:
                 needs |= member | {"to-member": not order.value or self.has("send", to)}
             case ["withdraw"]:
-                needs |= member | {"treasurer": self.has("issue", who)}
+                needs |= member | {"treasurer": self.has("issue", sender)}
             case ["issue", amount]:
-                needs |= member | {"treasurer": self.has("issue", who), "covered": amount <= reserve}
+                needs |= member | {"treasurer": self.has("issue", sender), "covered": amount <= reserve}
             case ["grant", roles, *subjects]:
                 needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
                 needs["listed-or-new"] = all(one in self.listed or self.status(one) == "new" for one in subjects)
             case ["revoke", roles, *subjects]:
                 needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
-                needs["other-admin"] = "admin" not in roles or who not in subjects
-            case ["invite", _, 0, *tickets]:
+                needs["other-admin"] = "admin" not in roles or sender not in subjects
+            case ["invite", _, 0, *tickets]:  # the expiry 0 withdraws tickets (TRE-12)
                 needs |= admin | {"open": any(map(self.is_open, tickets))}
             case ["invite", amount, _, *tickets]:
                 needs |= admin | {"new": all(self.status(ticket) == "new" for ticket in tickets)}
                 needs["covered"] = amount * len(tickets) <= reserve
-            case ["join", new] if self.is_open(who):
-                inviter, until, amount = self.invitations[who]
+            case ["join", new] if self.is_open(sender):
+                inviter, until, amount = self.invitations[sender]
                 needs |= {"in-time": time is None or time < until, "inviter": self.has("admin", inviter)}
                 needs |= {"new": self.status(new) == "new", "covered": amount <= reserve}
             case ["recover", old, new, *_]:
                 needs |= admin | {"chosen": self.wait, "listed": old in self.listed, "new": self.status(new) == "new"}
             case ["refuse"]:
-                needs["record"] = who in self.recoveries
+                needs["record"] = sender in self.recoveries
             case ["cancel", old]:
                 needs |= admin | {"record": old in self.recoveries}
-            case ["claim", old, _] if old in self.recoveries and self.recoveries[old].new == who:
+            case ["claim", old, _] if old in self.recoveries and self.recoveries[old].new == sender:
                 recovery = self.recoveries[old]
                 needs |= {"unused": nonces.get(old, 0) == recovery.nonce, "due": time is None or time >= recovery.due}
                 needs |= self._claim_needs(old)
@@ -204,6 +225,7 @@ class TreasuryRules(CommunityModel):
     # Blocks (TRE-9)
 
     def is_limited(self, order: Order) -> bool:
+        """Return whether the daily gas limit per sender applies to the order."""
         return not self.has("admin", order.sender) and _words(order) != ["refuse"]
 
     def take(self, sent: Sent) -> Done | str:
@@ -219,8 +241,9 @@ class TreasuryRules(CommunityModel):
         self.happened[f"treasury:{_words(order)[0]}:{result}"] += 1
 
     def settle(self) -> set[int]:
+        """Recheck and apply the block's changes of permissions, then its actions; return the indices that fail."""
         failed = set()
-        for place, order in sorted(enumerate(self.included), key=lambda pair: pair[1].to != PERMISSIONS.hex()):
+        for index, order in sorted(enumerate(self.included), key=lambda pair: pair[1].to != PERMISSIONS.hex()):
             unmet = None
             if order.to == PERMISSIONS.hex():
                 unmet = None if self.has("admin", order.sender) else "admin"
@@ -228,14 +251,14 @@ class TreasuryRules(CommunityModel):
                 unmet = self._obstacle(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
             self._count(order, "failed" if unmet else "done")
             if unmet:
-                failed.add(place)
+                failed.add(index)
             else:
                 self._apply(order)
         self.included, self.parent = [], (dict(self.nonces), self.balances[RESERVE])
         return failed
 
     def _apply(self, order: Order) -> None:
-        who = order.sender
+        sender = order.sender
         match _words(order):
             case ["grant", roles, *subjects]:
                 for role in roles.split(","):
@@ -245,29 +268,29 @@ class TreasuryRules(CommunityModel):
                 for role in roles.split(","):
                     self.holders[role].difference_update(subjects)
             case ["issue", amount]:
-                self._move(RESERVE, who, amount)
+                self._move(RESERVE, sender, amount)
             case ["invite", amount, until, *tickets]:
                 changed = [ticket for ticket in tickets if until or self.is_open(ticket)]
-                self.invitations |= dict.fromkeys(changed, Invitation(who, until, amount))
+                self.invitations |= dict.fromkeys(changed, Invitation(sender, until, amount))
             case ["join", new]:
-                self._move(RESERVE, new, self.invitations[who].amount)
+                self._move(RESERVE, new, self.invitations[sender].amount)
                 self.listed.append(new)
-                self._retire(who, new)
+                self._retire(sender, new)
             case ["recover", old, new, *not_before]:
                 due = max([self.block.timestamp + (self.wait or 0), *not_before])
-                self.recoveries[old] = Recovery(who, new, self.next_nonce(old), due)
+                self.recoveries[old] = Recovery(sender, new, self.next_nonce(old), due)
                 self.named_by[new] = old
             case ["refuse"]:
-                del self.recoveries[who]
+                del self.recoveries[sender]
             case ["cancel", old]:
                 del self.recoveries[old]
             case ["claim", old, _]:
                 del self.recoveries[old]
-                self._move(old, who, self.balances.get(old, 0))
-                self.listed[self.listed.index(old)] = who
+                self._move(old, sender, self.balances.get(old, 0))
+                self.listed[self.listed.index(old)] = sender
                 if old in self.registers.names:
-                    self.registers.names[who] = self.registers.names.pop(old)
-                self._retire(old, who)
+                    self.registers.names[sender] = self.registers.names.pop(old)
+                self._retire(old, sender)
 
     def _move(self, source: bytes, target: bytes, amount: int) -> None:
         self.pay(source, -amount)
@@ -304,6 +327,7 @@ class TreasuryRules(CommunityModel):
         }
 
     def _recovery(self, account: bytes) -> dict[str, Any] | None:
+        """Return the field `recovery` of the query "member". A new account shows the last recovery that named it."""
         old = self.named_by.get(account, account) if self.status(account) == "new" else account
         shown = {"open": False, "old": _text(old), "name": self.registers.names.get(old)}
         recovery = self.recoveries.get(old)
@@ -316,19 +340,21 @@ class TreasuryRules(CommunityModel):
         if ticket not in self.invitations:
             return None
         (inviter, until, amount), member = self.invitations[ticket], self.successors.get(ticket)
-        present = ticket
-        while present in self.successors:
-            present = self.successors[present]
+        # The member who joined may since have moved to other keys by recoveries.
+        current_account = ticket
+        while current_account in self.successors:
+            current_account = self.successors[current_account]
         return {
             "status": "used" if member else "open" if until and self.has("admin", inviter) else "withdrawn",
             "inviter": _text(inviter),
             "amount": str(amount),
             "until": until,
             "member": _text(member),
-            "name": member and self.registers.names.get(present),
+            "name": member and self.registers.names.get(current_account),
         }
 
     def records(self) -> Mapping[bytes, bytes | None]:
+        # A table's index is the kind byte of its keys; see "State" in the specification.
         kinds: tuple[dict[bytes, bytes], ...] = (
             {key: one.inviter + one.until.to_bytes(8) + _minimal(one.amount) for key, one in self.invitations.items()},
             {
@@ -337,12 +363,13 @@ class TreasuryRules(CommunityModel):
             },
             self.successors,
             self.named_by,
-            {account: place.to_bytes(8) for place, account in enumerate(self.listed)},
-            {place.to_bytes(8): account for place, account in enumerate(self.listed)},
+            {account: index.to_bytes(8) for index, account in enumerate(self.listed)},
+            {index.to_bytes(8): account for index, account in enumerate(self.listed)},
             {b"": _minimal(len(self.listed))},
             {b"": _minimal(self.supply)},
         )
-        found = dict(super().records())
+        records = dict(super().records())
         for kind, entries in enumerate(kinds):
-            found |= {_PREFIX + bytes([kind]) + key: entries.get(key) or None for key in (*self.nonces, *entries)}
-        return found
+            # Each known account without an entry is listed with None, which means that its key must be absent.
+            records |= {_PREFIX + bytes([kind]) + key: entries.get(key) or None for key in (*self.nonces, *entries)}
+        return records

@@ -1,4 +1,10 @@
-"""Independent reference model of `data`: every new signed entry is appended. Source: docs/concepts/ledgers.md."""
+"""Independent reference model of `data`: every new signed entry is appended. Source: docs/concepts/ledgers.md.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
+methods make the input: a *setting* (genesis) and *orders* (unencoded entries). `near` draws one of its arguments,
+sometimes off by one. Test accounts are numbered; `address` and `text_of` give their addresses.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -26,6 +32,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import digest_of
 
 DATA_MAX = 16 * 1024
+# Malformations that the ledger must refuse: a high s, a byte after the encoding, a parity above 1, a short signature.
 _TWISTS = ("high-s", "trailing", "parity", "short")
 
 
@@ -65,15 +72,17 @@ class DataModel(Model):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        given = {address(place): setting.alloc.get(text_of(place), {}) for place in range(ACCOUNTS)}
-        self.balances = {owner: number_of(entry.get("balance", 0)) for owner, entry in given.items()}
+        allocated = {address(index): setting.alloc.get(text_of(index), {}) for index in range(ACCOUNTS)}
+        self.balances = {owner: number_of(entry.get("balance", 0)) for owner, entry in allocated.items()}
         self.supply = sum(self.balances.values())
+        # Whether the ledger must reject this genesis.
         self.refuses = self.supply > SUPPLY_MAX or setting.base_fee > 0
-        self.entries: list[tuple[bytes, bytes]] = []
-        self.said: list[ModelEntry] = []
+        self.entries: list[tuple[bytes, bytes]] = []  # (author, data)
+        self.said: list[ModelEntry] = []  # the orders drawn so far, for repeats
 
     def read(self, order: ModelEntry, raw: bytes) -> Reading | None:
-        gas = TRANSFER + 16 * len(order.data)  # there are no zero bytes in a text
+        # Ethereum's intrinsic gas. The model's texts have no zero bytes, which would be cheaper.
+        gas = TRANSFER + 16 * len(order.data)
         if order.twist or len(order.data) > DATA_MAX or gas > self.gas_limit:
             return None
         try:
@@ -81,29 +90,31 @@ class DataModel(Model):
             author = recover_compact(digest_of("raclette/data", self.setting.chain, order.data), order.signature)
         except DecodeError:
             return None
-        return Reading(author, None, 0, gas, (keccak256(author + order.data),))
+        return Reading(author, nonce=None, fee=0, gas=gas, conflicts=(keccak256(author + order.data),))
 
     def admit(self, sent: Sent) -> Standing | None:
+        # The standing is (next nonce, funds, cost); entries have no nonce and are free.
         return None if (sent.reading.sender, sent.order.data) in self.entries else Standing(None, 0, 0)
 
     def perform(self, sent: Sent) -> Done | None:
         if self.admit(sent) is None:
             return None
         self.entries.append((sent.reading.sender, sent.order.data))
-        return Done(True, sent.reading.gas)
+        return Done(succeeded=True, gas=sent.reading.gas)
 
     def pay(self, account: bytes, amount: int) -> None:
         self.balances[account] = self.balances.get(account, 0) + amount
 
     def answers(self) -> Iterator[Answer]:
-        shown = [{"author": checksum_address(who), "data": "0x" + what.hex()} for who, what in self.entries]
-        yield Answer("count", (), len(shown))
-        yield Answer("entries", (0, 1_000), shown)
-        yield Answer("entries", (max(0, len(shown) - 1), 1), shown[-1:])
-        yield Answer("entries", (len(shown), 1), [])
+        expected = [{"author": checksum_address(author), "data": "0x" + data.hex()} for author, data in self.entries]
+        yield Answer("count", (), len(expected))
+        # The arguments of "entries" are (start, count). "by" lists an author's entries, newest first.
+        yield Answer("entries", (0, 1_000), expected)
+        yield Answer("entries", (max(0, len(expected) - 1), 1), expected[-1:])
+        yield Answer("entries", (len(expected), 1), [])
         for account, balance in self.balances.items():
             yield Answer("balance", (account,), balance)
-            theirs = [entry for entry in shown if entry["author"] == checksum_address(account)]
+            theirs = [entry for entry in expected if entry["author"] == checksum_address(account)]
             yield Answer("by", (account,), theirs[::-1])
 
     @classmethod
@@ -111,8 +122,9 @@ class DataModel(Model):
         alloc: dict[str, Any] = {}
         for account in range(random.below(ACCOUNTS)):
             alloc[text_of(account)] = {"balance": near(random, 0, 1, 10**18, SUPPLY_MAX if account == 0 else 5)}
-        room = TRANSFER * random.between(1, 3) + 16 * random.below(20)
-        gas_limit = random.choice((room, 30_000_000))
+        tight_limit = TRANSFER * random.between(1, 3) + 16 * random.below(20)
+        gas_limit = random.choice((tight_limit, 30_000_000))
+        # The first two fields are the chain id and the base fee, which is rarely 1 and thus invalid.
         return Setting(random.choice((1, 2, 21057)), int(random.chance(1, 30)), gas_limit, {}, alloc)
 
     def draw_order(self, random: Random) -> ModelEntry:
@@ -121,9 +133,9 @@ class DataModel(Model):
         else:
             text = random.choice(("", "a", "b", "é", "promise"))
             order = ModelEntry(random.below(ACCOUNTS), self.setting.chain, text)
-            room = (self.gas_limit - TRANSFER) // 16 - len(order.data)
-            if random.chance(1, 5) and room < DATA_MAX:
-                order = replace(order, more=near(random, max(0, room)))
+            spare_bytes = (self.gas_limit - TRANSFER) // 16 - len(order.data)
+            if random.chance(1, 5) and spare_bytes < DATA_MAX:
+                order = replace(order, more=near(random, max(0, spare_bytes)))
             elif random.chance(1, 30):
                 order = replace(order, more=near(random, DATA_MAX - len(order.data)))
             self.said.append(order)

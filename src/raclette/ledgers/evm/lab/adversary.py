@@ -1,4 +1,8 @@
-"""Misbehaving clients of `evm`: those of `bank`, and unauthorised token transfers, mints and swaps."""
+"""Misbehaving clients of `evm`: those of `bank`, and unauthorised token transfers, mints and swaps.
+
+Simulations run the functions in ATTACKS. Each gets accounts of its own, and returns its submissions as `Attempt(delay
+in ns, node index, transaction)`. TOKENS and EXCHANGE are the addresses of the simulated market's contracts.
+"""
 
 from collections.abc import Sequence
 
@@ -17,11 +21,12 @@ _GAS = 200_000
 def steals_tokens(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Try to take, mint and sell tokens without the right to. The transactions are valid but must move no token."""
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
-    own, amount, address = accounts.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
+    thief, amount, token_address = accounts.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
+    # (contract, call data). Sample account 0 is the victim; the last argument of `swap` is the minimum to receive.
     calls = (
-        (address, token.call("transferFrom", sample_key(0).address, own, amount)),
-        (address, token.call("mint", own, amount)),
-        (EXCHANGE, exchange.call("swap", address, amount, 0)),
+        (token_address, token.call("transferFrom", sample_key(0).address, thief, amount)),
+        (token_address, token.call("mint", thief, amount)),
+        (EXCHANGE, exchange.call("swap", token_address, amount, 0)),
     )
     raws = (
         sign_transaction(accounts.key, chain_id=accounts.chain_id, nonce=nonce, to=to, data=data, gas=_GAS)

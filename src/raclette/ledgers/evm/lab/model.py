@@ -2,6 +2,14 @@
 
 The contracts are small enough to compute their gas by formula. Source: Ethereum Yellow Paper, 6; EIP-170, 1559, 2028,
 2200, 2929, 2930, 3529, 3607, 3860, 7623, 7702 and 7825.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. The `draw_*` methods make the input: a
+*setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments, sometimes off by one.
+
+An order's `cap` is its maximum fee per gas, `bid` its maximum tip, `envelope` its EIP-2718 type, and `lent` its
+EIP-7702 authorizations (*grants*). A transaction to DIRECTORY or ROLL registers a name or a validator node. A `fork` is
+an index into FORKS.
 """
 
 from collections.abc import Collection, Mapping
@@ -57,15 +65,17 @@ ISTANBUL, BERLIN, LONDON, SHANGHAI, PRAGUE, OSAKA = (
     list(FORKS).index(name) for name in ("istanbul", "berlin", "london", "shanghai", "prague", "osaka")
 )
 CODE_MAX, INITCODE_MAX = 0x6000, 0xC000
-GAS_MAX = 2**24
+GAS_MAX = 2**24  # per transaction (EIP-7825)
+# An account whose code is this prefix and an address runs the code of that address (EIP-7702).
 DELEGATION = b"\xef\x01\x00"
+# PUSH1 0 PUSH1 0 REVERT, which costs 6 gas; and the opcode INVALID, which consumes all gas.
 _REVERT, _WASTE = bytes.fromhex("60006000fd"), b"\xfe"
 
 
 class Program(NamedTuple):
     """A contract that writes each of some storage slots once, then ends."""
 
-    writes: tuple[tuple[int, int], ...] = ()
+    writes: tuple[tuple[int, int], ...] = ()  # (slot, value)
     ending: bytes = b""
 
     @property
@@ -86,7 +96,7 @@ CONTRACTS = {(0xC0DE00 + number).to_bytes(20): program for number, program in en
 
 
 class CallResult(NamedTuple):
-    """Remaining gas of a call, and its changes if it succeeded."""
+    """Remaining gas of a call, and its changes if it succeeded. `CallResult(0)` is a failure that used all gas."""
 
     gas: int
     succeeded: bool = False
@@ -103,22 +113,22 @@ class EvmModel(BankModel):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = setting.parameters
-        said = rules.get("fork", "osaka")
-        self.forks = timetable(said if isinstance(said, Mapping) else {FORKS[said]: 0})
+        fork_setting = rules.get("fork", "osaka")
+        self.forks = timetable(fork_setting if isinstance(fork_setting, Mapping) else {FORKS[fork_setting]: 0})
         self.moves, self.burns = bool(rules.get("movingBaseFee")), bool(rules.get("burnBaseFee"))
         self.target = rules.get("targetGasLimit", setting.gas_limit)
-        self.most = max(self.target, setting.gas_limit)
+        self.most = max(self.target, setting.gas_limit)  # the highest gas limit that any block can have
         self.codes: dict[bytes, bytes] = {}
-        self.storage: dict[tuple[bytes, int], int] = {}
-        for place in range(ACCOUNTS):
-            if "code" in setting.alloc.get(text_of(place), {}):
-                self.codes[address(place)], self.nonces[address(place)] = b"\x00", 1
-        for where, program in CONTRACTS.items():
-            given = setting.alloc.get("0x" + where.hex())
-            if given is not None:
-                self.codes[where], self.nonces[where], self.balances[where] = program.code, 1, 0
-                self.storage |= {(where, int(slot, 16)): int(word, 16) for slot, word in given["storage"].items()}
-        self.base_fee, self.gas_limit = self.terms(0)
+        self.storage: dict[tuple[bytes, int], int] = {}  # by (account, slot)
+        for index in range(ACCOUNTS):
+            if "code" in setting.alloc.get(text_of(index), {}):
+                self.codes[address(index)], self.nonces[address(index)] = b"\x00", 1
+        for contract, program in CONTRACTS.items():
+            entry = setting.alloc.get("0x" + contract.hex())
+            if entry is not None:
+                self.codes[contract], self.nonces[contract], self.balances[contract] = program.code, 1, 0
+                self.storage |= {(contract, int(slot, 16)): int(word, 16) for slot, word in entry["storage"].items()}
+        self.base_fee, self.gas_limit = self.terms(used=0)
 
     @classmethod
     def versions(cls) -> list[dict[str, Any]]:
@@ -132,10 +142,10 @@ class EvmModel(BankModel):
     def terms(self, used: int) -> tuple[int, int]:
         """Return the next base fee (EIP-1559) and gas limit, which moves by less than 1/1024."""
         fee, limit = self.base_fee, self.gas_limit
-        aim, step = limit // 2, limit // 1024 - 1
+        gas_target, step = limit // 2, limit // 1024 - 1
         if self.moves and self.fork_of(self.block) >= LONDON:
-            change = fee * abs(used - aim) // aim // 8
-            fee = fee + max(1, change) if used > aim else fee - change
+            change = fee * abs(used - gas_target) // gas_target // 8
+            fee = fee + max(1, change) if used > gas_target else fee - change
         return fee, min(limit + step, self.target) if limit < self.target else max(limit - step, self.target)
 
     def finish(self) -> None:
@@ -144,25 +154,26 @@ class EvmModel(BankModel):
         self.base_fee, self.gas_limit = self.terms(self.used)
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
+        # Decoding does not know the block, so it accepts what any fork of this chain allows.
         forks = [fork for fork, *_ in self.forks]
         unprotected = bool(self.setting.parameters.get("allowUnprotected"))
         if not order.is_readable(raw, self.setting.chain, kinds_of(max(forks)), unprotected=unprotected):
             return None
-        is_registered = bytes.fromhex(order.to) in (DIRECTORY, ROLL)
-        if is_registered and (order.value or not asks_properly(order, self.setting.chain)):
+        is_registration = bytes.fromhex(order.to) in (DIRECTORY, ROLL)
+        if is_registration and (order.value or not asks_properly(order, self.setting.chain)):
             return None
         if order.gas > self.most or not any(is_sound(order, fork) for fork in forks):
             return None
         fee = 0 if self.moves else self.setting.base_fee
-        return Reading(order.sender, order.nonce, min(order.cap, fee + order.bid), order.gas)
+        return Reading(order.sender, order.nonce, fee=min(order.cap, fee + order.bid), gas=order.gas)
 
     def admit(self, sent: Sent) -> Standing | None:
         """Check admission, ignoring a moving base fee, which may fall."""
         order, fee = sent.order, 0 if self.moves else self.base_fee
-        has, cost = self.balances[order.sender], order.gas * order.cap + order.value
-        if order.nonce < self.nonces[order.sender] or order.cap < fee or cost > has:
+        balance, cost = self.balances[order.sender], order.gas * order.cap + order.value
+        if order.nonce < self.nonces[order.sender] or order.cap < fee or cost > balance:
             return None
-        return None if self._is_contract(order.sender) else Standing(self.nonces[order.sender], has, cost)
+        return None if self._is_contract(order.sender) else Standing(self.nonces[order.sender], balance, cost)
 
     def _is_contract(self, account: bytes) -> bool:
         """Return whether an account has code other than a delegation (EIP-3607, EIP-7702)."""
@@ -193,27 +204,33 @@ class EvmModel(BankModel):
         sender = order.sender
         self.nonces[sender] += 1
         refund = self._authorize(order)
-        ended = self._call(order, fork) if order.to else self._create(order, fork)
-        used = order.gas - ended.gas
-        refund = min(refund + ended.refund, used // (5 if fork >= LONDON else 2))
+        result = self._call(order, fork) if order.to else self._create(order, fork)
+        used = order.gas - result.gas
+        # EIP-3529 lowered the maximum refund from a half to a fifth of the used gas.
+        refund = min(refund + result.refund, used // (5 if fork >= LONDON else 2))
         used = max(used - refund, floor_of(order, fork))
         price = min(order.cap, self.base_fee + order.bid)
         self.pay(sender, -used * price)
         self.pay(self.block.beneficiary, used * (price - self.base_fee if self.burns else price))
-        succeeded = ended.succeeded and (not order.to or register(self.registers, order, self.setting.chain))
+        succeeded = result.succeeded and (not order.to or register(self.registers, order, self.setting.chain))
         return Done(succeeded, used)
 
     def _authorize(self, order: Order) -> int:
         """Apply the valid authorizations (EIP-7702); return the refund for existing accounts."""
         refund = 0
-        for signer, chain, whose, nonce in order.lent:
-            who = address(signer)
-            known = self.nonces.get(who, 0)
-            if chain not in (0, self.setting.chain) or nonce > NONCE_MAX or nonce != known or self._is_contract(who):
+        for signer, chain, delegate, nonce in order.lent:
+            authority = address(signer)
+            current_nonce = self.nonces.get(authority, 0)
+            if (
+                chain not in (0, self.setting.chain)
+                or nonce > NONCE_MAX
+                or nonce != current_nonce
+                or self._is_contract(authority)
+            ):
                 continue
-            refund += 12_500 if known or self.balances.get(who) else 0
-            self.nonces[who] = nonce + 1
-            self.codes[who] = DELEGATION + bytes.fromhex(whose) if int(whose, 16) else b""
+            refund += 12_500 if current_nonce or self.balances.get(authority) else 0
+            self.nonces[authority] = nonce + 1
+            self.codes[authority] = DELEGATION + bytes.fromhex(delegate) if int(delegate, 16) else b""
         return refund
 
     def _call(self, order: Order, fork: int) -> CallResult:
@@ -221,25 +238,31 @@ class EvmModel(BankModel):
         code = self.codes.get(to, b"")
         if code.startswith(DELEGATION):
             code = self.codes.get(code[3:], b"")
-        ended = self.run(code, to, gas, [slot for whose, *slots in order.access if whose == order.to for slot in slots])
-        if ended.succeeded:
+        result = self.run(
+            code, to, gas, [slot for owner, *slots in order.access if owner == order.to for slot in slots]
+        )
+        if result.succeeded:
             self.pay(order.sender, -order.value)
             self.pay(to, order.value)
-            self.storage |= {(to, slot): word for slot, word in ended.writes.items()}
-        return ended
+            self.storage |= {(to, slot): word for slot, word in result.writes.items()}
+        return result
 
     def run(self, code: bytes, whose: bytes, gas: int, warm: Collection[int] = ()) -> CallResult:
-        """Evaluate one of the programs, or code that is all zeros."""
+        """Evaluate code on the storage of the account `whose`. `warm` are its slots in the access list (EIP-2929).
+
+        Code that is none of the PROGRAMS succeeds if it is empty or all zeros (STOP), and fails otherwise.
+        """
         program = next((program for program in PROGRAMS if program.code == code), None)
         if program is None:
-            return CallResult(0) if any(code) else CallResult(gas, True)
+            return CallResult(0) if any(code) else CallResult(gas, succeeded=True)
         refund = 0
         for slot, word in program.writes:
-            gas -= 6
+            gas -= 6  # two PUSH1
             if gas <= 2_300:  # EIP-2200
                 return CallResult(0)
             before = self.storage.get((whose, slot), 0)
             gas -= 0 if slot in warm else 2_100
+            # SSTORE's cost for an unchanged value, a changed one, and a slot that was zero.
             gas -= 100 if word == before else 2_900 if before else 20_000
             if gas < 0:
                 return CallResult(0)
@@ -255,6 +278,7 @@ class EvmModel(BankModel):
         if data[:1] == b"\x61" and data[3:6] == b"\x60\x00\xf3":
             code = bytes(int.from_bytes(data[1:3]))
             words = (len(code) + 31) // 32
+            # Two pushes, the memory expansion, and 200 per byte of deployed code.
             gas -= 6 + 3 * words + words * words // 512 + 200 * len(code)
         elif data.startswith(_REVERT):
             return CallResult(max(0, gas - 6))
@@ -266,16 +290,17 @@ class EvmModel(BankModel):
         self.codes[created], self.nonces[created] = code, 1
         self.pay(order.sender, -order.value)
         self.pay(created, order.value)
-        return CallResult(gas, True)
+        return CallResult(gas, succeeded=True)
 
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return the expected records of accounts without code, and of storage slots."""
-        found = {key: record for key, record in super().records().items() if not self.codes.get(key)}
-        for account in {whose for whose, _ in self.storage}:
-            found.pop(account, None)
-        for (whose, slot), word in self.storage.items():
-            found[b"\xea" + whose + slot.to_bytes(32)] = rlp(word) if word else None
-        return found
+        records = {key: record for key, record in super().records().items() if not self.codes.get(key)}
+        for account in {owner for owner, _ in self.storage}:
+            records.pop(account, None)
+        for (owner, slot), word in self.storage.items():
+            # 0xea is the ledger's key prefix for storage slots.
+            records[b"\xea" + owner + slot.to_bytes(32)] = rlp(word) if word else None
+        return records
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
@@ -283,10 +308,11 @@ class EvmModel(BankModel):
         fee = random.choice((0, 1, 7, 8, 1_000, 10**9)) if newest >= LONDON else 0
         alloc = draw_alloc(random, fee)
         draw_entries(random, alloc)
+        # `run` knows only the storage costs from Berlin on. Slots that a program clears start at 1, for a refund.
         if newest >= BERLIN:
-            for where, program in CONTRACTS.items():
+            for contract, program in CONTRACTS.items():
                 words = {hex(slot): "0x1" for slot, word in program.writes if not word}
-                alloc["0x" + where.hex()] = {"code": "0x" + program.code.hex(), "storage": words}
+                alloc["0x" + contract.hex()] = {"code": "0x" + program.code.hex(), "storage": words}
         if alloc and random.chance(1, 16):  # a contract whose private key is known
             alloc[next(iter(alloc))] |= {"code": "0x00", "nonce": 1}
         fork: Any = list(FORKS)[newest]
@@ -301,7 +327,7 @@ class EvmModel(BankModel):
         gas_limit = draw_gas_limit(random) if random.chance(1, 2) else 30_000_000
         if random.chance(1, 4):
             rules["targetGasLimit"] = max(TRANSFER, near(random, gas_limit, gas_limit + gas_limit // 1024, TRANSFER))
-        # A mempool cannot know the fork of a later block.
+        # Test a mempool only if the fork never changes, since it cannot know the fork of a later block.
         pool = draw_limits(random) if isinstance(fork, str) else {}
         return Setting(random.choice((1, 2, 21057)), fee, gas_limit, rules, alloc, pool)
 
@@ -316,49 +342,55 @@ class EvmModel(BankModel):
         if to in (DIRECTORY, ROLL):
             order = replace(order, data=draw_data(random, order.signer, self.setting.chain, to).hex())
         gas = max(intrinsic(order, fork), floor_of(order, fork))
-        ended = self.run(self.codes.get(to, b""), to, 10**6)
+        # Measure what the code needs, so that the gas limit can be drawn right at that boundary.
+        dry_run = self.run(self.codes.get(to, b""), to, 10**6)
         if self.codes.get(to) and random.chance(3, 4):
-            gas += near(random, 10**6 - ended.gas if ended.gas else 50_000, 50_000)
+            gas += near(random, 10**6 - dry_run.gas if dry_run.gas else 50_000, 50_000)
         elif not to:
             size = int.from_bytes(order.payload[1:3]) if order.data.startswith("61") else 0
             words = (size + 31) // 32
             gas += near(random, 6 + 3 * words + words * words // 512 + 200 * size)
         order = replace(order, gas=near(random, GAS_MAX) if random.chance(1, 25) else gas)
         self.sent.append(order)
+        # Choose the value, and often move one field to a boundary of its validity.
         return to_the_border(random, order, self)
 
     def _draw_deed(self, random: Random, order: Order, fork: int) -> Order:
         """Turn up to half of the orders into calls, creations or delegations."""
-        deed = random.below(8)
-        if deed < 2:
+        kind = random.below(8)
+        if kind < 2:
             to = random.choice(list(CONTRACTS)).hex()
             access = ((to, *range(random.below(4))),) if order.envelope and random.chance(1, 2) else ()
             zeros = random.below(3_000) if random.chance(1, 3) else 0
             return replace(order, to=to, access=access, data="", zeros=zeros)
-        if deed == 2:
+        if kind == 2:
             size = near(random, 0, 1, 32, 33, CODE_MAX, CODE_MAX)
             data = random.choice(("", "00", "01", _REVERT.hex(), *[f"61{size:04x}6000f3"] * 4))
             zeros = near(random, INITCODE_MAX) - len(data) // 2 if random.chance(1, 20) else random.below(40)
             return replace(order, to="", data=data, zeros=max(0, zeros))
-        if deed == 3 and fork >= PRAGUE:
+        if kind == 3 and fork >= PRAGUE:
             grants = tuple(self._draw_grant(random) for _ in range(random.between(0 if random.chance(1, 8) else 1, 3)))
             return replace(order, envelope=SET_CODE, grants=grants)
         return order
 
     def _draw_grant(self, random: Random) -> tuple[int, int, str, int]:
+        """Draw an authorization: (signer's number, chain id, delegate's address, nonce)."""
         signer = random.below(ACCOUNTS)
         chain = random.choice((0, self.setting.chain, self.setting.chain, self.setting.chain + 1))
-        whose = random.choice((*CONTRACTS, bytes(20), address(signer)))
+        delegate = random.choice((*CONTRACTS, bytes(20), address(signer)))
         nonce = self.nonces.get(address(signer), 0)
-        return signer, chain, whose.hex(), min(NONCE_MAX + 1, near(random, nonce, nonce, nonce + 1))
+        return signer, chain, delegate.hex(), min(NONCE_MAX + 1, near(random, nonce, nonce, nonce + 1))
 
 
 def timetable(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
-    """Return (fork, first number, first time) for each fork that blocks can have."""
+    """Return (fork, first number, first time) for each fork that blocks can have.
+
+    `begins` maps geth's keys to a block number or a time. Forks that are already superseded at genesis are left out.
+    """
     keys = list(FORKS.values())
-    all_of_them = [(keys.index(key), at * ("Block" in key), at * ("Time" in key)) for key, at in begins.items()]
-    first = max(fork for fork, number, time in all_of_them if not number and not time)
-    return [begin for begin in all_of_them if begin[0] >= first]
+    activations = [(keys.index(key), at * ("Block" in key), at * ("Time" in key)) for key, at in begins.items()]
+    first = max(fork for fork, number, time in activations if not number and not time)
+    return [begin for begin in activations if begin[0] >= first]
 
 
 def kinds_of(fork: int) -> tuple[int, ...]:

@@ -1,4 +1,9 @@
-"""Misbehaving clients of `poll`: double votes, votes of non-voters and repeated reveals."""
+"""Misbehaving clients of the election ledger `poll`: double votes, votes of non-voters and repeated reveals.
+
+Simulations run the functions in ATTACKS, each of which returns its submissions as `Attempt(delay in ns, node index,
+transaction)`. After STEP_NS, a healthy network has executed the earlier ones. `lawful=False` marks a transaction that
+no block may contain. In a *sealed* election, a voter commits to a hash of its choice, and reveals that after the close.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -11,11 +16,11 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
-# An election of the honest clients, in which all accounts of genesis have a vote.
+# The name of an election with public votes, which honest clients use too. All accounts of genesis may vote in it.
 OPEN = b"sample-0"
 # Closing heights of the sealed elections, spread so that some close during an attack at any block rate.
 CLOSES = (3, 8, 20)
-# Number of retries of an attack.
+# How often an attack sends its reveals, STEP_NS apart, since it cannot know when the election closes.
 STEPS = 4
 
 
@@ -25,7 +30,7 @@ def sealed(closes: int) -> str:
 
 
 def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` with the sealed elections added."""
+    """Return the ledger's genesis parameters with the sealed elections added. Their reveal phases never end."""
     elections = list(parameters.get("elections", ()))
     for closes in CLOSES:
         common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}
@@ -34,7 +39,7 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def asks(accounts: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
-    """Sign an action with the accounts's account, or with `key`."""
+    """Sign an action with `accounts.key`, or with `key` if it is given."""
     return sign_action(key or accounts.key, chain_id=accounts.chain_id, nonce=nonce, action=action)
 
 
@@ -50,15 +55,15 @@ def two_votes(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend a counted vote to two nodes."""
     raw = asks(accounts, 0, Vote(OPEN, random.below(len(CHOICES))))
-    return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
+    return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
 def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit, then reveal repeatedly, both the committed choice and another."""
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
     name, salt = sealed(closes).encode(), random.bytes(SALT_BYTES)
-    hidden = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
-    attempts = [Attempt(0, 0, asks(accounts, 0, Commit(name, hidden)))]
+    digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
+    attempts = [Attempt(0, 0, asks(accounts, 0, Commit(name, digest)))]
     for step in range(1, STEPS + 1):
         attempts += [Attempt(step * STEP_NS, 0, asks(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)]
         other = Reveal(name, (choice + 1) % len(CHOICES), salt)
@@ -72,8 +77,8 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
     attempts = []
     for nonce, choice in enumerate(choices):
-        hidden = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
-        attempts.append(Attempt(0, 0, asks(accounts, nonce, Commit(name, hidden))))
+        digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
+        attempts.append(Attempt(0, 0, asks(accounts, nonce, Commit(name, digest))))
     for step in range(1, STEPS + 1):
         for nonce, choice in enumerate(choices):
             attempts.append(Attempt(step * STEP_NS, nonce, asks(accounts, 1 + nonce, Reveal(name, choice, salt))))
@@ -83,21 +88,21 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
 def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
     name = sealed(random.choice(CLOSES)).encode()
-    wrong: tuple[Action, ...] = (
+    ballots: tuple[Action, ...] = (
         Vote(name, 0),
         Vote(OPEN, len(CHOICES) + random.below(1_000)),
         Vote(b"nobody-opened-this", 0),
         Commit(OPEN, random.bytes(32)),
     )
-    return [Attempt(0, place, asks(accounts, 0, action)) for place, action in enumerate(wrong)]
+    return [Attempt(0, node, asks(accounts, 0, action)) for node, action in enumerate(ballots)]
 
 
 def ineligible(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a vote from an unenrolled account, and one signed for another chain."""
     key = AccountKey.from_entropy(random.bytes(64))
-    far = accounts.chain_id + 1 + random.below(1_000)
-    abroad = sign_action(accounts.key, chain_id=far, nonce=0, action=Vote(OPEN, 0))
-    return [Attempt(0, 0, asks(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, abroad, lawful=False)]
+    other_chain_id = accounts.chain_id + 1 + random.below(1_000)
+    foreign_vote = sign_action(accounts.key, chain_id=other_chain_id, nonce=0, action=Vote(OPEN, 0))
+    return [Attempt(0, 0, asks(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, foreign_vote, lawful=False)]
 
 
 ATTACKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, ineligible)

@@ -1,6 +1,10 @@
-"""Planted bugs of `poll`: votes counted twice, and votes of unenrolled accounts.
+"""Planted bugs of the election ledger `poll`: votes counted twice, and votes of unenrolled accounts.
 
-All replicas count the same wrong votes, so only an independent recount detects them.
+They test the simulator's checkers. A *mutant* is the real code with each `Swap(owner, attribute, replacement)` applied,
+and `invariants` names the checkers that should notice. All replicas count the same wrong votes, under any protocol
+(ON_ANY_CHAIN). So only an independent recount detects them: the checker "one-vote", or the reference model (RULES).
+
+A `Ballot` is one voter's stored record in the election `name`: whether it has voted, committed or revealed.
 """
 
 from collections.abc import Callable
@@ -14,6 +18,7 @@ from raclette.ledgers.poll.actions import Action, Reveal
 from raclette.ledgers.poll.poll import Poll
 from raclette.ledgers.poll.records import Ballot, read_ballot, write_ballot
 
+# The original functions, saved before a swap replaces them.
 _find_obstacle = execution.find_obstacle
 _perform = execution.perform
 _execute = Poll.execute
@@ -28,7 +33,7 @@ def _perform_keeping_commitment(action: Action, sender: bytes, state: StateWrite
 
 
 class _Stale:
-    """Ballots as they were before the block."""
+    """A cache of ballots that ignores writes while a block executes, so that a second vote does not see the first."""
 
     def __init__(self) -> None:
         self.seen: dict[tuple[bytes, bytes], Ballot | None] = {}
@@ -42,6 +47,7 @@ class _Stale:
         return self.seen[name, voter]
 
     def during(self, action: Callable[[], Execution]) -> Execution:
+        """Run `action`, the execution of one block, with the cache emptied and turned on."""
         self.seen.clear()
         self.running = True
         try:
@@ -64,9 +70,9 @@ def _execute_remembering(self: Poll, *arguments: Any, **keywords: Any) -> Execut
 def _obstacle_for_the_enrolled(
     action: Action, sender: bytes, state: StateReader, height: int, chain_id: int
 ) -> tuple[str, str] | None:
-    """Skip the enrolment check."""
-    found = _find_obstacle(action, sender, state, height, chain_id)
-    return None if found is not None and found[0] == "not-enrolled" else found
+    """Return (reason code, message) if the action fails, but not if the reason is that its sender is not enrolled."""
+    obstacle = _find_obstacle(action, sender, state, height, chain_id)
+    return None if obstacle is not None and obstacle[0] == "not-enrolled" else obstacle
 
 
 MUTANTS: tuple[Mutant, ...] = (

@@ -1,4 +1,20 @@
-"""Independent reference model of `poll`. Source: ledgers.md, the rules in `poll.poll` and `poll.limits`."""
+"""Independent reference model of the election ledger `poll`, with a generator of random input for it.
+
+Randomised tests compare the ledger with this model (`lab.hunt.ledgers.model`). `read` predicts decoding, `admit` the
+mempool's check and `perform` execution; each returns None for a refusal. `answers` predicts queries. The `draw_*`
+methods make the input: a *setting* (genesis) and *orders* (unencoded transactions). `near` draws one of its arguments,
+sometimes off by one, and `some` a subset. Test accounts are numbered; `address` and `text_of` give their addresses.
+
+An order to the address ROLL changes the validator registry. One to POLL has an `action`, with bytes as 0x-hex text:
+
+- (OPEN or OPEN_TIMED, election's name, question, choices, opens, closes, reveals, voters)
+- (ENROL, name, voters)
+- (VOTE, name, choice's index)
+- (COMMIT, name, commitment)
+- (REVEAL, name, choice's index, salt)
+
+Source: docs/concepts/ledgers.md, and the rules in `poll.poll` and `poll.limits`.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -34,11 +50,12 @@ POLL = bytes(16) + b"poll"
 GAS_ELECTION, GAS_VOTER, GAS_BALLOT = 60_000, 20_000, 5_000
 QUESTION_MAX, CHOICE_MAX, CHOICES_MAX, VOTERS_MAX = 256, 64, 32, 500
 NEVER = 2**63 - 1
-IDLE_MAX = 3_600
+IDLE_MAX = 3_600  # the largest valid `idleSeconds`
 # The last second of the year 9999.
 TIME_MAX = 253_402_300_799
 OPEN, ENROL, VOTE, COMMIT, REVEAL, OPEN_TIMED = range(1, 7)
 OPENINGS = (OPEN, OPEN_TIMED)
+# The length of each kind's action tuple.
 _FIELDS = {OPEN: 8, OPEN_TIMED: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
 SALT = "0x" + "5a" * 32
 # Obstacle of a sender that is not authorised at any height.
@@ -53,7 +70,12 @@ _YOUNG = "\U0001fae9"
 
 @dataclass
 class Vote:
-    """State of an election. `ballots` holds each voter's standing and choice or commitment."""
+    """The state of a whole election.
+
+    Voting lasts from `opens` to `closes`, and revealing until `reveals`, which is 0 if votes are public. These are
+    heights, or seconds if it `is_timed`. `ballots` maps each voter to (status, value): ("enrolled", None),
+    ("committed", commitment), or ("cast" or "revealed", choice's index).
+    """
 
     name: str
     question: str
@@ -79,7 +101,7 @@ class Vote:
         texts = [(self.question, QUESTION_MAX), *((choice, CHOICE_MAX) for choice in self.choices)]
         return (
             is_name(self.name.encode())
-            and all(_is_line(text, most, every_script) for text, most in texts)
+            and all(_is_line(text, bytes_max, every_script) for text, bytes_max in texts)
             and 2 <= len(self.choices) <= CHOICES_MAX
             and len(set(self.choices)) == len(self.choices)
             and 0 <= self.opens < self.closes <= NEVER
@@ -90,20 +112,20 @@ class Vote:
     @property
     def counts(self) -> dict[str, int]:
         """Votes that count."""
-        cast = [what for standing, what in self.ballots.values() if standing in ("cast", "revealed")]
-        return {choice: cast.count(place) for place, choice in enumerate(self.choices)}
+        cast = [value for status, value in self.ballots.values() if status in ("cast", "revealed")]
+        return {choice: cast.count(index) for index, choice in enumerate(self.choices)}
 
 
-def _is_line(text: str, most: int, every_script: bool) -> bool:
-    """Return whether `text` is one line of at most `most` bytes."""
-    steers = any(ord(sign) < 32 or 0x2028 <= ord(sign) <= 0x202E for sign in text)
-    return 1 <= len(text.encode()) <= most and not steers and (every_script or _JOINER not in text)
+def _is_line(text: str, bytes_max: int, every_script: bool) -> bool:
+    """Return whether `text` is one non-empty line of at most `bytes_max` bytes. A joiner needs `every_script`."""
+    has_controls = any(ord(char) < 32 or 0x2028 <= ord(char) <= 0x202E for char in text)
+    return 1 <= len(text.encode()) <= bytes_max and not has_controls and (every_script or _JOINER not in text)
 
 
 def hidden(chain: int, name: str, voter: bytes, choice: int) -> str:
     """Return a voter's commitment, with the model's fixed salt."""
-    said = b"raclette/poll" + chain.to_bytes(8) + keccak256(name.encode()) + voter + choice.to_bytes(4)
-    return "0x" + keccak256(said + bytes.fromhex(SALT[2:])).hex()
+    preimage = b"raclette/poll" + chain.to_bytes(8) + keccak256(name.encode()) + voter + choice.to_bytes(4)
+    return "0x" + keccak256(preimage + bytes.fromhex(SALT[2:])).hex()
 
 
 class PollModel(Accounts):
@@ -112,22 +134,23 @@ class PollModel(Accounts):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = setting.parameters
-        self.keeps_failed = bool(rules.get("keepFailed"))
+        self.keeps_failed = bool(rules.get("keepFailed"))  # blocks include failed actions, which use their nonces
         self.every_script = bool(rules.get("everyScript"))
-        self.has_times = rules.get("rules", 1) >= 3
-        self.time = 0
-        funded = [address(place) for place in range(ACCOUNTS) if text_of(place) in setting.alloc]
-        named = {text_of(place): address(place) for place in range(ACCOUNTS)}
-        self.organisers = [named[text] for text in rules["organisers"]] if "organisers" in rules else funded
+        self.has_times = rules.get("rules", 1) >= 3  # this version of the rules allows timed elections
+        self.time = 0  # the chain's time: the greatest block timestamp so far
+        funded = [address(index) for index in range(ACCOUNTS) if text_of(index) in setting.alloc]
+        addresses = {text_of(index): address(index) for index in range(ACCOUNTS)}
+        self.organisers = [addresses[text] for text in rules["organisers"]] if "organisers" in rules else funded
         self.elections: dict[str, Vote] = {}
-        names = [given["id"] for given in rules.get("elections", ())]
-        for given in rules.get("elections", ()):
-            times = given.get("opens", 0), given.get("closes", NEVER), given.get("reveals", 0)
-            organiser = named[given["organiser"]] if "organiser" in given else b""
-            election = Vote(given["id"], given["question"], tuple(given["choices"]), *times, organiser)
-            voters = funded if given["voters"] == "alloc" else [named[text] for text in given["voters"]]
+        names = [entry["id"] for entry in rules.get("elections", ())]
+        for entry in rules.get("elections", ()):
+            times = entry.get("opens", 0), entry.get("closes", NEVER), entry.get("reveals", 0)
+            organiser = addresses[entry["organiser"]] if "organiser" in entry else b""
+            election = Vote(entry["id"], entry["question"], tuple(entry["choices"]), *times, organiser)
+            voters = funded if entry["voters"] == "alloc" else [addresses[text] for text in entry["voters"]]
             election.ballots = dict.fromkeys(voters, ("enrolled", None))
             self.elections[election.name] = election
+            # `refuses` means that the ledger must reject this genesis.
             self.refuses |= not election.is_sound(every_script=self.every_script)
         self.refuses |= len(set(names)) < len(names) or setting.base_fee > 0
         self.refuses |= rules.get("idleSeconds", 0) > IDLE_MAX
@@ -148,7 +171,7 @@ class PollModel(Accounts):
             gas += GAS_VOTER * len(order.action[-1]) if kind in (*OPENINGS, ENROL) else GAS_BALLOT
         else:
             return None
-        return Reading(order.sender, order.nonce, 0, gas) if gas <= order.gas <= self.gas_limit else None
+        return Reading(order.sender, order.nonce, fee=0, gas=gas) if gas <= order.gas <= self.gas_limit else None
 
     def _is_action(self, action: tuple[Any, ...]) -> bool:
         if not action or len(action) != _FIELDS.get(action[0]):
@@ -160,14 +183,19 @@ class PollModel(Accounts):
                 return False
         if kind in OPENINGS:
             question, choices, opens, closes, reveals, _ = rest
-            election = Vote(name, question, choices, opens, closes, reveals, b"", kind == OPEN_TIMED)
+            election = Vote(name, question, choices, opens, closes, reveals, organiser=b"", is_timed=kind == OPEN_TIMED)
             return (kind == OPEN or self.has_times) and election.is_sound(every_script=self.every_script)
+        # A commitment or salt has 32 bytes, which are 66 characters as 0x-hex.
         if kind == COMMIT:
             return len(rest[0]) == 66
         return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
 
     def _obstacle(self, order: Order) -> str | None:
-        """Return why the order fails in the current block, or None."""
+        """Return why the order fails in the current block, or None.
+
+        The reason is "stranger" if the sender lacks the right to such an order, and "stranger here" if the election is
+        unknown or the sender is not enrolled in it. "late" stands for every other failure.
+        """
         sender, height = order.sender, self.block.number
         if bytes.fromhex(order.to) == ROLL:
             return None if self.balances.get(sender) else _STRANGER
@@ -176,6 +204,7 @@ class PollModel(Accounts):
         if kind in OPENINGS:
             if sender not in self.organisers:
                 return _STRANGER
+            # The name is taken, or the closing height (`rest[3]`) has been reached.
             return "late" if election is not None or (kind == OPEN and rest[3] <= height) else None
         if election is None:
             return _STRANGER + " here"
@@ -192,30 +221,34 @@ class PollModel(Accounts):
         return election.phase(self.block.number, self.time) in ("revealing", "closed")
 
     def _counts(self, order: Order, election: Vote) -> bool:
+        """Return whether an enrolled voter's vote, commitment or reveal is valid now."""
         kind, name, *rest = order.action
-        standing, held = election.ballots[order.sender]
+        status, commitment = election.ballots[order.sender]
         phase = election.phase(self.block.number, self.time)
         if kind == REVEAL:
-            fits = standing == "committed" and rest[0] < len(election.choices) and rest[1] == SALT
-            return fits and held == hidden(self.setting.chain, name, order.sender, rest[0]) and phase == "revealing"
-        right = kind == (COMMIT if election.reveals else VOTE)
+            fits = status == "committed" and rest[0] < len(election.choices) and rest[1] == SALT
+            return (
+                fits and commitment == hidden(self.setting.chain, name, order.sender, rest[0]) and phase == "revealing"
+            )
+        is_right_kind = kind == (COMMIT if election.reveals else VOTE)
         return (
-            right
-            and standing == "enrolled"
+            is_right_kind
+            and status == "enrolled"
             and phase == "voting"
             and (kind == COMMIT or rest[0] < len(election.choices))
         )
 
     def admit(self, sent: Sent) -> Standing | None:
-        order, following = sent.order, self.nonces[sent.order.sender]
-        if order.nonce < following:
+        order, next_nonce = sent.order, self.nonces[sent.order.sender]
+        if order.nonce < next_nonce:
             return None
         obstacle, organises = self._obstacle(order), order.sender in self.organisers
         # An organiser may submit a vote before its own election is opened by an earlier nonce.
-        if obstacle is None or (organises and order.nonce > following and obstacle == _STRANGER + " here"):
-            return Standing(following, 0, 0)
-        told = self.keeps_failed and (organises or not obstacle.startswith(_STRANGER))
-        return Standing(following, 0, 0, futile=True) if told else None
+        if obstacle is None or (organises and order.nonce > next_nonce and obstacle == _STRANGER + " here"):
+            return Standing(next_nonce, funds=0, cost=0)
+        # Where blocks include failed actions, one of an organiser or enrolled voter is admitted, marked as `futile`.
+        is_admitted = self.keeps_failed and (organises or not obstacle.startswith(_STRANGER))
+        return Standing(next_nonce, funds=0, cost=0, futile=True) if is_admitted else None
 
     def take(self, sent: Sent) -> Done | str:
         """Try to include a candidate. Admission, which comes before, knows only the parent's time."""
@@ -232,16 +265,17 @@ class PollModel(Accounts):
             return None
         self.nonces[order.sender] += 1
         if obstacle is not None:
-            return Done(False, sent.reading.gas)
+            return Done(succeeded=False, gas=sent.reading.gas)
         if bytes.fromhex(order.to) == ROLL:
-            entered = node_entered(order.payload, order.sender, self.setting.chain)
-            return Done(self.registers.enroll(order.sender, entered), sent.reading.gas)
+            node_id = node_entered(order.payload, order.sender, self.setting.chain)
+            return Done(self.registers.enroll(order.sender, node_id), sent.reading.gas)
         kind, name, *rest = order.action
         if kind == OPEN:
             question, choices, opens, closes, reveals, _ = rest
             self.elections[name] = Vote(name, question, choices, opens, closes, reveals, order.sender)
         if kind == OPEN_TIMED:
             question, choices, opens, closes, reveals, _ = rest
+            # Voting begins at once. If the chain's time is already past `opens`, both deadlines move by that delay.
             start = max(opens, self.time)
             closes, reveals = (min(start + end - opens, NEVER) if end else 0 for end in (closes, reveals))
             self.elections[name] = Vote(name, question, choices, 0, closes, reveals, order.sender, is_timed=True)
@@ -249,9 +283,9 @@ class PollModel(Accounts):
             voters = {bytes.fromhex(voter[2:]): ("enrolled", None) for voter in rest[-1]}
             self.elections[name].ballots |= voters
         else:
-            standing = {VOTE: "cast", COMMIT: "committed", REVEAL: "revealed"}[kind]
-            self.elections[name].ballots[order.sender] = standing, rest[0]
-        return Done(True, sent.reading.gas)
+            status = {VOTE: "cast", COMMIT: "committed", REVEAL: "revealed"}[kind]
+            self.elections[name].ballots[order.sender] = status, rest[0]
+        return Done(succeeded=True, gas=sent.reading.gas)
 
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
@@ -262,8 +296,8 @@ class PollModel(Accounts):
 
     def _answers_of(self, election: Vote) -> Iterator[Answer]:
         height, name = self.block.number, election.name
-        head: dict[str, Any] = {"id": name, "question": election.question, "choices": list(election.choices)}
-        head |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1, self.time)}
+        common: dict[str, Any] = {"id": name, "question": election.question, "choices": list(election.choices)}
+        common |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1, self.time)}
         times = {
             "opens": election.opens,
             "closes": None if election.closes == NEVER else election.closes,
@@ -273,24 +307,25 @@ class PollModel(Accounts):
         }
         if election.is_timed:
             times |= {"time": self.time, "closes_at": times["closes"], "reveals_at": times["reveals"]}
+            # For a timed election, these two keys hold heights that are estimated at one block per second.
             for key, end in (("closes", election.closes), ("reveals", election.reveals)):
                 times[key] = times[key] and height + 1 + max(end, self.time) - self.time
-        yield Answer("election", (name,), head | times)
-        counts, is_final = election.counts, head["phase"] == "closed"
-        cast = sum(standing != "enrolled" for standing, _ in election.ballots.values())
+        yield Answer("election", (name,), common | times)
+        counts, is_final = election.counts, common["phase"] == "closed"
+        cast = sum(status != "enrolled" for status, _ in election.ballots.values())
         best = max(counts.values())
         tally = {"counts": counts, "enrolled": len(election.ballots), "cast": cast}
         tally |= {"unrevealed": cast - sum(counts.values()), "final": is_final}
         winners = [choice for choice, count in counts.items() if count == best and best and is_final]
-        yield Answer("tally", (name,), head | tally | {"winners": winners})
-        for place in range(ACCOUNTS):
-            standing, held = election.ballots.get(address(place), ("", 0))
-            told = {"standing": standing, "choice": None, "commitment": None}
-            if standing in ("cast", "revealed"):
-                told["choice"] = election.choices[held]
-            elif standing == "committed":
-                told["commitment"] = held
-            yield Answer("ballot", (name, address(place)), told if standing else None)
+        yield Answer("tally", (name,), common | tally | {"winners": winners})
+        for index in range(ACCOUNTS):
+            status, value = election.ballots.get(address(index), ("", 0))
+            ballot = {"standing": status, "choice": None, "commitment": None}
+            if status in ("cast", "revealed"):
+                ballot["choice"] = election.choices[value]
+            elif status == "committed":
+                ballot["commitment"] = value
+            yield Answer("ballot", (name, address(index)), ballot if status else None)
 
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return the expected state records, including the height."""
@@ -299,10 +334,10 @@ class PollModel(Accounts):
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
         alloc: dict[str, Any] = {}
-        for place in range(random.between(0, ACCOUNTS)):
-            alloc[text_of(place)] = {"balance": str(near(random, 0, 1, 10**18, SUPPLY_MAX if place == 0 else 3))}
+        for index in range(random.between(0, ACCOUNTS)):
+            alloc[text_of(index)] = {"balance": str(near(random, 0, 1, 10**18, SUPPLY_MAX if index == 0 else 3))}
         draw_entries(random, alloc)
-        accounts = [text_of(place) for place in range(ACCOUNTS)]
+        accounts = [text_of(index) for index in range(ACCOUNTS)]
         rules: dict[str, Any] = {"elections": [_draw_genesis(random, name, accounts) for name in some(random, "ab")]}
         for rule in some(random, ("keepFailed", "everyScript")):
             rules[rule] = random.chance(7, 8)
@@ -310,8 +345,9 @@ class PollModel(Accounts):
             rules["organisers"] = random.choice(([], some(random, accounts)))
         if random.chance(1, 3):
             rules["idleSeconds"] = near(random, 1, 1, 1, IDLE_MAX)
-        ballot = TRANSFER + GAS_BALLOT + 80  # and some bytes
-        gas_limit = near(random, ballot, 2 * ballot, 100_000) if random.chance(1, 3) else 30_000_000
+        ballot_gas = TRANSFER + GAS_BALLOT + 80  # 80 for a few bytes of data
+        gas_limit = near(random, ballot_gas, 2 * ballot_gas, 100_000) if random.chance(1, 3) else 30_000_000
+        # The first two fields are the chain id and the base fee, which is rarely 1 and thus invalid.
         return Setting(random.choice((1, 2, 21057)), int(random.chance(1, 40)), gas_limit, rules, alloc)
 
     def draw_order(self, random: Random) -> Order:
@@ -329,6 +365,8 @@ class PollModel(Accounts):
             gas += GAS_VOTER * len(action[-1]) if action[0] in (*OPENINGS, ENROL) else GAS_BALLOT
         order = replace(order, gas=gas_of_bytes(order) + gas)
         self.sent.append(order)
+        # `to_the_border` draws a value and often moves one field to a boundary. A value above 0 makes this order
+        # invalid, so it is usually removed again.
         changed = to_the_border(random, order, self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
@@ -338,33 +376,34 @@ class PollModel(Accounts):
         if self.sent and self.sent[-1].action and random.chance(1, 4):
             return self.sent[-1].signer, self.sent[-1].action  # the same again, with the next nonce
         if not self.elections or random.chance(1, 5):
-            able = [place for place in accounts if address(place) in self.organisers]
-            return _one_of(random, able), self._draw_opening(random)
+            eligible = [index for index in accounts if address(index) in self.organisers]
+            return _one_of(random, eligible), self._draw_opening(random)
         election = random.choice(list(self.elections.values()))
         if random.chance(1, 7):
-            able = [place for place in accounts if address(place) == election.organiser]
+            eligible = [index for index in accounts if address(index) == election.organiser]
             known = election.ballots if random.chance(3, 4) else ()
-            return _one_of(random, able), (ENROL, election.name, _draw_voters(random, known))
+            return _one_of(random, eligible), (ENROL, election.name, _draw_voters(random, known))
         is_late = self._is_late(election)
         wanted = "committed" if election.reveals and is_late else "enrolled"
-        able = [place for place in accounts if election.ballots.get(address(place), ("", 0))[0] == wanted]
-        signer = _one_of(random, able)
+        eligible = [index for index in accounts if election.ballots.get(address(index), ("", 0))[0] == wanted]
+        signer = _one_of(random, eligible)
         kind = random.choice((VOTE, COMMIT, REVEAL))
         if random.chance(9, 10):
             kind = VOTE if not election.reveals else REVEAL if is_late else COMMIT
         return signer, self._draw_ballot(random, election, kind, signer)
 
     def _draw_ballot(self, random: Random, election: Vote, kind: int, signer: int) -> tuple[Any, ...]:
+        # Sometimes the range includes the first invalid index.
         choice = random.below(len(election.choices) + random.chance(1, 6))
         name = election.name if random.chance(15, 16) else random.choice(NAMES)
         if kind == VOTE:
             return VOTE, name, choice
         if kind == COMMIT:
             return COMMIT, name, hidden(self.setting.chain, name, address(signer), choice)
-        _, held = election.ballots.get(address(signer), ("", None))
-        for place in range(len(election.choices)):
-            if held == hidden(self.setting.chain, name, address(signer), place) and random.chance(5, 6):
-                choice = place
+        _, commitment = election.ballots.get(address(signer), ("", None))
+        for index in range(len(election.choices)):
+            if commitment == hidden(self.setting.chain, name, address(signer), index) and random.chance(5, 6):
+                choice = index
         return REVEAL, name, choice, SALT if random.chance(9, 10) else "0x" + "5b" * 32
 
     def _draw_opening(self, random: Random) -> tuple[Any, ...]:
@@ -373,14 +412,15 @@ class PollModel(Accounts):
         if random.chance(1, 6):
             question = random.choice((*_TEXTS, _YOUNG if self.every_script else "é"))
         if random.chance(1, 4):
+            # Too few, duplicates, a choice at and above CHOICE_MAX bytes, and a list at and above CHOICES_MAX.
             choices = random.choice(
                 (
                     ("x",),
                     ("x", "x"),
                     ("é" * 32, "x"),
                     ("é" * 32 + "x", "x"),
-                    tuple(str(place).translate({48 + digit: 97 + digit for digit in range(10)}) for place in range(32)),
-                    tuple("x" * place for place in range(1, 34)),
+                    tuple(str(index).translate({48 + digit: 97 + digit for digit in range(10)}) for index in range(32)),
+                    tuple("x" * index for index in range(1, 34)),
                 )
             )
         if random.chance(1, 10):
@@ -392,33 +432,34 @@ class PollModel(Accounts):
         return OPEN_TIMED if is_timed else OPEN, name, question, choices, opens, closes, reveals, _draw_voters(random)
 
 
-def _one_of(random: Random, able: Sequence[int]) -> int:
-    """Draw an account, usually from `able`."""
-    return random.choice(able) if able and random.chance(7, 8) else random.below(ACCOUNTS)
+def _one_of(random: Random, eligible: Sequence[int]) -> int:
+    """Draw an account, usually from `eligible`."""
+    return random.choice(eligible) if eligible and random.chance(7, 8) else random.below(ACCOUNTS)
 
 
 def _draw_voters(random: Random, known: Collection[bytes] = ()) -> tuple[str, ...]:
-    voters = ["0x" + address(place).hex() for place in some(random, range(ACCOUNTS)) if address(place) not in known]
+    """Draw voters that are not `known`; rarely about VOTERS_MAX of them, or with a duplicate."""
+    voters = ["0x" + address(index).hex() for index in some(random, range(ACCOUNTS)) if address(index) not in known]
     if random.chance(1, 20):
-        voters = ["0x" + place.to_bytes(20).hex() for place in range(near(random, VOTERS_MAX))]
+        voters = ["0x" + index.to_bytes(20).hex() for index in range(near(random, VOTERS_MAX))]
     return tuple([*voters, voters[0]] if voters and random.chance(1, 12) else voters)
 
 
 def _draw_genesis(random: Random, name: str, accounts: list[str]) -> dict[str, Any]:
     """Draw a genesis election."""
-    given: dict[str, Any] = {"id": name, "question": "Who?", "choices": ["x", "y", "z"][: random.between(2, 3)]}
-    given["voters"] = "alloc" if random.chance(1, 3) else some(random, accounts)
+    election: dict[str, Any] = {"id": name, "question": "Who?", "choices": ["x", "y", "z"][: random.between(2, 3)]}
+    election["voters"] = "alloc" if random.chance(1, 3) else some(random, accounts)
     if random.chance(1, 2):
-        given["opens"] = random.below(3)
+        election["opens"] = random.below(3)
     if random.chance(2, 3):
-        given["closes"] = given.get("opens", 0) + random.between(1, 3)
+        election["closes"] = election.get("opens", 0) + random.between(1, 3)
         if random.chance(2, 3):
-            given["reveals"] = given["closes"] + random.between(1, 3)
+            election["reveals"] = election["closes"] + random.between(1, 3)
     if random.chance(1, 3):
-        given["organiser"] = random.choice(accounts)
+        election["organiser"] = random.choice(accounts)
     if random.chance(1, 40):
-        given["question"] = random.choice(_TEXTS)
-    return given
+        election["question"] = random.choice(_TEXTS)
+    return election
 
 
 MODEL = PollModel
