@@ -1,4 +1,9 @@
-"""Offline HTML reports of runs and sweeps, with each figure's picture and data."""
+"""Offline HTML reports of runs and sweeps, with each figure's picture and data.
+
+A *run* is one simulation of a scenario with one seed, and a *sweep* repeats runs over a range of settings. Each run
+gives a *report* (its totals, `SimReport.to_json()`) and a *record* (its blocks and events, `sim.record.RunRecord`). A
+*liar* is a Byzantine node, and its *lie* names its behaviour. A *race* simulates mining without nodes or a network.
+"""
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any

@@ -1,4 +1,9 @@
-"""Figures of the block tree, chain growth, latency and finality."""
+"""Figures of the block tree, chain growth, latency and finality.
+
+They are drawn from a run's `RunRecord`, whose times are in ns. A block is referred to by its index in `record.blocks`
+(0 is genesis), and is `born` when it is proposed. `record.orders` are the clients' transactions, a *liar* is a
+Byzantine node, and a wait is *censored* if it had not ended when the run did.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -12,16 +17,16 @@ from raclette.sim.record import NEVER, RunRecord
 
 # More blocks are unreadable in one picture.
 TREE_BLOCKS_MAX = 120
-# Dots of a figure; of more transactions the slowest of each moment are shown.
+# With more transactions than this, the run is cut into this many time slots, and only the slowest of each is drawn.
 DOTS_MAX = 600
-# Waits that differ by less than this share are not drawn.
+# A figure of waits is omitted if the shortest and the longest differ by at most this fraction of the longest.
 _ALIKE = 0.3
 
 
 def block_tree(record: RunRecord) -> Figure | None:
     """Draw the main chain in the first row and stale blocks below it; return None without stale blocks."""
-    lost = len(record.stale())
-    if not lost:
+    stale_count = len(record.stale())
+    if not stale_count:
         return None
     chosen = _window(record)
     lanes = _lanes(record, chosen)
@@ -34,15 +39,15 @@ def block_tree(record: RunRecord) -> Figure | None:
         groups.append(f"{state}, by a liar" if str(block.miner) in record.liars and number else state)
         notes.append(f"block {block.height} by node {block.miner}, {block.transactions} transactions")
     made = len(record.blocks) - 1
-    caption = f"Each square is a block. The first row is the main chain; {lost:,} of {made:,} blocks are stale."
+    caption = f"Each square is a block. The first row is the main chain; {stale_count:,} of {made:,} blocks are stale."
     if len(chosen) < len(record.blocks):
         caption += f" Shown are the {len(chosen)} blocks with the most forks."
     graph = Graph(
         "blocks", [record.blocks[b].height for b in chosen], [-lanes[b] for b in chosen], edges, groups, notes
     )
-    across = Axis("height", limits=(min(graph.x) - 0.6, max(graph.x) + 0.6), whole=True)
-    rows = Axis("", limits=(-max(lanes.values()) - 0.6, 0.6), ticks=False)
-    return Figure("block-tree", "Main chain and stale blocks", across, rows, [graph], caption, wide=True)
+    x_axis = Axis("height", limits=(min(graph.x) - 0.6, max(graph.x) + 0.6), whole=True)
+    y_axis = Axis("", limits=(-max(lanes.values()) - 0.6, 0.6), ticks=False)
+    return Figure("block-tree", "Main chain and stale blocks", x_axis, y_axis, [graph], caption, wide=True)
 
 
 def _window(record: RunRecord) -> list[int]:
@@ -50,20 +55,22 @@ def _window(record: RunRecord) -> list[int]:
     order = sorted(range(len(record.blocks)), key=lambda b: (record.blocks[b].born, b))
     if len(order) <= TREE_BLOCKS_MAX:
         return order
-    forks = [not record.blocks[b].canonical for b in order]
-    inside = sum(forks[:TREE_BLOCKS_MAX])
-    best, start = inside, 0
+    is_stale = [not record.blocks[b].canonical for b in order]
+    stale_in_window = sum(is_stale[:TREE_BLOCKS_MAX])
+    best, start = stale_in_window, 0
     for first in range(1, len(order) - TREE_BLOCKS_MAX + 1):
-        inside += forks[first + TREE_BLOCKS_MAX - 1] - forks[first - 1]
-        if inside > best:
-            best, start = inside, first
+        stale_in_window += is_stale[first + TREE_BLOCKS_MAX - 1] - is_stale[first - 1]
+        if stale_in_window > best:
+            best, start = stale_in_window, first
     return order[start : start + TREE_BLOCKS_MAX]
 
 
 def _lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
     """Assign rows: 0 for the main chain; a stale block continues its parent's row or takes the first free one."""
     lanes: dict[int, int] = {}
+    # By row: the height of its last block. A new branch reuses a row only after a gap of at least one height.
     busy_until: dict[int, int] = {}
+    # Blocks that already have a stale child. Further children need another row.
     continued: set[int] = set()
     for number in sorted(chosen, key=lambda b: (record.blocks[b].height, record.blocks[b].born, b)):
         block = record.blocks[number]
@@ -91,6 +98,7 @@ def growth(record: RunRecord) -> Figure | None:
     """Draw honest heads, finality and faults over time; return None without blocks."""
     if len(record.blocks) < 2:
         return None
+    # Samples of (time, lowest honest head, highest honest head, highest final height).
     curve = record.heights()
     times = [time / SECOND for time, *_ in curve]
     lowest, highest = [low for _, low, _, _ in curve], [high for _, _, high, _ in curve]
@@ -113,19 +121,19 @@ def height_axis(layers: Sequence[Layer]) -> Axis:
 
 def waits(record: RunRecord) -> Figure | None:
     """Draw each transaction's latency by submission time; return None if all are similar."""
-    found = [(each.submitted, each.executed - each.submitted) for each in record.orders if each.executed != NEVER]
-    if not found or _are_alike(sorted(wait for _, wait in found)):
+    samples = [(each.submitted, each.executed - each.submitted) for each in record.orders if each.executed != NEVER]
+    if not samples or _are_alike(sorted(wait for _, wait in samples)):
         return None
-    if len(found) > DOTS_MAX:
+    if len(samples) > DOTS_MAX:
         slowest: dict[int, tuple[int, int]] = {}
-        for sent, wait in found:
-            moment = sent * DOTS_MAX // max(1, record.end)
-            slowest[moment] = max(slowest.get(moment, (0, 0)), (wait, sent))
-        found = [(sent, wait) for wait, sent in slowest.values()]
-    unit, size = ("s", SECOND) if max(wait for _, wait in found) >= SECOND else ("ms", MILLISECOND)
-    dots = Points("transactions", [sent / SECOND for sent, _ in found], [wait / size for _, wait in found])
+        for sent, wait in samples:
+            slot = sent * DOTS_MAX // max(1, record.end)
+            slowest[slot] = max(slowest.get(slot, (0, 0)), (wait, sent))
+        samples = [(sent, wait) for wait, sent in slowest.values()]
+    unit, unit_ns = ("s", SECOND) if max(wait for _, wait in samples) >= SECOND else ("ms", MILLISECOND)
+    dots = Points("transactions", [sent / SECOND for sent, _ in samples], [wait / unit_ns for _, wait in samples])
     caption = "Each dot is a transaction: when it was sent, and how long it took until it was executed."
-    unfinished = sum(each.executed == NEVER != each.submitted for each in record.orders)
+    unfinished = sum(each.executed == NEVER != each.submitted for each in record.orders)  # submitted, never executed
     caption += f" {unfinished:,} were never executed and have no dot." if unfinished else ""
     caption += " Shaded: faults." if record.faults else ""
     title = "How long transactions waited"
@@ -139,13 +147,13 @@ def waiting(records: Sequence[RunRecord]) -> Figure | None:
     A curve stays below 100 % if some of its waits are censored.
     """
     measured = {"blocks final": measures.finalities, "transactions executed": measures.latencies}
-    found = {name: _joined([measure(record) for record in records]) for name, measure in measured.items()}
-    found = {name: each for name, each in found.items() if each.ended}
-    if all(_are_alike(each.ended) and not each.censored for each in found.values()):
+    by_name = {name: _joined([measure(record) for record in records]) for name, measure in measured.items()}
+    by_name = {name: each for name, each in by_name.items() if each.ended}
+    if all(_are_alike(each.ended) and not each.censored for each in by_name.values()):
         return None
     samples = {"blocks final": "times that a node made a block final", "transactions executed": "transactions executed"}
     layers, counts = [], []
-    for name, each in found.items():
+    for name, each in by_name.items():
         points = [(time, percent) for percent in range(100) if (time := each.percentile(percent)) is not None]
         layers.append(Line(name, [t / MILLISECOND for t, _ in points], [p + 1 for _, p in points], steps=True))
         unfinished = f" ({len(each.censored):,} unfinished)" if each.censored else ""

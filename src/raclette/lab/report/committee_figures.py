@@ -1,4 +1,9 @@
-"""Figures of a run's committees: stake against blocks led, and seats by day."""
+"""Figures of a run's committees: stake against blocks led, and seats by day.
+
+In the protocol `senate`, a lottery by stake picks the node that *makes* a block, and a committee member *leads* the
+vote on it. A *holder* is a node with stake. In `hybrid`, mining elects a committee for each *day*, which is the period
+of one committee and no length of time. *Seats* are voting weight.
+"""
 
 from raclette.lab.figures import Axis, Bars, Figure, Heatmap
 from raclette.lab.report.committees import committees_of, largest_holders
@@ -16,6 +21,7 @@ def stake_and_leaders(record: RunRecord) -> Figure | None:
     if not holders:
         return None
     blocks = sum(holder["made"] for holder in holders.values())
+    # The stake is already a fraction of 1; the other two are counts of blocks.
     layers = [
         Bars(name, list(holders), [100 * holder[key] / whole for holder in holders.values()])
         for name, key, whole in (("stake", "stake", 1), ("blocks made", "made", blocks), ("blocks led", "led", blocks))
@@ -32,6 +38,7 @@ def seats_by_day(record: RunRecord) -> Figure | None:
     days = record.days[-DAYS_MAX:]
     if len(days) < 2 or record.nodes > NODES_MAX:
         return None
+    # None leaves the cell of a node without seats empty.
     seats = [[day.seats[node] or None for day in days] for node in range(record.nodes)]
     cells = Heatmap("seats", [str(day.day) for day in days], [str(node) for node in range(record.nodes)], seats)
     caption = "Each column is a committee. Genesis names that of day 1, and mining elects the others."

@@ -1,4 +1,9 @@
-"""Tables of a run's committees: stake against blocks led, and elections with their handovers."""
+"""Tables of a run's committees: stake against blocks led, and elections with their handovers.
+
+In the protocol `senate`, stake draws the committees: a *holder* is a node with stake, a *director* makes a block, and a
+*senator* leads the vote on it. In `hybrid`, mining elects one committee for each *day*, the period in which that
+committee orders the blocks of transactions. *Seats* are voting weight.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -27,24 +32,25 @@ class Table(NamedTuple):
 def committees_of(record: RunRecord) -> dict[str, Any]:
     """Return `holders` (with mean shares from 0 to 1) or `committees` for JSON; nothing if the run had neither."""
     if blocks := sum(holder.made for holder in record.holders):
+        # A holder's `stake` and `seats` are its shares summed over all blocks, in fixed point with `PARTS` as 1.
         whole = PARTS * blocks
         holders = [
-            {"node": node, "stake": one.stake / whole, "seats": one.seats / whole, "led": one.led, "made": one.made}
-            for node, one in enumerate(record.holders)
-            if one.stake
+            {"node": node, "stake": each.stake / whole, "seats": each.seats / whole, "led": each.led, "made": each.made}
+            for node, each in enumerate(record.holders)
+            if each.stake
         ]
         return {"holders": holders}
     return {"committees": [day._asdict() for day in record.days]} if record.days else {}
 
 
 def largest_holders(holders: Sequence[Json]) -> dict[str, Json]:
-    """Return the holders by label, largest first, with the smallest summed up in the last of `HOLDERS_MAX`."""
+    """Return at most `HOLDERS_MAX` holders by label, largest first; if there are more, the last sums up the rest."""
     ranked = sorted(holders, key=lambda holder: -holder["stake"])
-    alone = len(ranked) if len(ranked) <= HOLDERS_MAX else HOLDERS_MAX - 1
-    found = {f"node {holder['node']}": holder for holder in ranked[:alone]}
-    if rest := ranked[alone:]:
-        found[f"{len(rest)} others"] = {key: sum(one[key] for one in rest) for key in ("stake", "seats", "led", "made")}
-    return found
+    named_count = len(ranked) if len(ranked) <= HOLDERS_MAX else HOLDERS_MAX - 1
+    rows = {f"node {holder['node']}": holder for holder in ranked[:named_count]}
+    if rest := ranked[named_count:]:
+        rows[f"{len(rest)} others"] = {key: sum(one[key] for one in rest) for key in ("stake", "seats", "led", "made")}
+    return rows
 
 
 def committee_tables(found: Json, seed: int) -> Iterator[Table]:
@@ -60,13 +66,13 @@ def _holders(holders: Sequence[Json], seed: int) -> Table:
     rows = [
         (
             label,
-            f"{one['stake']:.1%}",
-            f"{one['seats']:.1%}",
-            f"{one['stake'] * blocks:,.1f}",
-            f"{one['made']:,}",
-            f"{one['led']:,}",
+            f"{holder_row['stake']:.1%}",
+            f"{holder_row['seats']:.1%}",
+            f"{holder_row['stake'] * blocks:,.1f}",
+            f"{holder_row['made']:,}",
+            f"{holder_row['led']:,}",
         )
-        for label, one in largest_holders(holders).items()
+        for label, holder_row in largest_holders(holders).items()
     ]
     note = (
         "A lottery picks the director that makes a block: expected is stake times blocks. A leader puts the block to "
@@ -76,6 +82,11 @@ def _holders(holders: Sequence[Json], seed: int) -> Table:
 
 
 def _days(days: Sequence[Json], seed: int) -> Table:
+    """Tabulate the last committees, each a `DayRecord` as a dictionary.
+
+    `mined` (the blocks that elected it) and `ordered` (those that it decided) are [first height, last height] or empty.
+    `say_ends` formats such a range.
+    """
     rows = [
         (
             str(day["day"]),

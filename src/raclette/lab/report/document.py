@@ -57,7 +57,7 @@ class Document:
         self._parts.append(f"<pre>{escape(text)}</pre>")
 
     def verdict(self, holds: bool, text: str) -> None:
-        """Add a notice coloured by the result."""
+        """Add a notice, in the colour of success if `holds` and otherwise in that of failure."""
         self._parts.append(f'<p class="notice{"" if holds else " failed"}">{escape(text)}</p>')
 
     def pairs(self, values: Mapping[str, Any]) -> None:
@@ -69,7 +69,7 @@ class Document:
 
     @contextmanager
     def folded(self, title: str) -> Iterator[None]:
-        """Collapse what the block adds under `title`; add nothing if it is empty."""
+        """Put what the `with` block adds into a collapsed section named `title`; add nothing if it is empty."""
         before, self._parts = self._parts, []
         try:
             yield
@@ -95,7 +95,7 @@ class Document:
         self._parts.append(f"<figure>{svg}</figure>")
 
     def linked(self, figure: Figure, title: str = "") -> None:
-        """Add only the links to a figure's files."""
+        """Add links to a figure's files, which `write` will create, without showing the figure."""
         self.figures.append(figure)
         name = f"figures/{escape(figure.name)}"
         files = {"png": "Picture (PNG)", "svg": "SVG", "pdf": "PDF", "csv": "Numbers (CSV)"}

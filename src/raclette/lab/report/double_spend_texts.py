@@ -1,4 +1,8 @@
-"""The sentence about double spends, for summaries and the balance audit."""
+"""The sentence about double spends, for summaries and the balance audit.
+
+Each run's report counts the sets of conflicting transactions as `attempted`. If honest nodes executed two of one set,
+it also counts as `both_stayed` if both are still on their chains, and otherwise as `replaced`.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -17,6 +21,7 @@ def say_double_spends(reports: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     attempted, replaced, both = (total_double_spends(reports, key) for key in ("attempted", "replaced", "both_stayed"))
     if not attempted:
         return
+    # A ledger's `noun` is its own word for its transactions, in the plural.
     noun = "payment" if traits_of(reports[0]["ledger"]).noun == "payments" else "transaction"
     runs = f" in {len(reports)} runs" if len(reports) > 1 else ""
     stayed = f", and in {both:,} both {noun}s stayed on honest chains" if both else ""

@@ -1,4 +1,9 @@
-"""Sentences that describe faults and their effects."""
+"""Sentences that describe faults and their effects.
+
+A *course* is the `RunAnalysis` of one run, and its `troubles` are its faults with their effects. A fault has a kind
+(`what`) and parameters (`detail`). A *standstill* is a period in which a transaction waited and none was executed; a
+fault's `still` is the longest one that overlaps it. Times are in ns.
+"""
 
 import re
 from ast import literal_eval
@@ -14,13 +19,13 @@ from raclette.primitives.units import MILLISECOND
 # Nodes that a sentence names one by one.
 NAMED_MAX = 4
 # More faults are summarised in one sentence.
-_TOLD_MAX = 3
-# A standstill of this many times the usual one counts as a pause.
-_NOTABLE = 2.5
+_DESCRIBED_MAX = 3
+# A standstill that outlasts a fault is reported as a stall if it is at least this many times the median standstill.
+_STALL_FACTOR = 2.5
 _NUMBERS = {2: "two", 3: "three", 4: "four"}
 _DETAIL = re.compile(r"(\w+)=(.*?)(?= \w+=|$)")
 # Predicates for faults of single nodes, after "node 2".
-_BEFALLS = {
+_NODE_FAULTS = {
     "crash": "lost power",
     "join": "stayed away",
     "restore": "lost its database",
@@ -42,32 +47,35 @@ _SLOWING = frozenset({"slow-disk", "slow-processor", "slow-link", "impair", "chu
 
 def them(nodes: Iterable[int]) -> str:
     """Format as "node 3", "nodes 0 and 4" or "7 nodes"."""
-    found = sorted(nodes)
-    if len(found) == 1:
-        return f"node {found[0]}"
-    if len(found) <= NAMED_MAX:
-        return f"nodes {listed([str(node) for node in found])}"
-    if found == list(range(found[0], found[-1] + 1)):
-        return f"nodes {found[0]} to {found[-1]}"
-    return f"{len(found)} nodes"
+    ordered = sorted(nodes)
+    if len(ordered) == 1:
+        return f"node {ordered[0]}"
+    if len(ordered) <= NAMED_MAX:
+        return f"nodes {listed([str(node) for node in ordered])}"
+    if ordered == list(range(ordered[0], ordered[-1] + 1)):
+        return f"nodes {ordered[0]} to {ordered[-1]}"
+    return f"{len(ordered)} nodes"
 
 
 def details(text: str) -> dict[str, Any]:
     """Parse the `key=value` details of a recorded fault."""
-    found = {}
+    parameters = {}
     for name, value in _DETAIL.findall(text):
         try:
-            found[name] = literal_eval(value)
+            parameters[name] = literal_eval(value)
         except (ValueError, SyntaxError):
-            found[name] = value
-    return found
+            parameters[name] = value
+    return parameters
 
 
 def what_happened(what: str, parts: Sequence[dict[str, Any]]) -> str:
-    """Describe simultaneous faults of one kind in a clause: "node 2 lost power"."""
+    """Describe simultaneous faults of one kind in a clause: "node 2 lost power".
+
+    `parts` has the parsed `details` of each fault.
+    """
     first = parts[0]
-    if what in _BEFALLS:
-        return f"{them({part['node'] for part in parts})} {_BEFALLS[what]}"
+    if what in _NODE_FAULTS:
+        return f"{them({part['node'] for part in parts})} {_NODE_FAULTS[what]}"
     if what == "partition":
         number = _NUMBERS.get(len(first["groups"]), str(len(first["groups"])))
         way = " in one direction" if first.get("one_way") else ""
@@ -93,21 +101,24 @@ def of_seed(sentence: str, course: RunAnalysis, courses: Sequence[RunAnalysis]) 
 
 
 def say_troubles(courses: Sequence[RunAnalysis], *, mined: bool) -> Iterator[str]:
-    """Describe the faults of the worst run. Stalls are omitted for `mined` chains, where each partition continues."""
+    """Describe the faults of the run with the longest standstill at a fault.
+
+    The effects are omitted for `mined` (proof-of-work) chains, where each side of a partition continues.
+    """
     if not any(course.troubles for course in courses):
         return
     worst = max(courses, key=lambda course: max((trouble.still for trouble in course.troubles), default=-1))
     simultaneous: dict[tuple[str, int, int], list[FaultEffect]] = {}
     for trouble in worst.troubles:
-        kind = _BEFALLS.get(trouble.what, trouble.what)
+        kind = _NODE_FAULTS.get(trouble.what, trouble.what)
         simultaneous.setdefault((kind, trouble.start, trouble.end), []).append(trouble)
-    if len(simultaneous) > _TOLD_MAX:
+    if len(simultaneous) > _DESCRIBED_MAX:
         yield of_seed(_many_faults(worst, mined=mined), worst, courses)
         return
     for (_, start, end), group in simultaneous.items():
-        said = what_happened(group[0].what, [details(each.detail) for each in group])
+        clause = what_happened(group[0].what, [details(each.detail) for each in group])
         effect = "" if mined else _effect(group[0], worst)
-        yield of_seed(f"{said} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, courses)
+        yield of_seed(f"{clause} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, courses)
 
 
 def _many_faults(course: RunAnalysis, *, mined: bool) -> str:
@@ -124,13 +135,15 @@ def _effect(trouble: FaultEffect, course: RunAnalysis) -> str:
     if not trouble.still:
         return ""
     if trouble.what in _SLOWING:
+        # Compare the median latency during the fault with that outside all faults.
         if trouble.wait <= 1.5 * course.usual:
             return ""
         instead = f" instead of {usual}" if course.usual else ""
         return f"; half of the transactions sent in that time waited at least {wait}{instead}"
     if not trouble.executed:
         return ", and none of the workload was executed in that time"
-    others = "the others" if trouble.what in _BEFALLS else "transactions"
-    if trouble.went_on or trouble.still < _NOTABLE * course.pace:
+    others = "the others" if trouble.what in _NODE_FAULTS else "transactions"
+    # `went_on`: the longest standstill ended before the fault did. `pace` is the run's median standstill.
+    if trouble.went_on or trouble.still < _STALL_FACTOR * course.pace:
         return f", and {others} went on with pauses of at most {still}"
     return f", and for {still} none of the workload was executed"

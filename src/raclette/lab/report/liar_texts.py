@@ -1,4 +1,9 @@
-"""Sentences about the roles and the voting power that a scenario gives to liars. They claim no deed."""
+"""Sentences about the roles and the voting power that a scenario gives to liars (Byzantine nodes).
+
+They state how a run was set up, and do not claim that a liar actually misbehaved. A run's report maps each liar's name
+("n03") to its *lie*: a role followed by parameters, such as "private-chain confirmations=2". A *plan* is the scenario
+as resolved for one seed, and its `votes` are the nodes' voting power at genesis.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -27,6 +32,7 @@ def say_role(reports: Sequence[Report], role: str) -> str:
     """Name the nodes that had a role, or their number if the seed chose them."""
     chosen = [[int(name[1:]) for name, lie in run["liars"].items() if lie.split()[0] == role] for run in reports]
     if all(nodes == chosen[0] for nodes in chosen):
+        # `them` formats node numbers, as in "nodes 0 and 4".
         return f"{capital(them(chosen[0]))} had the role '{role}'."
     fewest, most = min(map(len, chosen)), max(map(len, chosen))
     number = f"{most}" if fewest == most else f"{fewest} to {most}"
@@ -38,12 +44,14 @@ def say_power(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterato
     if any(plan.liars for plan in plans):
         shares = say_shares([plan.votes.share(plan.liars) for plan in plans])
         yield f"Liars held {shares} of the {plans[0].votes.unit} at the start."
+    # A report has `beyond` set if the run deliberately had more liars than the protocol tolerates.
     if beyond := sum(bool(report.get("beyond")) for report in reports):
         yield f"The liars exceeded what {reports[0]['protocol']} tolerates{_in_some(beyond, len(reports))}."
 
 
 def say_empty_shares(plans: "Sequence[Resolved]") -> Iterator[str]:
-    """Name the shares of liars and faults that selected no node."""
+    """Name each setting that gave liars or faults a share of the voting power, but selected no node with it."""
+    # `empty_shares` maps the setting's key to its share in parts per million.
     for key, ppm in {key: ppm for plan in plans for key, ppm in plan.empty_shares.items()}.items():
         runs = _in_some(sum(key in plan.empty_shares for plan in plans), len(plans))
         yield f"{say(ppm / 1_000_000, '0 to 1')} of the {plans[0].votes.unit} ({key}) selected no node{runs}."

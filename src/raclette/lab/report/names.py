@@ -1,8 +1,12 @@
-"""Display names and units of metrics and scenario keys, and helpers for sentences."""
+"""Display names and units of metrics and scenario keys, and helpers for sentences.
+
+A *scenario key* is the dotted path of a simulation's setting, and a *column* the name of one of its results. The unit
+"0 to 1" marks a fraction, which reports show as a percentage.
+"""
 
 # Columns of results that are metrics under another name.
 _METRICS = {"p50_ms": "latency-p50", "p99_ms": "latency-p99"}
-# Those that are no metrics of a scenario, with their units.
+# (display name, unit) of the columns that are not in `scenario.metrics.METRICS`.
 _OTHERS = {
     "virtual_ms": ("time that passed in the run", "ms"),
     "events": ("events of the simulation", ""),
@@ -14,7 +18,7 @@ _OTHERS = {
 }
 # Ends of other columns' names, and the units that they mean; the longest come first.
 _UNITS = {"_per_s": "1/s", "_percent": "%", "_ms": "ms", "_s": "s"}
-# Units that add information to the column's name.
+# The units of metrics that labels show. Other units add nothing to the metric's display name (`called`).
 _SHOWN = frozenset({"ms", "s", "%", "1/s", "0 to 1", "bytes"})
 # Labels and units of scenario keys whose names are not self-explanatory.
 _KEYS = {

@@ -1,4 +1,9 @@
-"""Figures of races at instant fidelity: revenue, double spends and reorganisations, compared with theory."""
+"""Figures of mining races: revenue, double spends and reorganisations, compared with theory.
+
+A *race* (fidelity "instant") simulates an attacker against honest miners, without nodes or a network. In a run's
+report, `attack.groups.attacker` has the attacker's results and `attack.published` the values that published formulas
+predict. A line's `series` selects its colour.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
@@ -24,7 +29,7 @@ THEORY = {
         "The formula is equation (1) of Rosenfeld 2014, for an attacker that never gives up.",
     ),
 }
-_ATTACKER = 0
+_ATTACKER = 0  # the attacker's miner number
 
 
 class RecordedRun(Protocol):
@@ -66,27 +71,28 @@ def earnings(runs: Sequence[RecordedRun]) -> Figure | None:
     layers.append(Line("its share of the hash power", (0, longest), (power, power), dashed=True, series=7))
     caption = "The curve converges to the attack's long-run revenue as the chain grows."
     if "revenue" in attack["published"]:
-        said = attack["published"]["revenue"]
-        name, words = THEORY["revenue"]
-        if said != power:
-            layers.append(Line(name, (0, longest), (said, said), dashed=True, series=6))
-            caption += f" {words}"
+        predicted = attack["published"]["revenue"]
+        name, citation = THEORY["revenue"]
+        if predicted != power:
+            layers.append(Line(name, (0, longest), (predicted, predicted), dashed=True, series=6))
+            caption += f" {citation}"
     title, y = "The attacker's share of the chain, by height", Axis("share of the chain", limits=(0, 1))
     return Figure("race-revenue", title, Axis("blocks"), y, layers, caption)
 
 
 def _earned(record: RunRecord, name: str) -> Line | None:
+    """Return the attacker's share of the main chain up to each height, or None for an empty chain."""
     main = sorted((block.height, block.miner) for block in record.blocks if block.canonical and block.height)
     if not main:
         return None
-    won, heights, parts = 0, [], []
+    won, heights, shares = 0, [], []
     step = max(1, len(main) // _POINTS)
     for count, (height, miner) in enumerate(main, 1):
         won += miner == _ATTACKER
         if count % step == 0 or count == len(main):
             heights.append(height)
-            parts.append(won / count)
-    return Line(name, heights, parts)
+            shares.append(won / count)
+    return Line(name, heights, shares)
 
 
 def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
@@ -97,73 +103,77 @@ def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     hits, trials = zip(*(_spends([report]) for report in reports), strict=True)
     names, rates = ["all runs"], [pooled_share(hits, trials, independent=True)]
     for report in reports[:BARS_MAX] if len(reports) > 1 else ():
-        mine, theirs = _spends([report])
-        if theirs:
+        run_won, run_ended = _spends([report])
+        if run_ended:
             names.append(f"run {report['seed']}")
-            rates.append(pooled_share([mine], [theirs], independent=True))
+            rates.append(pooled_share([run_won], [run_ended], independent=True))
     theory = reports[0]["attack"]["published"].get("success-rate")
     caption = f"{won:,} of {ended:,} attempts succeeded. The marks are 95 % confidence intervals."
     if theory is not None:
-        name, words = THEORY["success-rate"]
+        name, citation = THEORY["success-rate"]
         names.append(name)
-        rates.append(single(theory))
-        caption += f" {words}"
+        rates.append(single(theory))  # an estimate without an interval
+        caption += f" {citation}"
     layers = [_bars("succeeded", names, rates)]
     title, y = "Successful double spends", Axis("success rate", unit="0 to 1")
     return Figure("race-success", title, Axis("runs"), y, layers, caption)
 
 
-def _bars(name: str, labels: Sequence[str], found: Sequence[Estimate]) -> Bars:
-    if not any(e.has_interval for e in found):
-        return Bars(name, labels, [e.value for e in found])
-    return Bars(name, labels, [e.value for e in found], [e.low for e in found], [e.high for e in found])
+def _bars(name: str, labels: Sequence[str], rates: Sequence[Estimate]) -> Bars:
+    if not any(e.has_interval for e in rates):
+        return Bars(name, labels, [e.value for e in rates])
+    return Bars(name, labels, [e.value for e in rates], [e.low for e in rates], [e.high for e in rates])
 
 
 def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     """Draw reorganisations by depth, per 1,000 mined blocks; return None without any."""
-    found = sorted({int(depth) for report in reports for depth in report["attack"]["reorganisations"]})
-    if not found:
+    occurring = sorted({int(depth) for report in reports for depth in report["attack"]["reorganisations"]})
+    if not occurring:
         return None
+    # In a race, each event is one mined block.
     per_thousand = 1_000 * len(reports) / sum(report["events"] for report in reports)
-    counts = [[report["attack"]["reorganisations"].get(str(depth), 0) for report in reports] for depth in found]
+    counts = [[report["attack"]["reorganisations"].get(str(depth), 0) for report in reports] for depth in occurring]
     rates = [mean_count(each).scaled(per_thousand) for each in counts]
     caption = "Reorganisations at honest miners by depth, per 1,000 mined blocks."
     if len(reports) > 1:
         caption += " The marks are 95 % confidence intervals."
     title, y = "Depth of reorganisations", Axis("per 1,000 blocks")
-    bars = _bars("times", [counted(depth, "block") for depth in found], rates)
+    bars = _bars("times", [counted(depth, "block") for depth in occurring], rates)
     return Figure("race-depths", title, Axis("depth"), y, [bars], caption)
 
 
-# Beside a sweep's curves
+# Reference lines for the figures of a sweep, which has one row of settings and results for each run
 
 
 def theory_curve(
     rows: Sequence[Row], metric: str, first: SweepAxis, others: Sequence[SweepAxis], rest: Sequence[Value], series: int
 ) -> Line | None:
-    """Return the theoretical `metric` along the first axis, or None with fewer than two values."""
-    told: dict[float, float] = {}
+    """Return the theoretical `metric` along the first axis, or None with fewer than two values.
+
+    Only the rows count in which the axes `others` have the values `rest`.
+    """
+    predictions: dict[float, float] = {}
     for row in rows:
-        at, said = row.get(first.key), row.get(f"{PUBLISHED}{metric}")
-        here = all(row.get(axis.key) == value for axis, value in zip(others, rest, strict=True))
-        if here and isinstance(at, (int, float)) and said is not None:
-            told[at] = float(said)
-    if len(told) < 2:
+        at, predicted = row.get(first.key), row.get(f"{PUBLISHED}{metric}")
+        is_on_curve = all(row.get(axis.key) == value for axis, value in zip(others, rest, strict=True))
+        if is_on_curve and isinstance(at, (int, float)) and predicted is not None:
+            predictions[at] = float(predicted)
+    if len(predictions) < 2:
         return None
     where = ", ".join(f"{axis.key} = {value}" for axis, value in zip(others, rest, strict=True))
     name = THEORY[metric][0] if metric in THEORY else "theory"
-    x = sorted(told)
-    return Line(f"{name}, {where}" if where else name, x, [told[at] for at in x], dashed=True, series=series)
+    x = sorted(predictions)
+    return Line(f"{name}, {where}" if where else name, x, [predictions[at] for at in x], dashed=True, series=series)
 
 
 def honest_line(rows: Sequence[Row], metric: str, first: SweepAxis) -> Line | None:
     """Return the revenue of honest mining, or None unless the axis changes the attacker's share."""
-    told = {
+    shares = {
         row[first.key]: float(row["share"])
         for row in rows
         if metric == "revenue" and "share" in row and isinstance(row.get(first.key), (int, float))
     }
-    if len(set(told.values())) < 2:
+    if len(set(shares.values())) < 2:
         return None
-    x = sorted(told)
-    return Line("honest mining", x, [told[at] for at in x], dashed=True, series=7)
+    x = sorted(shares)
+    return Line("honest mining", x, [shares[at] for at in x], dashed=True, series=7)

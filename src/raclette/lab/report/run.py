@@ -1,4 +1,10 @@
-"""The HTML report of a scenario: summary, metrics, figures and settings."""
+"""The HTML report of a scenario: summary, metrics, figures and settings.
+
+A scenario is simulated once for each seed. A run's `fidelity` says what was simulated: whole nodes, only their
+consensus engines ("engine"), or a *race* of miners without a network ("instant"). *Liars* are Byzantine nodes. A
+protocol is `final_by_work` if its blocks become final by proof of work and not by votes. A *card* (`Fact`) shows one
+metric at the top of the page.
+"""
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -25,9 +31,9 @@ from raclette.sim.record import RunRecord
 
 # Runs listed one by one; the JSON beside the page holds all.
 RUNS_SHOWN = 50
-# Cards where the scenario does not name its own metrics.
+# Maximum number of cards if the scenario does not name its own metrics.
 CARDS_MAX = 6
-_USUAL = {
+_DEFAULT_CARDS = {
     "mined": ("height", "stale-rate", "deepest-reorg", "block-interval"),
     "voted": ("transactions", "latency-p50", "latency-p99", "finality-p50", "messages-per-block", "evidence"),
     "race": ("share", "revenue", "gain", "honest-stale"),
@@ -67,8 +73,9 @@ def write_run_report(
     """
     if not runs:
         raise ValueError("a report needs at least one run")
-    drawn = _drawn(runs)
+    drawn = _record_to_draw(runs)
     document = Document(title)
+    # `follow` analyses a record, and `answer_of` turns the results into the summary's sentences.
     document.answer(answer or answer_of([run.report for run in runs], [follow(run.record) for run in runs]))
     for note in notes:
         document.text(note)
@@ -106,19 +113,24 @@ def write_run_report(
 
 
 def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
-    """Summarise all metrics over the runs, with their theoretical values."""
+    """Summarise all metrics over the runs, with their theoretical values.
+
+    Each entry has `mean`, `unit`, the 95 % interval `low` to `high`, the number of `runs` that measured it, the number
+    `of` all runs, and `published` if a formula predicts it.
+    """
     # Imported late: `metrics` imports this package.
     from raclette.lab.scenario.metrics import measure, summarise
 
     race = runs[0].record.fidelity == "instant"
-    whole = [run for run in runs if "height" in run.report]
-    found = summarise([measure((), run.report, run.record, race=race) for run in whole])
-    for entry in found.values():
+    # A run that raised an exception has no height. With no names given, `measure` returns all metrics.
+    completed = [run for run in runs if "height" in run.report]
+    summaries = summarise([measure((), run.report, run.record, race=race) for run in completed])
+    for entry in summaries.values():
         entry["of"] = len(runs)
     for name, value in runs[0].report.get("attack", {}).get("published", {}).items():
-        if name in found:
-            found[name]["published"] = value
-    return found
+        if name in summaries:
+            summaries[name]["published"] = value
+    return summaries
 
 
 def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metrics: Sequence[str]) -> Iterator[Fact]:
@@ -129,17 +141,17 @@ def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metric
     kind = "mined" if declaration_of(record.protocol).final_by_work else "voted"
     if record.fidelity == "instant":
         kind = "double spends" if "success-rate" in numbers else "race"
-    usual = [name for name in _USUAL[kind] if name != "evidence" or record.liars]
+    usual = [name for name in _DEFAULT_CARDS[kind] if name != "evidence" or record.liars]
     chosen = [name for name in metrics or usual if name in numbers]
     for name in chosen if metrics else chosen[:CARDS_MAX]:
         entry = numbers[name]
         remark = f"theory: {say(entry['published'], entry['unit'])}" if "published" in entry else ""
-        if spread := _spread(entry):
+        if spread := _interval_text(entry):
             remark = f"{spread}{f'; {remark}' if remark else ''}"
         yield Fact(capital(METRICS[name].called), say(entry["mean"], entry["unit"]), remark)
 
 
-def _spread(entry: Mapping[str, Any]) -> str:
+def _interval_text(entry: Mapping[str, Any]) -> str:
     """Describe the 95 % interval of several runs, and say if some runs had no measurement."""
     low, high = ("" if entry[end] is None else say(entry[end], entry["unit"]) for end in ("low", "high"))
     parts = [f"95 % interval: {low} to {high}"] if low != high else []
@@ -155,21 +167,22 @@ def _rows(numbers: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]
 
     for name, entry in numbers.items():
         theory = say(entry["published"], entry["unit"]) if "published" in entry else ""
-        yield capital(METRICS[name].called), say(entry["mean"], entry["unit"]), _spread(entry), theory, name
+        yield capital(METRICS[name].called), say(entry["mean"], entry["unit"]), _interval_text(entry), theory, name
 
 
 def _violations(document: Document, runs: Sequence[Run]) -> None:
-    broken = [run for run in runs if not run.report["agreed"]]
+    """Add a table of each checker's first violations. A negative time or node means that a violation has none."""
+    broken = [run for run in runs if not run.report["agreed"]]  # "agreed": no checker found a violation
     rows = [
         (
             run.seed,
-            what_broke(found["checker"]),
-            "-" if found["time_ms"] < 0 else say_time(found["time_ms"]),
-            "-" if found["node"] < 0 else f"node {found['node']}",
-            found["detail"],
+            what_broke(violation["checker"]),
+            "-" if violation["time_ms"] < 0 else say_time(violation["time_ms"]),
+            "-" if violation["node"] < 0 else f"node {violation['node']}",
+            violation["detail"],
         )
         for run in broken[:RUNS_SHOWN]
-        for found in first_of_each(run.report["violations"])[0]
+        for violation in first_of_each(run.report["violations"])[0]
     ]
     with document.folded("What broke, when and where"):
         document.table(("seed", "what broke", "at", "where", "how"), rows)
@@ -194,11 +207,11 @@ def _settings(runs: Sequence[Run]) -> dict[str, Any]:
 
 def main_figures(*runs: Run) -> list[Figure]:
     """Return the figures that the report of these runs shows first."""
-    first, more = _figures(runs, _drawn(runs))
+    first, more = _figures(runs, _record_to_draw(runs))
     return first or more
 
 
-def _drawn(runs: Sequence[Run]) -> RunRecord:
+def _record_to_draw(runs: Sequence[Run]) -> RunRecord:
     """Return the record with the most stale blocks, for the figures of a single run."""
     return min((run.record for run in runs), key=lambda record: (-len(record.stale()), record.seed))
 
@@ -232,7 +245,7 @@ def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[
         else:
             first, more = [waiting(records), *cost], [grown]
         # Show the tree only after a reorganisation, not for proposals that merely got no votes.
-        lost = any(change.removed and drawn.honest[change.node] for change in drawn.heads)
-        chosen = alone(stake_and_leaders(drawn) or seats_by_day(drawn))
-        first, more = [*first, tree if lost else None, chosen], [*more, alone(node_map(drawn))]
+        reorganised = any(change.removed and drawn.honest[change.node] for change in drawn.heads)
+        committees = alone(stake_and_leaders(drawn) or seats_by_day(drawn))
+        first, more = [*first, tree if reorganised else None, committees], [*more, alone(node_map(drawn))]
     return [figure for figure in first if figure is not None], [figure for figure in more if figure is not None]

@@ -1,4 +1,9 @@
-"""Summary of a run's record: stalls during faults, reorganisations and waits."""
+"""Summary of a run's record: stalls during faults, reorganisations and waits.
+
+Reports generate their sentences from it. A *standstill* is a period (begin, end) in which a transaction waited and none
+was executed. `record.orders` are the transactions' times (submitted, executed). A *term* is the period of one validator
+set, and its last block is the *border*. A block is `born` when it is proposed.
+"""
 
 from collections.abc import Sequence
 from statistics import median_low
@@ -27,24 +32,26 @@ class FaultEffect(NamedTuple):
 
 
 class RunAnalysis(NamedTuple):
-    """Summary of a run; times in ns, 0 if none.
+    """Summary of a run. Times are in ns unless noted, and 0 if not measured."""
 
-    `usual`: median latency outside faults. `pace`, `still`: median and longest standstill. `final`: median time to
-    finality. `given_up`: deepest honest reorganisation, at the nodes `by`. `lost` of `made` blocks are stale.
-    `largest`: the largest miner's shares of hash power and chain. `spread`: mean time to reach 50 % and 90 % of the
-    miners.
-    """
-
+    # The faults that began during the run.
     troubles: tuple[FaultEffect, ...] = ()
+    # Median latency of the transactions that were sent outside all faults.
     usual: int = 0
+    # The median standstill (see `_pace`), and the longest.
     pace: int = 0
     still: int = 0
+    # Median time to finality.
     final: int = 0
+    # Depth in blocks of the deepest reorganisation at an honest node, and the nodes that had one so deep.
     given_up: int = 0
     by: tuple[int, ...] = ()
+    # Stale blocks, out of all blocks after the warm-up whose fate is decided.
     lost: int = 0
     made: int = 0
+    # The largest miner's shares (of the hash power, of the main chain).
     largest: tuple[float, float] = (0.0, 0.0)
+    # Mean time for a block to reach (50 %, 90 %) of the miners. Measured only if engines mine without whole nodes.
     spread: tuple[int, int] = (0, 0)
     # The metrics `latency-p50` and `latency-p99` (ms), and `messages-per-block`.
     waits: tuple[float | None, float | None] | None = None
@@ -63,7 +70,7 @@ class RunAnalysis(NamedTuple):
 
 def follow(record: RunRecord) -> RunAnalysis:
     """Summarise the record."""
-    stands = measures.standstills(record.orders, record.end)
+    standstills = measures.standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
     faults = [
@@ -76,9 +83,9 @@ def follow(record: RunRecord) -> RunAnalysis:
     deepest = max((change.removed for change in changes), default=0)
     decided, latencies = measures.decided_blocks(record), measures.latencies(record)
     return RunAnalysis(
-        troubles=tuple(_pass(fault, stands, waits, record.orders) for fault in faults),
+        troubles=tuple(_effect_of(fault, standstills, waits, record.orders) for fault in faults),
         usual=median_low(calm) if calm else 0,
-        pace=_pace(stands, faults),
+        pace=_pace(standstills, faults),
         still=measures.longest_pause(record.orders, record.end),
         final=measures.finalities(record).percentile(50) or 0,
         given_up=deepest,
@@ -106,6 +113,7 @@ def border_pause(record: RunRecord) -> int | None:
     stands, pauses = measures.standstills(record.orders, record.end), list[int]()
     chain = [block for block in record.blocks if block.canonical]
     for term in record.terms[1:]:
+        # `term.above` is the border's height. The handover lasts from the border to the next block with transactions.
         begin = min((block.born for block in chain if block.height == term.above), default=term.start)
         end = min(
             (block.born for block in chain if block.height > term.above and block.transactions), default=record.end
@@ -115,23 +123,25 @@ def border_pause(record: RunRecord) -> int | None:
 
 
 def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[FaultPeriod]) -> int:
-    """Return the median standstill outside the faults; without such a one, that of all but the longest; else 0.
+    """Return the median of the standstills outside the faults, or 0 if there are too few standstills.
 
-    A standstill is compared with this value to decide whether it was a pause, so it must not be its own reference.
+    If all overlap a fault, take all but the longest. Reports compare the longest with this value to decide whether it
+    was unusual, so it must not be its own reference.
     """
     calm = [end - start for start, end in stands if not any(start < f.end and end > f.start for f in faults)]
     usual = calm or sorted(end - start for start, end in stands)[:-1]
     return median_low(usual) if usual else 0
 
 
-def _pass(
+def _effect_of(
     fault: FaultPeriod,
-    stands: Sequence[tuple[int, int]],
+    standstills: Sequence[tuple[int, int]],
     waits: Sequence[tuple[int, int]],
     orders: Sequence[TransactionTimes],
 ) -> FaultEffect:
-    touching = [(done - begin, done) for begin, done in stands if begin < fault.end and done > fault.start]
-    still, done = max(touching, default=(0, 0))
+    """Measure one fault's effect from the run's standstills and its `waits`, which are (submission time, latency)."""
+    overlapping = [(done - begin, done) for begin, done in standstills if begin < fault.end and done > fault.start]
+    still, done = max(overlapping, default=(0, 0))
     meanwhile = [wait for sent, wait in waits if fault.start <= sent < fault.end]
     wait = median_low(meanwhile) if meanwhile else 0
     executed = sum(fault.start <= order.executed < fault.end for order in orders)

@@ -1,8 +1,13 @@
 """Summary sentences of a run's report, generated from its results.
 
-The first describes the attack or fault and its effect; the last names violations and the responsible nodes. What
-happened is counted from the run, at honest nodes; a setting is worded as one. A sentence about one of several runs
-names its seed.
+The first describes the attack or fault and its effect; the last names violations and the responsible nodes. Events are
+stated only if they were counted at honest nodes, and a setting is never worded as an event. A sentence about one of
+several runs names its seed.
+
+Each run has a *report* (`SimReport.to_json()`) and a *course* (the `RunAnalysis` of its events). A *liar* is a
+Byzantine node, and its *lie* is a role with parameters. A *race* (fidelity "instant") simulates mining without a
+network. A report's `attack.groups` has each group of miners with its `hash_share` and its blocks on the `main` chain. A
+*mining rule* is a variant of Bitcoin's rules. `say(x, "0 to 1")` formats a fraction as a percentage.
 """
 
 import re
@@ -27,9 +32,9 @@ if TYPE_CHECKING:
 
 Report = Mapping[str, Any]
 
-# Decimals after the second.
-_LONG = re.compile(r"(?<=\.\d\d)\d+")
-# Lies whose effect is measured in blocks.
+# Matches the digits after a number's second decimal place.
+_EXTRA_DECIMALS = re.compile(r"(?<=\.\d\d)\d+")
+# Roles of mining pools, and then all roles whose success is measured by their share of the chain's blocks.
 POOLS = ("selfish", "stubborn", "policy")
 _FOR_BLOCKS = (*POOLS, "private-chain", "withhold", "time-warp", "nothing-at-stake")
 
@@ -38,6 +43,7 @@ def answer(
     reports: Sequence[Report], courses: Sequence[RunAnalysis] = (), scenario: "Scenario | None" = None
 ) -> list[str]:
     """Summarise runs of one scenario from their reports (`SimReport.to_json`) and courses."""
+    # A run that raised an exception has no height.
     ended = [report for report in reports if "height" in report]
     if len(courses) == len(reports):  # a run that raised has an empty analysis
         courses = [course for report, course in zip(reports, courses, strict=True) if "height" in report]
@@ -47,17 +53,17 @@ def answer(
     elif ended:
         plans, mined = _plans(ended, scenario), declaration_of(ended[0]["protocol"]).final_by_work
         sentences += [*_liars(ended, plans), *_slippage(ended), *_lies(ended, courses, scenario)]
-        sentences += say_troubles(courses, mined=mined)
+        sentences += say_troubles(courses, mined=mined)  # "troubles" are injected faults
         if sentences and not mined and not any(course.troubles for course in courses):
             sentences += _waits(ended, courses)
-        sentences += [*_borders(courses), *_given_up(ended, courses), *_clients(ended, scenario)]
-        sentences = [*say_empty_shares(plans), *(sentences or _pace(ended, courses))]
+        sentences += [*_borders(courses), *_reorganisation(ended, courses), *_clients(ended, scenario)]
+        sentences = [*say_empty_shares(plans), *(sentences or _speed(ended, courses))]
         sentences += _unfinished(ended, courses)
     if error := next(filter(None, (report.get("ledger_error") for report in ended)), ""):
         sentences.insert(0, f"The ledger's code failed: {error}.")
     several = len(reports) > 1
     watched = scenario.checkers if scenario is not None else ()
-    return [*sentences, *(_broken(reports, several=several) or _held(ended, courses, watched, several=several))]
+    return [*sentences, *(_broken(reports, several=several) or _passed(ended, courses, watched, several=several))]
 
 
 def attack_result(reports: Sequence[Report]) -> str:
@@ -86,7 +92,7 @@ def _averaged(reports: Sequence[Report]) -> str:
 
 
 def _borders(courses: Sequence[RunAnalysis]) -> Iterator[str]:
-    """Describe the validator changes that every run completed."""
+    """Describe the validator changes that every run completed. A border is the last block of a validator set."""
     if borders := min((course.borders for course in courses), default=0):
         pause = max(course.border_pause or 0 for course in courses)
         waited = f"; payments paused for at most {say_time(pause / MILLISECOND)} at a border" if pause else ""
@@ -104,8 +110,8 @@ def _race(reports: Sequence[Report]) -> Iterator[str]:
     won = sum(group.get("successes", 0) for group in groups)
     ended = won + sum(group.get("failures", 0) for group in groups)
     if ended:
-        deep = _parameter(groups[0]["lie"], "confirmations")
-        after = f" against {counted(int(deep), 'confirmation')}" if deep else ""
+        depth = _parameter(groups[0]["lie"], "confirmations")
+        after = f" against {counted(int(depth), 'confirmation')}" if depth else ""
         yield f"With {share} of the hash power the attacker won {_part(won, ended)} of the races{after}."
         if "success-rate" in theory:
             yield f"The formula of Rosenfeld gives {say(theory['success-rate'], '0 to 1')}."
@@ -142,27 +148,31 @@ def _lies(reports: Sequence[Report], courses: Sequence[RunAnalysis], scenario: "
     """Describe what each attack earned."""
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
-        mine = [group for _, name, group in groups if name == lie]
-        shares, kind = [group["hash_share"] for group in mine], lie.split()[0]
+        of_lie = [group for _, name, group in groups if name == lie]
+        shares, kind = [group["hash_share"] for group in of_lie], lie.split()[0]
         if kind in _FOR_BLOCKS:
             heights = sum(report["attack"]["height"] for report, name, _ in groups if name == lie)
-            made = _part(sum(group["main"] for group in mine), heights)
+            made = _part(sum(group["main"] for group in of_lie), heights)
             who = "The pool" if kind in (*POOLS, "private-chain") else "The attackers"
             yield f"{who} had {say_shares(shares)} of the hash power and made {made} of the main chain."
-            yield from _rewards(mine, reports)
+            yield from _rewards(of_lie, reports)
             is_one_minority = len(set(shares)) == 1 and 2 * shares[0] < 1
             if kind == "selfish" and is_one_minority and not has_mining_rule(reports[0]["protocol"]):
                 yield _formula(shares[0])
             intervals = [course.interval for course in courses if course.interval is not None]
             if kind == "time-warp" and len(intervals) == len(reports):
-                wanted = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
-                instead = f"; the target is {say(wanted, 's')}" if wanted else ""
+                target = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
+                instead = f"; the target is {say(target, 's')}" if target else ""
                 interval = say_time(mean(intervals).value / MILLISECOND)
                 yield f"A block came every {interval}{_averaged(reports)}{instead}."
 
 
 def _formula(share: float) -> str:
-    """State the formula's range over gamma, which whole nodes do not fix."""
+    """State the predicted revenue of selfish mining for gamma from 0 to 1.
+
+    Gamma is the share of honest hash power that builds on the attacker's block in a tie. With simulated nodes it
+    results from the network and is not a setting.
+    """
     from raclette.lab.experiments.selfish import revenue
 
     low, high = (digits(round(100 * revenue(share, gamma), 1)) for gamma in (0.0, 1.0))
@@ -178,6 +188,7 @@ def _liars(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterator[s
 
 
 def _slippage(reports: Sequence[Report]) -> Iterator[str]:
+    """State what front-running cost the traders, compared with execution in the order of submission."""
     traded = [report for report in reports if report.get("trades")]
     if traded and "front-run" in roles_of(reports):
         lost = mean([report["trades"]["slippage_percent"] for report in traded]).value
@@ -185,8 +196,8 @@ def _slippage(reports: Sequence[Report]) -> Iterator[str]:
         yield f"Traders received {amount} than in submission order{_averaged(traded)}."
 
 
-def _given_up(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
-    """Describe the deepest reorganisation."""
+def _reorganisation(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
+    """Describe the deepest reorganisation (`given_up` blocks, at the nodes `by`), if it exceeds one block."""
     if any(course.given_up > 1 for course in courses):
         report, course = max(zip(reports, courses, strict=False), key=lambda run: run[1].given_up)
         others = report["nodes"] - len(report["liars"])
@@ -199,6 +210,7 @@ def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator
     yield from say_double_spends(reports)
     if scenario is None or (scenario.checkers and "outcomes" not in scenario.checkers):
         return
+    # The planned outcomes are facts only if every call was executed and no checker objected ("agreed").
     if all(report["agreed"] and report["transactions"] >= report["submitted"] for report in reports):
         yield from _calls(scenario.workload.calls)
 
@@ -217,15 +229,18 @@ def _calls(calls: "Sequence[Call]") -> Iterator[str]:
 # Runs without faults
 
 
-def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
+def _speed(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
+    """Describe an uneventful run: propagation and stale blocks under mining, otherwise latency and messages."""
     first = reports[0]
+    # `largest` has the largest miner's shares (of the hash power, of the main chain).
     shares, averaged = [course.largest[0] for course in courses], _averaged(reports)
     if declaration_of(first["protocol"]).final_by_work and courses:
         lost, blocks = sum(course.lost for course in courses), sum(course.made for course in courses)
-        if min(shares) > 2 / first["nodes"]:
+        if min(shares) > 2 / first["nodes"]:  # more than twice an equal share
             share, made = mean(shares).value, mean([course.largest[1] for course in courses]).value
             parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the main chain"
             yield f"The largest of {first['nodes']:,} miners had {parts}{averaged}."
+        # `spread` has the times for a block to reach (50 %, 90 %) of the miners; 0 if not measured.
         if all(min(course.spread) for course in courses):
             half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
             yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}{averaged}."
@@ -234,7 +249,7 @@ def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator
         return
     yield from _waits(reports, courses)
     measured = [course.messages for course in courses if course.messages is not None]
-    # The reports' totals include the warm-up.
+    # The reports' totals include the warm-up, so they can replace the measured values only if no run had one.
     is_known = len(measured) == len(reports) or not (measured or any(course.warm_up for course in courses))
     if is_known and all(report["height"] and report["messages"] for report in reports):
         each = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
@@ -246,11 +261,11 @@ def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator
 def _waits(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
     """State the percentiles of latency that every run measured."""
     waits = [course.waits for course in courses if course.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
-    half, most = ([wait for each in waits if (wait := each[place]) is not None] for place in (0, 1))
-    if len(half) == len(waits):
-        median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
+    p50s, p99s = ([wait for each in waits if (wait := each[column]) is not None] for column in (0, 1))
+    if len(p50s) == len(waits):
+        median, high = mean(p50s).value, mean(p99s).value if len(p99s) == len(waits) else 0
         slow = f", and 99 % within {say_time(high)}" if high > 1.5 * median else ""
-        yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}{_averaged(reports)}."
+        yield f"Half of the {_noun(reports[0])} were executed within {say_time(median)}{slow}{_averaged(reports)}."
 
 
 def _unfinished(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
@@ -258,57 +273,60 @@ def _unfinished(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> It
     if waiting := [course.unfinished for course in courses if course.unfinished]:
         runs = f", in {len(waiting)} of {len(reports)} runs" if len(reports) > 1 else ""
         verb = "was" if sum(waiting) == 1 else "were"
-        yield f"{sum(waiting):,} of the {_many(reports[0])} {verb} not executed by the end{runs}."
+        yield f"{sum(waiting):,} of the {_noun(reports[0])} {verb} not executed by the end{runs}."
 
 
-def _many(report: Report) -> str:
+def _noun(report: Report) -> str:
+    """Return the ledger's word for its transactions, such as "payments"."""
     return traits_of(report["ledger"]).noun
 
 
 # How it ended
 
 
-def _held(
+def _passed(
     reports: Sequence[Report], courses: Sequence[RunAnalysis], watched: Sequence[str], *, several: bool
 ) -> list[str]:
     """Describe runs without violations. `watched` is empty if all checkers were active."""
     done, sent = (sum(report[key] for report in reports) for key in ("transactions", "submitted"))
     runs = f" in {counted(len(reports), 'run')}" if several else ""
     mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
-    kept = "All selected checks passed" if watched else "All checks passed"
+    verdict = "All selected checks passed" if watched else "All checks passed"
+    # An attack on mining can succeed within the rules, so claim no more than that honest nodes kept them.
     if mined and attack_result(reports):
         return [f"No {'selected ' if watched else ''}check found an honest node breaking a rule{runs}."]
     if mined and reports[0]["liars"]:
-        return [f"{kept}{runs}."]
-    executed = "the only transaction was" if sent == 1 else f"all {sent:,} {_many(reports[0])} were"
-    found = [f"{executed} executed{runs}"] if sent and done >= sent else []
+        return [f"{verdict}{runs}."]
+    executed = "the only transaction was" if sent == 1 else f"all {sent:,} {_noun(reports[0])} were"
+    clauses = [f"{executed} executed{runs}"] if sent and done >= sent else []
     if not mined and all(course.has_final for course in courses) and (not watched or "agreement" in watched):
-        found.append("no two honest nodes finalised different blocks")
+        clauses.append("no two honest nodes finalised different blocks")
     proofs = max(report.get("evidence", 0) for report in reports)
     if proofs:
-        found.append(f"a node held {'up to ' if several else ''}{counted(proofs, 'proof')} of misbehaviour")
-    return [f"{capital(listed(found))}."] if found else [f"{kept}{runs}."]
+        clauses.append(f"a node held {'up to ' if several else ''}{counted(proofs, 'proof')} of misbehaviour")
+    return [f"{capital(listed(clauses))}."] if clauses else [f"{verdict}{runs}."]
 
 
 def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
     """Return a sentence for each violated property, and one for the responsible nodes."""
-    first: dict[str, str] = {}
+    first_details: dict[str, str] = {}
     runs: dict[str, int] = {}
     for report in reports:
         for violation in report["violations"]:
-            first.setdefault(violation["checker"], violation["detail"])
+            first_details.setdefault(violation["checker"], violation["detail"])
         for checker in {violation["checker"] for violation in report["violations"]}:
             runs[checker] = runs.get(checker, 0) + 1
+    # A report's "verdict" names the culprits of a fork, or says why none can be named.
     blamed = next((report for report in reports if report.get("verdict")), None)
-    if not first and blamed is None:
+    if not first_details and blamed is None:
         return []
     from raclette.explorer.film.texts import what_broke  # late, since it loads the explorer and its server
 
     how = {
-        checker: f" ({runs[checker]} of {len(reports)} runs)" if several else f": {_LONG.sub('', detail)}"
-        for checker, detail in first.items()
+        checker: f" ({runs[checker]} of {len(reports)} runs)" if several else f": {_EXTRA_DECIMALS.sub('', detail)}"
+        for checker, detail in first_details.items()
     }
-    sentences = [f"{what_broke(checker)}{said}." for checker, said in how.items()]
+    sentences = [f"{what_broke(checker)}{suffix}." for checker, suffix in how.items()]
     if blamed is not None:
         seed = f" with seed {blamed['seed']}" if several else ""
         sentences.append(f"Responsible{seed}: {blamed['verdict']}.")

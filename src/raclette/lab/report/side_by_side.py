@@ -1,4 +1,9 @@
-"""Report that compares a scenario in the simulator and on real processes."""
+"""Report that compares a scenario in the simulator and on real processes.
+
+Each `Run` has a `report` with its totals, in which "agreed" means that no check failed, and a `record` of its events
+with times in ns. The *wires* are the network between the processes, such as loopback. A wait is *censored* if it had
+not ended when the run did. `both` is a list of (label, record); the simulated run may be missing.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -25,7 +30,10 @@ _METRICS = ("agreed", "height", "transactions", "submitted", "p50_ms", "p99_ms",
 
 
 def compare(simulated: Mapping[str, Any], real: Mapping[str, Any]) -> list[tuple[str, Any, Any, float | str]]:
-    """Return the name, simulated value, real value and their ratio for each quantity that both runs have."""
+    """Return the name, simulated value, real value and their ratio for each quantity that both runs have.
+
+    The ratio is real / simulated, or "" for a Boolean or a simulated value of 0.
+    """
     rows: list[tuple[str, Any, Any, float | str]] = []
     for name in _METRICS:
         if simulated.get(name) is not None and real.get(name) is not None:
@@ -50,8 +58,8 @@ def write_side_by_side(
     runs = [run for run in (simulated, real) if run is not None]
     document.answer(
         [
-            f"On {report['nodes']} {REAL} {_said(real)}.",
-            *([f"In the {SIMULATED} {_said(simulated)}."] if simulated is not None else []),
+            f"On {report['nodes']} {REAL} {_outcome_text(real)}.",
+            *([f"In the {SIMULATED} {_outcome_text(simulated)}."] if simulated is not None else []),
         ]
     )
     for note in notes:
@@ -75,24 +83,24 @@ def write_side_by_side(
     return document.write(directory)
 
 
-def _row(name: str, left: Any, right: Any, ratio: float | str) -> tuple[Any, ...]:
-    called, unit = name_and_unit(name)
-    if isinstance(left, bool):
-        return capital(called), left, right, ratio
-    return capital(called), say(left, unit), say(right, unit), ratio
+def _row(name: str, simulated: Any, real: Any, ratio: float | str) -> tuple[Any, ...]:
+    label, unit = name_and_unit(name)
+    if isinstance(simulated, bool):
+        return capital(label), simulated, real, ratio
+    return capital(label), say(simulated, unit), say(real, unit), ratio
 
 
-def _said(run: Run) -> str:
+def _outcome_text(run: Run) -> str:
     report = run.report
     if not report["agreed"]:
-        return _broke(report["violations"][0])
+        return _violation_text(report["violations"][0])
     done, sent = report["transactions"], report.get("submitted", 0)
     count, whose = (f"{done:,} of {sent:,}", "all") if done < sent else (f"{done:,}", "them")
     waited = f", half of {whose} within {say_time(report['p50_ms'])}" if report.get("p50_ms") else ""
     return f"everything held, and {count} transactions were executed{waited}"
 
 
-def _broke(violation: Mapping[str, Any]) -> str:
+def _violation_text(violation: Mapping[str, Any]) -> str:
     node = violation["node"]
     where = f" at node {node}" if node >= 0 else ""
     return f"a check failed{where}: {violation['detail']}"
@@ -113,6 +121,7 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
         starts, names = [f.start / SECOND for f in real.faults], [short_name(f.what, f.detail) for f in real.faults]
         layers.append(Spans("troubles", starts, ends, names))
     for series, (name, record) in enumerate(both):
+        # Samples of (time, lowest head, highest head, highest final height).
         curve = record.heights()
         times = [time / SECOND for time, *_ in curve]
         layers.append(
@@ -127,6 +136,7 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
 
 
 def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
+    """Draw the distributions of latency and finality, leaving out the same warm-up in both runs."""
     warm_up = max(record.warm_up for _, record in both)  # only the simulator's record has one
     both = [(name, replace(record, warm_up=warm_up)) for name, record in both]
     latencies = {name: measures.latencies(record) for name, record in both}
@@ -138,14 +148,14 @@ def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
 
 
 def _curves(name: str, title: str, waits: Mapping[str, Waits]) -> Figure | None:
-    layers = [_through(who, each) for who, each in waits.items() if each.ended]
+    layers = [_distribution(who, each) for who, each in waits.items() if each.ended]
     counts = "; ".join(f"{who}: {_counted(each)}" for who, each in waits.items())
     caption = f"The share that is done after each time ({counts})."
     y = Axis("share (%)", limits=(0, 101))
     return Figure(name, title, Axis("time (ms)"), y, layers, caption) if layers else None
 
 
-def _through(name: str, waits: Waits) -> Line:
+def _distribution(name: str, waits: Waits) -> Line:
     """Return the share (%) of waits that ended within each time (ms). Censored waits keep it below 100."""
     if not waits.censored:
         return cumulative(name, waits.ended)

@@ -1,4 +1,8 @@
-"""Figures of block propagation, over time and by region."""
+"""Figures of block propagation, over time and by region.
+
+A block's *delays* are the sorted times (ns) from its creation until each honest node had it. Blocks are indexes into
+`record.blocks`, where 0 is genesis. *Liars* are Byzantine nodes. `quantile` takes per mille, so 500 is the median.
+"""
 
 from collections.abc import Sequence
 
@@ -15,20 +19,21 @@ _STEPS = range(0, 1001, 10)
 
 def propagation(records: Sequence[RunRecord]) -> Figure | None:
     """Draw the share of nodes that have a block by its age; return None if no block reached a second node."""
-    whole = [delays for record in records for delays in _full(record)]
-    if not whole:
+    per_block = [delays for record in records for delays in _complete_delays(record)]
+    if not per_block:
         return None
     shares = [step / 10 for step in _STEPS]
-    columns = [sorted(quantile(delays, step) for delays in whole) for step in _STEPS]
-    unit, size = ("s", SECOND) if columns[-1][-1] >= LONG else ("ms", MILLISECOND)
-    middle = [sum(column) / len(column) / size for column in columns]
-    low, high = ([quantile(column, part) / size for column in columns] for part in (100, 900))
+    # For each share of the nodes: the sorted times that the blocks took to reach it.
+    columns = [sorted(quantile(delays, step) for delays in per_block) for step in _STEPS]
+    unit, unit_ns = ("s", SECOND) if columns[-1][-1] >= LONG else ("ms", MILLISECOND)
+    means = [sum(column) / len(column) / unit_ns for column in columns]
+    low, high = ([quantile(column, permille) / unit_ns for column in columns] for permille in (100, 900))
     layers: list[Layer] = [
-        Line("an average block", middle, shares, steps=True, series=0),
+        Line("an average block", means, shares, steps=True, series=0),
         Line("10th percentile", low, shares, dotted=True, series=0),
         Line("90th percentile", high, shares, dashed=True, series=0),
     ]
-    caption = f"Share of honest nodes that have a block, by the time since its creation ({len(whole)} blocks)."
+    caption = f"Share of honest nodes that have a block, by the time since its creation ({len(per_block)} blocks)."
     return Figure(
         "propagation",
         "How blocks spread",
@@ -43,8 +48,9 @@ def _ms(nanoseconds: float) -> float:
     return nanoseconds / MILLISECOND
 
 
-def _full(record: RunRecord) -> list[list[int]]:
+def _complete_delays(record: RunRecord) -> list[list[int]]:
     """Return the delays of honest blocks that reached all honest nodes; liars may withhold theirs."""
+    # Without `by_node` the record does not say which node had which delay, so the delays cover all nodes.
     honest = sum(record.honest) if record.by_node else record.nodes
     found = [record.delays(block) for block in _honest_blocks(record)]
     return [delays for delays in found if len(delays) == honest > 1]
@@ -56,13 +62,13 @@ def _honest_blocks(record: RunRecord) -> list[int]:
 
 def _by_region(records: Sequence[RunRecord]) -> dict[str, list[list[int]]]:
     """Return each region's sorted delays, one list per block."""
-    found: dict[str, list[list[int]]] = {}
+    by_region: dict[str, list[list[int]]] = {}
     for record in records:
         for block in _honest_blocks(record):
             for region, delays in record.delays_by_region(block).items():
                 if delays:
-                    found.setdefault(region, []).append(delays)
-    return found
+                    by_region.setdefault(region, []).append(delays)
+    return by_region
 
 
 def region_map(records: Sequence[RunRecord]) -> Figure | None:
@@ -70,7 +76,7 @@ def region_map(records: Sequence[RunRecord]) -> Figure | None:
     regions = _by_region(records)
     if len(regions) < 2:
         return None
-    medians = {name: _ms(sum(quantile(d, 500) for d in found) / len(found)) for name, found in regions.items()}
+    medians = {name: _ms(sum(quantile(d, 500) for d in blocks) / len(blocks)) for name, blocks in regions.items()}
     order = sorted(medians, key=lambda name: medians[name])
     sizes = {name: sum(record.regions.count(name) for record in records) // len(records) for name in order}
     labels = [f"{_title(name)} ({sizes[name]:,})" for name in order]

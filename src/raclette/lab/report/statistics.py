@@ -10,13 +10,16 @@ from typing import NamedTuple
 
 from raclette.lab.report.distributions import beta_cdf, beta_quantile, student
 
+# The normal quantile of a 95 % interval, and the probability beyond each of its ends.
 _Z95, _TAIL = 1.96, 0.025
 _FEW = 3  # hits up to which a share's lower end is exact
-# Few batches, so that each is long against the bursts of a selfish miner; more only if each keeps this length.
+# `batched_share` uses few batches, so that each is much longer than a burst of hits, such as a selfish miner's blocks.
+# It uses more than the minimum only if each still has `_BATCH_LENGTH` values.
 _BATCHES_MIN, _BATCHES_MAX, _BATCH_LENGTH = 6, 20, 500
 _NEGLIGIBLE = 1e-12  # counts and errors below this are rounding noise
 _TRIALS_MAX = 1e10  # the beta function loses its precision beyond this
-_POISSON_TRIALS = 10_000  # trials for each event, at which the binomial interval equals Poisson's to four digits
+# With this many trials per event, the binomial interval equals Poisson's to four digits.
+_POISSON_TRIALS = 10_000
 
 
 class Estimate(NamedTuple):
@@ -55,6 +58,7 @@ def single(value: float) -> Estimate:
 
 
 def _around(value: float, error: float, degrees: float) -> Estimate:
+    """Return Student's interval for a value with this standard error and these degrees of freedom."""
     half = student(degrees) * error
     return Estimate(value, value - half, value + half)
 
@@ -113,8 +117,8 @@ def _exact(observed: float, trials: float) -> Estimate:
 def share(hits: int, trials: int) -> Estimate:
     """Estimate the share of hits among independent trials by Wilson's score interval (JASA 22, 1927).
 
-    With one to three hits (or misses) Wilson's near end is too close, and the exact end replaces it.
-    Raises ValueError for no trials, or for hits outside 0 to `trials`.
+    With up to three hits Wilson's lower bound is too high, so the exact bound replaces it; likewise the upper bound
+    with up to three misses. Raises ValueError for no trials, or for hits outside 0 to `trials`.
     """
     _check_counts([hits], [trials])
     observed = hits / trials
@@ -191,8 +195,10 @@ def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -
     if count == 1:
         return single(value)
     if trials is not None:
+        # The number of pooled trials whose share has the same binomial variance as this unweighted mean.
         total = count**2 / fsum(1 / tried for tried in trials)
     else:
+        # If all shares are equal, assume one hit (or miss) per run: a share of 0.1 needs at least ten trials.
         total = inf if error else count / (min(value, 1 - value) or 1)
     return share_with_error(value, error, count - 1, total)
 
@@ -217,11 +223,11 @@ def mean_count(counts: Sequence[float]) -> Estimate:
 
     The interval contains Student's and the exact Poisson one. One run has no interval; none raises ValueError.
     """
-    found = mean(counts)
-    if not found.has_interval:
-        return found
+    estimate = mean(counts)
+    if not estimate.has_interval:
+        return estimate
     trials = _POISSON_TRIALS * (fsum(counts) + 1)
-    return _hull(found, _exact(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(0.0, inf)
+    return _hull(estimate, _exact(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(0.0, inf)
 
 
 def median(values: Sequence[float]) -> Estimate:
@@ -233,7 +239,8 @@ def median(values: Sequence[float]) -> Estimate:
         raise ValueError("a median needs at least one value")
     ordered, count = sorted(values), len(values)
     middle = (ordered[(count - 1) // 2] + ordered[count // 2]) / 2
-    # The rank counts each k at which "at most k values lie below the median" has a probability within the tail.
+    # The number of values below the true median is Binomial(count, 1/2), and the key is the probability that it is at
+    # most k. `rank` is the number of k for which that probability is within the tail.
     rank = bisect_right(range(count // 2), _TAIL, key=lambda k: beta_cdf(0.5, count - k, k + 1))
     return Estimate(middle, ordered[rank - 1], ordered[-rank]) if rank else single(middle)
 

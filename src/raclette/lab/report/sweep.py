@@ -1,4 +1,12 @@
-"""The report of a sweep: each metric against one axis, with a curve for each combination of the other axes."""
+"""The report of a sweep: each metric against one axis, with a curve for each combination of the other axes.
+
+A *sweep* runs a scenario with several seeds for each *cell*, a combination of the values of its axes. A *row* has the
+settings and results of one run; `results_of` gives the results their own names where a swept key has the same name. The
+result "agreed" means that no checker found a violation.
+
+A *place* is a tuple with one value for each axis, x first. A *rest* is a place without x, and so identifies a curve. A
+*gap* is a place without an estimate. The *answer* is the summary at the top of the page.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -36,7 +44,7 @@ METRICS = (
     "transactions",
     "agreed",
 )
-# The same for races at instant fidelity.
+# The same for races, which simulate mining without a network (fidelity "instant").
 RACE_METRICS = ("success-rate", "revenue", "gain", "stale-rate", "deepest-reorg", "agreed")
 
 # Metrics whose trials are added up over seeds: a run without a trial is no gap.
@@ -80,14 +88,14 @@ def write_sweep_report(
                 document.linked(figure, "Heat map:")
             mean = f"mean ({each.unit})" if each.unit else "mean"
             document.table((*(d.name for d in each.along), "runs", mean, "95 % from", "to"), _table(each))
-    same = {
+    unchanged = {
         capital(each.name): each.say(next(iter(each.found.values())).value)
         for each in results
         if each not in shown and each.found
     }
-    if axes and same:
+    if axes and unchanged:
         with document.folded("Metrics that did not change"):
-            document.pairs(same)
+            document.pairs(unchanged)
     with document.folded("Settings, and how to run it again"):
         for text in (replay, scenario):
             if text:
@@ -111,7 +119,10 @@ def sweep_overview(rows: Sequence[Row], axes: Sequence[SweepAxis]) -> tuple[list
 def _analyse(
     rows: Sequence[Row], axes: Sequence[SweepAxis], metrics: Sequence[str], labels: Mapping[str, str]
 ) -> "tuple[list[_Results], list[_Results], list[str]]":
-    """Return the results of all metrics, those that are shown, and the summary."""
+    """Return the results of all metrics, those that are shown, and the summary.
+
+    Without explicit `metrics`, only those that vary are shown. The summary describes the first shown one but "agreed".
+    """
     good, axes, labels = with_numeric_durations([row for row in rows if not row.get("error")], axes, labels)
     results = [_Results(good, axes, metric, labels) for metric in metrics or usual_metrics(good)]
     shown = [each for each in results if metrics or each.changes]
@@ -139,6 +150,7 @@ def _grouped(rows: Iterable[Row], axes: Sequence[SweepAxis]) -> dict[Place, list
 
 
 def _measured(runs: Sequence[Row], metric: str) -> int:
+    """Count the runs that have a value for the metric."""
     return sum(isinstance(results_of(row).get(metric), (int, float)) for row in runs)
 
 
@@ -148,7 +160,11 @@ def _estimate(runs: Sequence[Row], metric: str) -> Estimate | None:
 
 
 class _Results:
-    """One metric over a sweep. Places begin with the position on x; `rests` are the places without it."""
+    """One metric over a sweep.
+
+    `along` are the axes, x first. `runs` has the rows and `found` the estimates, both by place. `rests` lists the
+    curves that have at least one estimate.
+    """
 
     def __init__(self, rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str, labels: Mapping[str, str]) -> None:
         self.metric = metric
@@ -191,13 +207,13 @@ class _Results:
 
     def say_gaps(self) -> str:
         """Name the points without a value, and how many of their runs lack it."""
-        told = []
+        texts = []
         for place in self.gaps[:GAPS_SHOWN]:
             runs = self.runs[place]
             missing = f"missing in {len(runs) - _measured(runs, self.metric)} of {counted(len(runs), 'run')}"
-            told.append(f"{say_place(self.along, place)} ({missing})".strip())
+            texts.append(f"{say_place(self.along, place)} ({missing})".strip())
         more = f"; and {counted(len(self.gaps) - GAPS_SHOWN, 'other point')}" if len(self.gaps) > GAPS_SHOWN else ""
-        return f"{capital(self.name)} is censored or not measured at {'; '.join(told)}{more}."
+        return f"{capital(self.name)} is censored or not measured at {'; '.join(texts)}{more}."
 
 
 def _verdict(rows: Sequence[Row], failed: Sequence[Row]) -> str:
@@ -220,7 +236,10 @@ def _checkers(rows: Sequence[Row]) -> str:
 
 
 def _answer(results: _Results, gains: _Results) -> Iterator[str]:
-    """Describe the first curves: where an attack pays if the metric is its income, and else the metric's trend."""
+    """Describe the first curves: where an attack pays if the metric is its income, and else the metric's trend.
+
+    `gains` is the attacker's revenue relative to its fair share: the attack pays where that is above zero.
+    """
     x, *others = results.along
     is_income = results.metric in ("revenue", "gain") and bool(gains.found)
     has_intervals = any(each.has_interval for each in gains.found.values())
@@ -244,17 +263,19 @@ def _answer(results: _Results, gains: _Results) -> Iterator[str]:
 
 
 def _figures(results: _Results) -> list[Figure]:
+    """Return the figure of the curves, followed by a heat map if there is a second axis that varies and no third."""
     if not results.found or not results.along:
         return []
     x, *others = results.along
     is_long = results.unit == "ms" and max(each.value for each in results.found.values()) >= LONG_MS
-    y, size = Axis(results.name, unit="s" if is_long else results.unit), 1_000 if is_long else 1
+    y, divisor = Axis(results.name, unit="s" if is_long else results.unit), 1_000 if is_long else 1
     rests = results.rests[:CURVES_MAX]
-    layers = [_layer(results, rest, number, size) for number, rest in enumerate(rests)]
+    layers = [_layer(results, rest, number, divisor) for number, rest in enumerate(rests)]
     intervals = any(each.has_interval for each in results.found.values())
     caption = "Estimates over all seeds, with 95 % confidence intervals." if intervals else "One seed: no intervals."
     if x.numeric:
         caption += " Curves are shifted slightly to separate the bars." if intervals and len(rests) > 1 else ""
+        # Add reference lines: what a published formula predicts, and what honest mining would earn.
         theory = list(_theory(results, rests))
         caption += f" {THEORY[results.metric][1]}" if theory and results.metric in THEORY else ""
         honest = honest_line([row for rest in rests for row in results.rows(rest)], results.metric, x.axis)
@@ -268,36 +289,36 @@ def _figures(results: _Results) -> list[Figure]:
     name = "".join(letter if letter.isalnum() else "-" for letter in results.metric)
     figures = [Figure(name, title, x.drawn(), y, layers, caption, footnotes=notes)]
     if len(others) == 1 and len(others[0].values) > 1:
-        figures.append(_map(results, f"{name}-map", y, size))
+        figures.append(_heat_map(results, f"{name}-map", y, divisor))
     return figures
 
 
-def _layer(results: _Results, rest: Place, number: int, size: int) -> Layer:
-    """Return one curve, divided by `size`: a line over numbers, bars over texts and over yes and no."""
+def _layer(results: _Results, rest: Place, series: int, divisor: int) -> Layer:
+    """Return one curve with its values divided by `divisor`: a line if x is numeric, and otherwise bars."""
     x, *others = results.along
     curve = results.curve(rest)
-    y, low, high = ([estimate[i] / size for estimate in curve.values()] for i in range(3))
+    y, low, high = ([estimate[i] / divisor for estimate in curve.values()] for i in range(3))
     if not any(estimate.has_interval for estimate in curve.values()):
         low, high = [], []
     name = say_place(others, rest) or "mean"
     if not x.numeric:
         return Bars(name, [x.tick(value) for value in curve], y, low, high)
     numbers = [value for value in curve if not isinstance(value, str)]
-    return Line(name, numbers, y, low, high, series=number, marked=True)
+    return Line(name, numbers, y, low, high, series=series, marked=True)
 
 
 def _theory(results: _Results, rests: Sequence[Place]) -> Iterator[Line]:
     x, *others = results.along
     for number, rest in enumerate(rests):
-        line = theory_curve(results.rows(rest), results.metric, x.axis, (), (), number)
+        line = theory_curve(results.rows(rest), results.metric, x.axis, others=(), rest=(), series=number)
         if line is not None:
             yield replace(line, name=f"{line.name}, {say_place(others, rest)}") if others else line
 
 
-def _map(results: _Results, name: str, quantity: Axis, size: int) -> Figure:
+def _heat_map(results: _Results, name: str, quantity: Axis, divisor: int) -> Figure:
     x, y = results.along
     found = results.found
-    cells = [[found[a, b].value / size if (a, b) in found else None for a in x.values] for b in y.values]
+    cells = [[found[a, b].value / divisor if (a, b) in found else None for a in x.values] for b in y.values]
     ticks = [[value if each.numeric else each.tick(value) for value in each.values] for each in (x, y)]
     heat = Heatmap(quantity.shown, ticks[0], ticks[1], cells)
     caption = "Estimates over all seeds. An empty cell has no value."

@@ -1,4 +1,8 @@
-"""Axes of a sweep as its report shows them: their names in words, their order, and which one is x."""
+"""Axes of a sweep as its report shows them: their names in words, their order, and which one is x.
+
+A *sweep* runs a scenario over combinations of settings, and gives one *row* of settings and results for each run. An
+axis varies one scenario *key* (a setting's dotted path), and may have linked keys that change in step with it.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,6 +15,7 @@ from raclette.lab.sweep.axes import Axis as SweepAxis
 from raclette.lab.sweep.axes import Value
 from raclette.lab.sweep.results import Row
 
+# One value for each axis of a sweep, or for each key of one axis.
 Place: TypeAlias = tuple[Value, ...]
 # A numeric axis is logarithmic if its ends differ by this factor and half of its values lie in its first tenth.
 _LOG_SPAN = 100
@@ -24,7 +29,10 @@ def say_value(value: Value) -> str:
 
 
 def value_in(axis: SweepAxis, row: Mapping[str, Any]) -> Value:
-    """Return the row's position on the axis: the value of its first key, or a text of all keys if that repeats."""
+    """Return the row's position on the axis, which is the value of the axis' first key.
+
+    If that key has the same value at several positions, return a text with the values of all its keys.
+    """
     if axis.repeats:
         return ", ".join(say_value(row[key]) for key in axis.keys)
     value: Value = row[axis.key]
@@ -78,7 +86,7 @@ class Dimension:
         return ", ".join(map(self.short, self.settings.get(value, (value,))))
 
     def short(self, value: Value) -> str:
-        """Format a value of a key. A long fraction gets three digits, or as many as tell it from the axis' others."""
+        """Format a key's value. A long fraction gets three digits, or more if it would look like another value."""
         if not isinstance(value, float) or float(f"{value:.5g}") == value:
             return say_value(value)
         others = {part for place in self.settings.values() for part in place if isinstance(part, float)} - {value}
@@ -94,18 +102,19 @@ class Dimension:
 
 
 def _suffix(unit: str) -> str:
+    """Return the unit as it follows a number. The unit "0 to 1" marks a plain fraction, and is not written."""
     return f" {unit}" if unit and unit != "0 to 1" else ""
 
 
 def with_numeric_durations(
     rows: Sequence[Row], axes: Sequence[SweepAxis], labels: Mapping[str, str]
 ) -> tuple[Sequence[Row], list[SweepAxis], dict[str, str]]:
-    """Return copies in which each axis of durations has numbers, and its label their unit."""
+    """Return copies of the arguments in which durations such as "500ms" are numbers, with the unit in the label."""
     converted, named = list(axes), dict(labels)
     for position, axis in enumerate(axes):
         try:
             numbers, unit = in_common_unit(axis.values)
-        except ValueError:
+        except ValueError:  # not an axis of durations
             continue
         if len(set(numbers)) < len(numbers):  # "1s" and "1000ms" would count the same seeds twice in one point
             continue
@@ -123,8 +132,8 @@ def _name_and_unit(key: str, labels: Mapping[str, str]) -> tuple[str, str]:
 def dimensions(axes: Sequence[SweepAxis], labels: Mapping[str, str]) -> list[Dimension]:
     """Return the axes with x first; `labels` replace the default names of keys.
 
-    The first axis with several values is x if it is numeric. Otherwise the numeric axis with most values is x (of
-    equals the last), if there is one.
+    The first axis with several values is x if it is numeric. Otherwise x is the numeric axis with the most values, if
+    there is one; the last wins a tie.
     """
     found = [_dimension(axis, labels) for axis in axes]
     varied = [each for each in found if len(each.settings) > 1]

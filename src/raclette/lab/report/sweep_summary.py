@@ -1,4 +1,9 @@
-"""Opening sentences of a sweep's report: trends and thresholds, as far as the 95 % intervals support them."""
+"""Opening sentences of a sweep's report: trends and thresholds, as far as the 95 % intervals support them.
+
+A *sweep* runs a scenario over a range of settings, and gives one *row* for each run. `x` is the swept axis: `x.say`
+formats a position with its name ("nodes = 4"), `x.tick` and `x.short` without it. An attack's *gain* is its revenue
+above its fair share. *Gamma* is the share of honest hash power that builds on the attacker's block in a tie.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby, pairwise
@@ -20,7 +25,8 @@ _NO_INTERVAL = "one seed gives no interval"
 _PAYS, _LOSES, _UNDECIDED = "pays", "does not pay", "is undecided"
 # Rows hold shares with six decimals.
 _ROUNDING = 1e-5
-# Among so many pairs of equal points, the 95 % intervals of some pair are disjoint in less than 5 % of the studies.
+# Up to this many pairs of points are compared without widening their intervals: if all true values are equal, the
+# chance that some pair has disjoint 95 % intervals is still below 5 %.
 _PLAIN_PAIRS = 6
 
 
@@ -37,19 +43,19 @@ def trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs: int = 0
     points = list(curve)
     lowest, highest = min(points, key=lambda p: curve[p].value), max(points, key=lambda p: curve[p].value)
     ends = (points[0], points[-1]) if x.numeric or lowest == highest else (lowest, highest)
-    told = f"{at(ends[0])}, {at(ends[1])}"
+    ends_text = f"{at(ends[0])}, {at(ends[1])}"
     if not any(estimate.has_interval for estimate in curve.values()):
-        return f"{told}; undecided, since {_NO_INTERVAL}"
+        return f"{ends_text}; undecided, since {_NO_INTERVAL}"
     if len({tuple(estimate) for estimate in curve.values()}) == 1 and curve[lowest].low == curve[lowest].high:
         return f"{say(curve[lowest].value)} in every run"
-    pairs = [(a, b) for place, a in enumerate(points) for b in points[place + 1 :]]
+    pairs = [(a, b) for index, a in enumerate(points) for b in points[index + 1 :]]
     wide, first, last = _widened(curve, len(pairs), runs), curve[ends[0]], curve[ends[1]]
     rises = any(_below(wide[a], wide[b]) for a, b in pairs) or (x.numeric and _below(first, last))
     falls = any(_below(wide[b], wide[a]) for a, b in pairs) or (x.numeric and _below(last, first))
     if not (rises or falls):
         if any(_below(curve[a], curve[b]) for a in points for b in points):
-            return f"{told}; undecided, since among {len(points)} points such differences occur by chance"
-        return f"{told}; undecided, since the intervals overlap"
+            return f"{ends_text}; undecided, since among {len(points)} points such differences occur by chance"
+        return f"{ends_text}; undecided, since the intervals overlap"
     if not x.numeric:
         low = [x.tick(p) for p in points if p != lowest and not _below(wide[lowest], wide[p])]
         high = [x.tick(p) for p in points if p != highest and not _below(wide[p], wide[highest])]
@@ -58,7 +64,7 @@ def trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs: int = 0
     if rises and falls:
         return f"not monotone; lowest {at(lowest)}, highest {at(highest)}"
     if not (_below(first, last) if rises else _below(last, first)):
-        return f"{told}; it {'rises' if rises else 'falls'} in part of the range, and the ends are undecided"
+        return f"{ends_text}; it {'rises' if rises else 'falls'} in part of the range, and the ends are undecided"
     return f"{'rises' if rises else 'falls'} from {at(ends[0])} to {at(ends[1])}"
 
 
@@ -71,10 +77,12 @@ def _widened(curve: Curve, pairs: int, runs: int) -> Curve:
         return curve
     degrees = runs - 1 if runs > 1 else inf
     factor = student(degrees, 1 - 0.05 * sqrt(_PLAIN_PAIRS / pairs)) / student(degrees)
+    # The offset keeps the value in place while its interval stretches.
     return {x: each.scaled(factor, (1 - factor) * each.value) for x, each in curve.items()}
 
 
 def _below(a: Estimate, b: Estimate) -> bool:
+    """Return whether the whole interval of `a` lies below that of `b`."""
     return a.has_interval and b.has_interval and a.high < b.low
 
 
@@ -88,15 +96,17 @@ def payoff(gains: Curve, x: Dimension) -> str:
     if not x.numeric:
         groups = {kind: [x.tick(v) for v in verdicts if verdicts[v] == kind] for kind in (_PAYS, _LOSES, _UNDECIDED)}
         return "the attack " + "; it ".join(f"{k} with {x.name} = {listed(v)}" for k, v in groups.items() if v)
-    runs = [(kind, list(values)) for kind, values in groupby(verdicts, key=verdicts.__getitem__)]
-    if len(runs) == 1:
-        return f"the attack {runs[0][0]} at any {x.name} tried ({_span(runs[0][1], x)})"
-    decided = [kind for kind, _ in runs if kind != _UNDECIDED]
-    turns = sum(a != b for a, b in pairwise(decided))
-    if turns <= 1 and decided.count(_PAYS) == 1 and _PAYS in (runs[0][0], runs[-1][0]):
-        return _threshold(verdicts, x, upward=runs[-1][0] == _PAYS)
-    told = "; it ".join(f"{kind} at {_span(values, x)}" for kind, values in runs)
-    return f"{'the gain is not monotone: ' if turns > 1 else ''}by {x.name}, the attack {told}"
+    # Stretches of consecutive x with the same verdict, as (verdict, values of x).
+    spans = [(kind, list(values)) for kind, values in groupby(verdicts, key=verdicts.__getitem__)]
+    if len(spans) == 1:
+        return f"the attack {spans[0][0]} at any {x.name} tried ({_span(spans[0][1], x)})"
+    decided = [kind for kind, _ in spans if kind != _UNDECIDED]
+    sign_changes = sum(a != b for a, b in pairwise(decided))
+    # There is a threshold if the attack pays in a single stretch, at one end of the axis.
+    if sign_changes <= 1 and decided.count(_PAYS) == 1 and _PAYS in (spans[0][0], spans[-1][0]):
+        return _threshold(verdicts, x, upward=spans[-1][0] == _PAYS)
+    text = "; it ".join(f"{kind} at {_span(values, x)}" for kind, values in spans)
+    return f"{'the gain is not monotone: ' if sign_changes > 1 else ''}by {x.name}, the attack {text}"
 
 
 def _verdict(gain: Estimate) -> str:
@@ -114,11 +124,11 @@ def _threshold(verdicts: Mapping[Value, str], x: Dimension, *, upward: bool) -> 
     values = list(verdicts) if upward else list(verdicts)[::-1]
     pays = next(value for value in values if verdicts[value] == _PAYS)
     loses = [value for value in values if verdicts[value] == _LOSES]
-    told = f"the attack pays from {x.say(pays)} on" if upward else f"the attack pays up to {x.say(pays)}"
+    text = f"the attack pays from {x.say(pays)} on" if upward else f"the attack pays up to {x.say(pays)}"
     if not loses:
-        return f"{told}; {'below' if upward else 'above'} that these runs do not decide"
+        return f"{text}; {'below' if upward else 'above'} that these runs do not decide"
     low, high = (loses[-1], pays) if upward else (pays, loses[-1])
-    return f"{told}; between {x.short(low)} and {x.short(high)} these runs do not decide"
+    return f"{text}; between {x.short(low)} and {x.short(high)} these runs do not decide"
 
 
 def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
@@ -129,6 +139,7 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
     """
     from raclette.lab.experiments.selfish import threshold_share
 
+    # The column "lie" names the attacker's strategy. A "mining rule" is a variant of Bitcoin's rules.
     selfish = all(row.get("attack.groups.attacker.lie") == "selfish" for row in rows)
     if any(has_mining_rule(str(row.get("protocol", ""))) for row in rows):
         return None
@@ -136,6 +147,7 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
         return None
 
     def follows(column: str) -> bool:
+        """Return whether this result equals the swept value in every row."""
         return all(isclose(results_of(row)[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
 
     shares, gammas = {results_of(row)["share"] for row in rows}, {row["attack.gamma"] for row in rows}
@@ -143,6 +155,6 @@ def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
         return threshold_share(gammas.pop())
     if follows("attack.gamma") and len(shares) == 1:
         share: float = shares.pop()
-        # The same condition, solved for gamma.
+        # Selfish mining pays if share > (1 - gamma) / (3 - 2 * gamma). This solves that condition for gamma.
         return (1 - 3 * share) / (1 - 2 * share) if 3 * share < 1 else 0.0
     return None

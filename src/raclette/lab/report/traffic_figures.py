@@ -1,4 +1,8 @@
-"""Figures of traffic by kind and node, and of attackers' revenue."""
+"""Figures of traffic by kind and node, and of attackers' revenue.
+
+Each `RunRecord` is one run. Its `sent` and `sent_bytes` map a kind of message to a count for each node. Its `liars` map
+the number (as text) of each Byzantine node to its *lie*: a role such as "selfish", followed by parameters.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -13,13 +17,13 @@ _WHO = {"selfish": "the selfish pool", "stubborn": "the stubborn pool", "private
 
 
 def _totals(
-    records: Sequence[RunRecord], which: Callable[[RunRecord], Mapping[str, list[int]]]
+    records: Sequence[RunRecord], counts_of: Callable[[RunRecord], Mapping[str, list[int]]]
 ) -> dict[str, list[int]]:
     """Return each run's total by kind of message, largest kinds first."""
-    kinds = sorted({kind for record in records for kind in which(record)})
-    found = {kind: [sum(which(record).get(kind, [])) for record in records] for kind in kinds}
-    order = sorted(kinds, key=lambda kind: -sum(found[kind]))[:KINDS_MAX]
-    return {kind: found[kind] for kind in order}
+    kinds = sorted({kind for record in records for kind in counts_of(record)})
+    totals = {kind: [sum(counts_of(record).get(kind, [])) for record in records] for kind in kinds}
+    order = sorted(kinds, key=lambda kind: -sum(totals[kind]))[:KINDS_MAX]
+    return {kind: totals[kind] for kind in order}
 
 
 def messages(records: Sequence[RunRecord]) -> Figure | None:
@@ -39,12 +43,13 @@ def _bars(
     name: str,
     title: str,
     axis: Axis,
-    which: Callable[[RunRecord], Mapping[str, list[int]]],
+    counts_of: Callable[[RunRecord], Mapping[str, list[int]]],
 ) -> Figure | None:
-    totals = _totals(records, which)
+    totals = _totals(records, counts_of)
     if not totals:
         return None
-    estimates = [mean(runs) if all(runs) else mean_count(runs) for runs in totals.values()]  # some kinds are rare
+    # A kind that some run never sent is rare, and needs the interval of `mean_count`, which allows for that.
+    estimates = [mean(runs) if all(runs) else mean_count(runs) for runs in totals.values()]
     low, high = ([max(0.0, e.low) for e in estimates], [e.high for e in estimates]) if len(records) > 1 else ((), ())
     bars = Bars(axis.label, list(totals), [e.value for e in estimates], low, high)
     runs = f"Mean of {len(records)} runs; the marks are 95 % confidence intervals." if len(records) > 1 else ""
@@ -94,7 +99,10 @@ def revenue(records: Sequence[RunRecord]) -> Figure | None:
 
 
 def _share_of(records: Sequence[RunRecord], lie: str) -> tuple[int, int, list[list[bool]]]:
-    """Return the power of the nodes with `lie` ("": honest), the total power, and which blocks they made per run."""
+    """Return the hash power of the nodes with `lie` ("": honest) and of all nodes, each summed over the runs.
+
+    The third value has a list for each run, which says for each block of the main chain whether these nodes made it.
+    """
     part = whole = 0
     won = []
     for record in records:

@@ -1,10 +1,10 @@
-"""Selection of the violations that reports show."""
+"""Selection of the violations that reports show. Each names the `checker` that found an invariant broken."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-# Per checker; JSON output has all.
+# Maximum number of violations shown per checker; the JSON output has all.
 SHOWN_MAX = 3
 
 
