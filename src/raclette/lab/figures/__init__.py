@@ -42,8 +42,8 @@ def write_figure(
 ) -> tuple[Path, Path, Path]:
     """Write NAME.html (works offline), NAME.png, NAME.svg, NAME.pdf and NAME.csv into `directory`.
 
-    The directory is made if missing. On its page the figure stands below `title` and `answer`, and above `rows` under
-    their `head`. Returns the paths of the page, the PNG and the CSV. Raises OSError.
+    The directory is made if missing. On the page, `title` and the summary sentences `answer` precede the figure, and
+    a table of `rows` under `head` follows it. Returns the paths of the page, the PNG and the CSV. Raises OSError.
     """
     from raclette.lab.figures.page import div, frame
     from raclette.lab.figures.picture import write_pictures

@@ -4,7 +4,7 @@
 _TIMES = {"us": 0.001, "ms": 1.0, "s": 1_000.0}
 _SIZES = ((10**9, "GB"), (10**6, "MB"), (10**3, "kB"))
 # Suffixes by unit; counts have none.
-_TOLD = {"%": " %", "1/s": " a second"}
+_SUFFIXES = {"%": " %", "1/s": " a second"}
 
 
 def say(value: float, unit: str = "") -> str:
@@ -16,7 +16,7 @@ def say(value: float, unit: str = "") -> str:
         return f"{digits(value / size)} {name}"
     if unit == "0 to 1":
         value, unit = 100 * value, "%"
-    return f"{digits(value)}{_TOLD.get(unit, '')}"
+    return f"{digits(value)}{_SUFFIXES.get(unit, '')}"
 
 
 def say_time(milliseconds: float) -> str:
@@ -27,6 +27,7 @@ def say_time(milliseconds: float) -> str:
     if seconds >= 120:
         minutes, rest = divmod(round(seconds), 60)
         return f"{minutes} min {rest:02} s" if rest else f"{minutes} min"
+    # The limits 0.9995, 99.5 and 9.95 are where rounding reaches the next power of ten.
     if seconds >= 0.9995:
         return f"{seconds:.0f} s" if seconds >= 99.5 else f"{seconds:.2g} s"
     if 0 < milliseconds < 0.1:

@@ -1,4 +1,7 @@
-"""Data model of a figure: axes and layers of plain numbers, shared by both renderers and the CSV export."""
+"""Data model of a figure: axes and layers of plain numbers, shared by both renderers and the CSV export.
+
+A *layer* is one set of data in a figure, such as a line. `page.py` renders figures as HTML, `picture.py` for print.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -125,9 +128,9 @@ Layer: TypeAlias = Line | Points | Bars | Heatmap | Graph | Spans
 
 @dataclass(frozen=True)
 class Figure:
-    """`name` is the stem of its files; `caption` says what is seen and how it was measured.
+    """A chart. `name` is the stem of its files, and `caption` says what is seen and how it was measured.
 
-    Raises Misuse if two sequences of a layer that belong together differ in length.
+    `wide` selects the wider format in print. Raises Misuse if the columns of a layer differ in length.
     """
 
     name: str
@@ -157,15 +160,18 @@ def told_apart(figure: Figure) -> list[Layer]:
             if len(same) > 1:
                 continue
         drawn.append(layer)
-    between = "; " if any("," in layer.name for layer in figure.layers) else ", "
-    names = {id(same[0]): between.join(line.name for line in same) for same in alike.values() if len(same) > 1}
+    separator = "; " if any("," in layer.name for layer in figure.layers) else ", "
+    names = {id(same[0]): separator.join(line.name for line in same) for same in alike.values() if len(same) > 1}
     return [replace(layer, name=f"{names[id(layer)]} (equal)") if id(layer) in names else layer for layer in drawn]
 
 
 def sideways(layers: Sequence[object]) -> dict[int, float]:
-    """Return by `id` how many steps each curve with error bars moves along x, so that the bars stand side by side."""
+    """Return a shift along x for each curve with error bars, so that the bars do not cover each other.
+
+    The keys are `id(layer)`. The shifts are centred on 0, in steps whose size the renderer chooses.
+    """
     marked = [layer for layer in layers if isinstance(layer, Line) and layer.marked and layer.low]
-    return {id(layer): place - (len(marked) - 1) / 2 for place, layer in enumerate(marked)}
+    return {id(layer): index - (len(marked) - 1) / 2 for index, layer in enumerate(marked)}
 
 
 def as_dots(figure: Figure) -> bool:
@@ -186,11 +192,11 @@ def needs_key(figure: Figure) -> bool:
 
 def columns(layer: Layer) -> list[tuple[str, Sequence[Number | str]]]:
     """Return the layer as named columns of equal length; for a graph, one row per vertex."""
-    found: list[tuple[str, Sequence[Number | str]]]
+    table: list[tuple[str, Sequence[Number | str]]]
     if isinstance(layer, Bars):
-        found = [("label", layer.labels), ("value", layer.values), ("low", layer.low), ("high", layer.high)]
+        table = [("label", layer.labels), ("value", layer.values), ("low", layer.low), ("high", layer.high)]
     elif isinstance(layer, Heatmap):
-        found = [
+        table = [
             ("x", [x for _ in layer.y for x in layer.x]),
             ("y", [y for y in layer.y for _ in layer.x]),
             ("value", ["" if value is None else value for row in layer.z for value in row]),
@@ -199,12 +205,12 @@ def columns(layer: Layer) -> list[tuple[str, Sequence[Number | str]]]:
         parent = [-1] * len(layer.x)
         for a, b in layer.edges:
             parent[b] = a
-        found = [("x", layer.x), ("y", layer.y), ("from", parent), ("group", layer.group), ("note", layer.notes)]
+        table = [("x", layer.x), ("y", layer.y), ("from", parent), ("group", layer.group), ("note", layer.notes)]
     elif isinstance(layer, Spans):
-        found = [("low", layer.starts), ("high", layer.ends), ("note", layer.notes)]
+        table = [("low", layer.starts), ("high", layer.ends), ("note", layer.notes)]
     else:
-        found = [("x", layer.x), ("y", layer.y), ("low", layer.low), ("high", layer.high)]
+        table = [("x", layer.x), ("y", layer.y), ("low", layer.low), ("high", layer.high)]
         if isinstance(layer, Points):
-            found.append(("note", layer.notes))
+            table.append(("note", layer.notes))
     optional = {"low", "high", "note", "group"}
-    return [(name, column) for name, column in found if len(column) or name not in optional]
+    return [(name, column) for name, column in table if len(column) or name not in optional]

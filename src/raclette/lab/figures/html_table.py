@@ -1,4 +1,4 @@
-"""HTML tables."""
+"""HTML tables for reports. A cell's CSS class ("number", "short" or "long") sets its alignment and wrapping."""
 
 import re
 from collections.abc import Sequence
@@ -9,7 +9,7 @@ from raclette.lab.figures.amounts import digits
 
 # A cell with a word longer than this may be broken within it: digests, paths.
 _WORD_MAX = 24
-# A cell that stays on one line: "20 of 20".
+# A cell of at most this many characters, such as "20 of 20", stays on one line.
 _SHORT_MAX = 12
 # A number that was already written for people, with its unit.
 _NUMBER = re.compile(r"[-+]?[\d,]+(?:\.\d+)?(?:e[-+]?\d+)?(?: (?:µs|ms|s|%|bytes|[kMG]B|min.*))?")
@@ -19,19 +19,19 @@ def rows_html(head: Sequence[str], rows: Sequence[Sequence[Any]]) -> str:
     """Render a scrollable table with numbers aligned right; return "" for no rows."""
     if not rows:
         return ""
-    right = {place for place, column in enumerate(zip(*rows, strict=False)) if _has_numbers(column)}
-    top = "".join(_tag("th", "number" if place in right else "", cell) for place, cell in enumerate(head))
+    numeric = {index for index, column in enumerate(zip(*rows, strict=False)) if _has_numbers(column)}
+    top = "".join(_tag("th", "number" if index in numeric else "", cell) for index, cell in enumerate(head))
     body = "".join(
-        f"<tr>{''.join(_cell(cell, right=place in right) for place, cell in enumerate(row))}</tr>" for row in rows
+        f"<tr>{''.join(_cell(cell, right=index in numeric) for index, cell in enumerate(row))}</tr>" for row in rows
     )
     return f'<div class="wide"><table>{f"<tr>{top}</tr>" if top else ""}{body}</table></div>'
 
 
 def _has_numbers(column: Sequence[Any]) -> bool:
     """Return whether the column has numbers and otherwise only dashes."""
-    found = [cell for cell in column if cell != "-"]
-    return bool(found) and all(
-        type(cell) in (int, float) or (isinstance(cell, str) and _NUMBER.fullmatch(cell)) for cell in found
+    filled = [cell for cell in column if cell != "-"]
+    return bool(filled) and all(
+        type(cell) in (int, float) or (isinstance(cell, str) and _NUMBER.fullmatch(cell)) for cell in filled
     )
 
 
@@ -47,6 +47,6 @@ def _cell(value: Any, *, right: bool) -> str:
     return _tag("td", "long" if is_long else "short" if len(text) <= _SHORT_MAX else "", text)
 
 
-def _tag(name: str, kind: str, text: str) -> str:
-    attribute = f' class="{kind}"' if kind else ""
+def _tag(name: str, css_class: str, text: str) -> str:
+    attribute = f' class="{css_class}"' if css_class else ""
     return f"<{name}{attribute}>{escape(text)}</{name}>"

@@ -1,6 +1,9 @@
 """Renderer of figures as HTML and SVG without scripts.
 
 Shapes are drawn in a square of 1,000 units that stretches to the page. Strokes, dots and text keep their size.
+
+Bars and heat maps are plain HTML. The classes and CSS variables (such as `--to`) are interpreted by `report.css` of the
+block explorer, whose static files `text_of` reads. The *key* is the legend.
 """
 
 from base64 import b64encode
@@ -28,7 +31,7 @@ from raclette.lab.figures.figure import (
 )
 from raclette.lab.figures.style import NUMBERED_CELLS_MAX, Vertex, cell_text, tick_text, vertex
 
-# Ticks of an axis, about. On a narrow page every second one is left out.
+# Approximate number of ticks on an axis. A narrow page hides every second one, which has the class "odd".
 _TICKS = 7
 # Least pixels between two vertices of a graph; a wider graph scrolls.
 _VERTEX_PX = 12
@@ -56,7 +59,7 @@ def frame(title: str, body: str) -> str:
 
 def div(figure: Figure) -> str:
     """Render the figure with title, caption and legend, for use in a `frame`."""
-    layers = told_apart(figure)
+    layers = told_apart(figure)  # merges identical lines
     bars = [layer for layer in layers if isinstance(layer, Bars)]
     heat = next((layer for layer in layers if isinstance(layer, Heatmap)), None)
     drawn = _heat(figure, heat) if heat is not None else _bars(figure, bars) if bars else _plot(figure, layers)
@@ -70,7 +73,7 @@ def div(figure: Figure) -> str:
 # What a layer looks like
 
 
-class _Sign(NamedTuple):
+class _LegendEntry(NamedTuple):
     """How the key shows a layer: its colour's number, and the classes of its mark."""
 
     name: str
@@ -78,7 +81,8 @@ class _Sign(NamedTuple):
     kind: str = ""
 
 
-def _signs(layers: Iterable[object]) -> Iterator[_Sign]:
+def _legend_entries(layers: Iterable[object]) -> Iterator[_LegendEntry]:
+    """Yield the legend's entries. A layer without a `series` takes the next colour, as in `_plot`."""
     numbers = count()
     for layer in layers:
         if isinstance(layer, (Line, Points)):
@@ -86,21 +90,22 @@ def _signs(layers: Iterable[object]) -> Iterator[_Sign]:
             kind = ""
             if isinstance(layer, Line):
                 kind = f"line{' dashed' if layer.dashed else ' dotted' if layer.dotted else ''}"
-            yield _Sign(layer.name, number, kind)
+            yield _LegendEntry(layer.name, number, kind)
         elif isinstance(layer, Bars):
-            yield _Sign(layer.name, next(numbers))
+            yield _LegendEntry(layer.name, next(numbers))
         elif isinstance(layer, Graph):
             for group in dict.fromkeys(layer.group):
-                look = vertex(group)
-                yield _Sign(group, look.colour, "faint" if look.faint else "")
+                style = vertex(group)
+                yield _LegendEntry(group, style.colour, "faint" if style.faint else "")
 
 
 def _key(layers: Sequence[object]) -> Iterator[str]:
-    for name, number, kind in _signs(layers):
+    for name, number, kind in _legend_entries(layers):
         yield f'<li style="{_colour(number)}"><i class="{kind}"></i>{escape(name)}</li>'
 
 
 def _colour(number: int) -> str:
+    """Return the CSS that sets an element's colour to one of the stylesheet's eight."""
     return f"--c:var(--s{number % 8})"
 
 
@@ -121,41 +126,45 @@ class _Scale(NamedTuple):
         return (value - self.low) / (self.high - self.low)
 
 
-def _scale(axis: Axis, values: Iterable[Number], room: float = 0.04) -> _Scale:
-    """Return the axis' limits, or fit the values with a margin of `room`, from zero unless they are far above it."""
+def _scale(axis: Axis, values: Iterable[Number], headroom: float = 0.04) -> _Scale:
+    """Return a scale over the axis' limits, or else one that fits the values.
+
+    A linear scale starts at zero unless the values are negative or far above it, and then leaves the fraction
+    `headroom` free at the top.
+    """
     if axis.limits is not None:
         return _Scale(float(axis.limits[0]), float(axis.limits[1]), axis.scale == "log")
-    found = sorted(value for value in values if axis.scale == "linear" or value > 0) or [1.0]
-    low, high = float(found[0]), float(found[-1])
+    ordered = sorted(value for value in values if axis.scale == "linear" or value > 0) or [1.0]
+    low, high = float(ordered[0]), float(ordered[-1])
     if axis.scale == "log":
         return _Scale(low / 1.2, high * 1.2, is_log=True)
     if 0 <= low < 0.7 * high:
-        return _Scale(0, high * (1 + room))
-    around = 0.06 * (high - low) or abs(high) / 10 or 1.0
-    return _Scale(low - around, high + around)
+        return _Scale(0, high * (1 + headroom))
+    margin = 0.06 * (high - low) or abs(high) / 10 or 1.0
+    return _Scale(low - margin, high + margin)
 
 
-def _across(axis: Axis, values: Sequence[Number]) -> _Scale:
+def _x_scale(axis: Axis, values: Sequence[Number]) -> _Scale:
     """Return the scale of a horizontal axis, which starts at zero only if the values are near it."""
     if axis.limits is not None or axis.scale == "log" or len(set(values)) < 2:
         return _scale(axis, values)
     low, high = float(min(values)), float(max(values))
-    room = 0.02 * (high - low)
-    return _Scale(0.0 if 0 <= low < 0.2 * high else low - room, high + room)
+    margin = 0.02 * (high - low)
+    return _Scale(0.0 if 0 <= low < 0.2 * high else low - margin, high + margin)
 
 
 def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
-    """Return round values on the scale."""
+    """Return round values on the scale; with `whole`, evenly spaced ticks are at least 1 apart."""
     if scale.is_log:
         steps = (1,) if scale.high > 100 * scale.low else (1, 2, 5)
         powers = range(floor(log10(scale.low)), ceil(log10(scale.high)) + 1)
-        found = [step * 10.0**power for power in powers for step in steps]
-        found = [value for value in found if scale.low <= value <= scale.high]
-        if len(found) > 1:
-            return found
+        ticks = [step * 10.0**power for power in powers for step in steps]
+        ticks = [value for value in ticks if scale.low <= value <= scale.high]
+        if len(ticks) > 1:
+            return ticks
     rough = (scale.high - scale.low) / _TICKS
     power = 10.0 ** floor(log10(rough))
-    step = next(power * part for part in (1, 2, 5, 10) if power * part >= rough * 0.999)
+    step = next(power * factor for factor in (1, 2, 5, 10) if power * factor >= rough * 0.999)
     step = max(1.0, step) if whole else step
     first = ceil(scale.low / step - 1e-9)
     return [number * step for number in range(first, floor(scale.high / step + 1e-9) + 1)]
@@ -169,11 +178,12 @@ def _tick(value: float) -> str:
 
 
 def _plot(figure: Figure, layers: Sequence[object]) -> str:
+    """Render lines, points, spans and a graph as SVG, with the labels as HTML on top so that they do not stretch."""
     graph = next((layer for layer in layers if isinstance(layer, Graph)), None)
-    x = _across(figure.x, [value for layer in layers for value in _along(layer, "x")])
-    # Spans are named at the top.
-    room = 0.15 if any(isinstance(layer, Spans) for layer in layers) else 0.04
-    y = _scale(figure.y, (value for layer in layers for value in _along(layer, "y")), room)
+    x = _x_scale(figure.x, [value for layer in layers for value in _axis_values(layer, "x")])
+    # Leave space at the top for the spans' labels.
+    headroom = 0.15 if any(isinstance(layer, Spans) for layer in layers) else 0.04
+    y = _scale(figure.y, (value for layer in layers for value in _axis_values(layer, "y")), headroom)
 
     def at_x(value: Number) -> float:
         return 1000 * x.at(value)
@@ -181,27 +191,28 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     def at_y(value: Number) -> float:
         return 1000 * (1 - y.at(value))
 
-    across = _ticks(x, whole=figure.x.whole) if figure.x.ticks else []
-    up = _ticks(y, whole=figure.y.whole) if figure.y.ticks else []
-    grid = "".join(f"M0 {at_y(value):.1f}H1000" for value in up)
+    x_ticks = _ticks(x, whole=figure.x.whole) if figure.x.ticks else []
+    y_ticks = _ticks(y, whole=figure.y.whole) if figure.y.ticks else []
+    grid = "".join(f"M0 {at_y(value):.1f}H1000" for value in y_ticks)
     drawn = [f'<path class="grid" d="{grid}"/>' if grid else ""]
     drawn += [piece for layer in layers if isinstance(layer, Spans) for piece in _spans(layer, at_x)]
-    numbers, steps = count(), sideways(layers)
+    # `sideways` shifts curves along x, so that their error bars do not cover each other.
+    colours, shifts = count(), sideways(layers)
     for layer in layers:
         if isinstance(layer, (Line, Points)):
-            number = layer.series if layer.series >= 0 else next(numbers)
-            drawn += _curve(layer, number, at_x, at_y, _SIDEWAYS * steps.get(id(layer), 0))
+            number = layer.series if layer.series >= 0 else next(colours)
+            drawn += _curve(layer, number, at_x, at_y, _SIDEWAYS * shifts.get(id(layer), 0))
     if graph is not None:
         drawn += _graph(graph, at_x, at_y)
-    texts = [f'<span class="y" style="bottom:{100 * y.at(value):.2f}%">{_tick(value)}</span>' for value in up]
+    texts = [f'<span class="y" style="bottom:{100 * y.at(value):.2f}%">{_tick(value)}</span>' for value in y_ticks]
     texts += [
-        f'<span class="x{" odd" if place % 2 else ""}" style="left:{100 * x.at(value):.2f}%">{_tick(value)}</span>'
-        for place, value in enumerate(across)
+        f'<span class="x{" odd" if index % 2 else ""}" style="left:{100 * x.at(value):.2f}%">{_tick(value)}</span>'
+        for index, value in enumerate(x_ticks)
     ]
-    texts += [piece for layer in layers if isinstance(layer, Spans) for piece in _names(layer, x)]
+    texts += [piece for layer in layers if isinstance(layer, Spans) for piece in _span_labels(layer, x)]
     texts.append(f'<b class="under">{escape(figure.x.shown)}</b>')
     texts.append(f'<b class="over">{escape(figure.y.shown)}</b>')
-    left = max((len(_tick(value)) for value in up), default=0) + 1
+    left = max((len(_tick(value)) for value in y_ticks), default=0) + 1
     style, kind = f"--left:{left}ch", ""
     if graph is not None:
         rows = len(set(graph.y))
@@ -215,7 +226,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     return f'<div class="wide">{plot}</div>' if graph is not None else plot
 
 
-def _along(layer: object, name: str) -> Iterator[Number]:
+def _axis_values(layer: object, name: str) -> Iterator[Number]:
     """Yield the values that an axis must cover."""
     if isinstance(layer, (Line, Points)):
         yield from layer.x if name == "x" else (*layer.y, *layer.low, *layer.high)
@@ -225,46 +236,48 @@ def _along(layer: object, name: str) -> Iterator[Number]:
         yield from (*layer.starts, *layer.ends)
 
 
+# Maps a value to its coordinate in the square.
 Place = Callable[[Number], float]
 
 
 def _curve(layer: Line | Points, number: int, at_x: Place, at_y: Place, shift: float) -> Iterator[str]:
-    places = [(at_x(x) + shift, at_y(y)) for x, y in zip(layer.x, layer.y, strict=True)]
+    """Yield the SVG paths of a layer in colour `number`. A dot is a stroke of length zero ("h0")."""
+    points = [(at_x(x) + shift, at_y(y)) for x, y in zip(layer.x, layer.y, strict=True)]
     colour = _colour(number)
-    edges = [(at_y(low), at_y(high)) for low, high in zip(layer.low, layer.high, strict=True)]
+    intervals = [(at_y(low), at_y(high)) for low, high in zip(layer.low, layer.high, strict=True)]
     if isinstance(layer, Line) and layer.marked:
-        yield f'<path style="{colour}" d="{_path(places)}"/>'
+        yield f'<path style="{colour}" d="{_path(points)}"/>'
     if isinstance(layer, Points) or layer.marked:
-        if edges:
-            ends = zip(places, edges, strict=True)
+        if intervals:
+            ends = zip(points, intervals, strict=True)
             whiskers = "".join(f"M{x:.1f} {low:.1f}V{high:.1f}" for (x, _), (low, high) in ends)
             yield f'<path class="whisker" style="{colour}" d="{whiskers}"/>'
         if isinstance(layer, Points) and layer.notes:
-            for (x, y), note in zip(places, layer.notes, strict=True):
+            for (x, y), note in zip(points, layer.notes, strict=True):
                 yield f'<path class="dot" style="{colour}" d="M{x:.1f} {y:.1f}h0"><title>{escape(note)}</title></path>'
         else:
-            dots = "".join(f"M{x:.1f} {y:.1f}h0" for x, y in places)
+            dots = "".join(f"M{x:.1f} {y:.1f}h0" for x, y in points)
             yield f'<path class="dot" style="{colour}" d="{dots}"/>'
         return
-    if edges:
-        there = [(x, high) for (x, _), (_, high) in zip(places, edges, strict=True)]
-        back = [(x, low) for (x, _), (low, _) in zip(places, edges, strict=True)][::-1]
-        yield f'<path class="band" style="{colour}" d="{_path([*there, *back])}Z"/>'
+    if intervals:
+        upper = [(x, high) for (x, _), (_, high) in zip(points, intervals, strict=True)]
+        lower = [(x, low) for (x, _), (low, _) in zip(points, intervals, strict=True)][::-1]
+        yield f'<path class="band" style="{colour}" d="{_path([*upper, *lower])}Z"/>'
     kind = "dashed" if layer.dashed else "dotted" if layer.dotted else ""
-    yield f'<path class="{kind}" style="{colour}" d="{_path(places, steps=layer.steps)}"/>'
+    yield f'<path class="{kind}" style="{colour}" d="{_path(points, steps=layer.steps)}"/>'
 
 
-def _path(places: Sequence[tuple[float, float]], *, steps: bool = False) -> str:
+def _path(points: Sequence[tuple[float, float]], *, steps: bool = False) -> str:
     """Return an SVG path through the points; with `steps`, a step function without redundant points."""
     if not steps:
-        return "M" + "L".join(f"{x:.1f} {y:.1f}" for x, y in places) if places else ""
-    drawn, before = "", None
-    for place, (x, y) in enumerate(places):
-        if before is None:
+        return "M" + "L".join(f"{x:.1f} {y:.1f}" for x, y in points) if points else ""
+    drawn, previous_y = "", None
+    for index, (x, y) in enumerate(points):
+        if previous_y is None:
             drawn = f"M{x:.1f} {y:.1f}"
-        elif y != before or place == len(places) - 1:
+        elif y != previous_y or index == len(points) - 1:
             drawn += f"H{x:.1f}V{y:.1f}"
-        before = y
+        previous_y = y
     return drawn
 
 
@@ -273,7 +286,7 @@ def _spans(layer: Spans, at_x: Place) -> Iterator[str]:
         yield f'<path class="span" d="M{at_x(start):.1f} 0H{at_x(end):.1f}V1000H{at_x(start):.1f}Z"/>'
 
 
-def _names(layer: Spans, x: _Scale) -> Iterator[str]:
+def _span_labels(layer: Spans, x: _Scale) -> Iterator[str]:
     """Label the spans, skipping repeated and overlapping labels."""
     last, until = "", 0.0
     for start, end, note in sorted(zip(layer.starts, layer.ends, layer.notes, strict=True)):
@@ -290,9 +303,9 @@ def _graph(layer: Graph, at_x: Place, at_y: Place) -> Iterator[str]:
         for a, b in layer.edges
     )
     yield f'<path class="edge" d="{edges}"/>'
-    for place, (x, y) in enumerate(zip(layer.x, layer.y, strict=True)):
-        look = vertex(layer.group[place]) if layer.group else Vertex(0)
-        note = f"<title>{escape(layer.notes[place])}</title>" if layer.notes else ""
+    for index, (x, y) in enumerate(zip(layer.x, layer.y, strict=True)):
+        look = vertex(layer.group[index]) if layer.group else Vertex(0)
+        note = f"<title>{escape(layer.notes[index])}</title>" if layer.notes else ""
         kind = "block faint" if look.faint else "block"
         yield f'<path class="{kind}" style="{_colour(look.colour)}" d="M{at_x(x):.1f} {at_y(y):.1f}h0">{note}</path>'
 
@@ -325,16 +338,17 @@ def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
     return f'{head}<div class="bars{" dots" if dots else ""}">{"".join(rows)}</div>'
 
 
-def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, place: int, *, dot: bool) -> str:
-    value = layer.values[place]
-    spread, end = "", max(0.0, scale.at(value))
-    if layer.low and layer.low[place] != layer.high[place]:
-        low, high = (max(0.0, scale.at(each[place])) for each in (layer.low, layer.high))
-        spread, end = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>', max(end, high)
+def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, index: int, *, dot: bool) -> str:
+    """Render the layer's value at `index` in colour `number`: <i> is the bar, <u> its error bar and <b> its text."""
+    value = layer.values[index]
+    error_bar, end = "", max(0.0, scale.at(value))
+    if layer.low and layer.low[index] != layer.high[index]:
+        low, high = (max(0.0, scale.at(each[index])) for each in (layer.low, layer.high))
+        error_bar, end = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>', max(end, high)
     style = f"{_colour(number)};--to:{max(0.0, scale.at(value)):.4f}"
     mark = f'<i class="dot" style="{style}"></i>' if dot else f'<i style="{style}"></i>'
     text = f'<b style="--end:{end:.4f}">{escape(axis.say(value))}</b>'
-    return f'<div class="bar" title="{escape(layer.name)}">{mark}{spread}{text}</div>'
+    return f'<div class="bar" title="{escape(layer.name)}">{mark}{error_bar}{text}</div>'
 
 
 def _heat(figure: Figure, layer: Heatmap) -> str:

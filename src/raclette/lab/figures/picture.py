@@ -1,4 +1,8 @@
-"""Figures in print: the same layers as PNG, SVG and PDF, drawn by matplotlib without a screen."""
+"""Figures in print: the same layers as PNG, SVG and PDF, drawn by matplotlib without a screen.
+
+The *layers* (lines, bars and so on) are the plain data of `figure.py`; `page.py` draws them for web pages. Here
+`figure` is that data, `canvas` is matplotlib's figure, and a layer's `number` selects its colour and marker.
+"""
 
 from collections.abc import Sequence
 from io import BytesIO
@@ -87,17 +91,17 @@ def draw(figure: Figure) -> Any:
     FigureCanvasAgg(canvas)
     axes = canvas.add_subplot()
     axes.set_title(fill(figure.title, int(width * _TITLE_CHARS_PER_INCH)), fontsize=12, color=INK)
-    numbers, places = count(), count()
+    numbers, bar_indexes = count(), count()
     bars = [layer for layer in figure.layers if isinstance(layer, Bars)]
     labels = categories(bars)
     _prepare(axes, figure)
-    layers = told_apart(figure)
-    steps = sideways(layers)
+    layers = told_apart(figure)  # merges identical lines
+    shifts = sideways(layers)  # along x, so that the error bars of curves do not cover each other
     for layer in layers:
         if isinstance(layer, Bars):
             # Dots of one category stand closer together than its bars.
             step = (0.5 if as_dots(figure) else 0.8) / len(bars)
-            shift = (next(places) - (len(bars) - 1) / 2) * step
+            shift = (next(bar_indexes) - (len(bars) - 1) / 2) * step
             x = [labels.index(label) + shift for label in layer.labels]
             if as_dots(figure):
                 _dots(axes, layer, next(numbers), x)
@@ -111,7 +115,7 @@ def draw(figure: Figure) -> Any:
         elif isinstance(layer, Spans):
             _spans(axes, layer)
         else:
-            _curve(axes, layer, layer.series if layer.series >= 0 else next(numbers), steps.get(id(layer), 0))
+            _curve(axes, layer, layer.series if layer.series >= 0 else next(numbers), shifts.get(id(layer), 0))
     if labels:
         _name_categories(axes, labels)
     for axis, drawn in ((figure.x, axes.xaxis), (figure.y, axes.yaxis)):
@@ -159,6 +163,7 @@ def _prepare(axes: Any, figure: Figure) -> None:
 
 
 def _scale(axes: Any, axis: Axis, name: str) -> None:
+    """Set the label, scale, ticks and limits of the axis `name`, which is "x" or "y"."""
     inches = SIZE[0] if name == "x" else SIZE[1]
     getattr(axes, f"set_{name}label")(fill(axis.shown, int(inches * _LABEL_CHARS_PER_INCH)), fontsize=10, color=INK)
     getattr(axes, f"set_{name}scale")(axis.scale)
@@ -172,7 +177,8 @@ def _scale(axes: Any, axis: Axis, name: str) -> None:
         getattr(axes, f"set_{name}lim")(*axis.limits)
 
 
-def _curve(axes: Any, layer: Line | Points, number: int, steps: float = 0) -> None:
+def _curve(axes: Any, layer: Line | Points, number: int, shift: float = 0) -> None:
+    """Draw a line or points. Markers and their error bars move along x by `shift` times `_SIDEWAYS`."""
     hexadecimal = colour(number)
     if isinstance(layer, Points) or layer.marked:
         errors = _errors(layer.y, layer.low, layer.high)
@@ -180,11 +186,11 @@ def _curve(axes: Any, layer: Line | Points, number: int, steps: float = 0) -> No
         drawn = axes.errorbar(
             layer.x, layer.y, yerr=errors, fmt=marker, color=hexadecimal, markersize=5, capsize=3, label=layer.name
         )
-        if steps:
+        if shift:
             from matplotlib.transforms import offset_copy
 
             for part in drawn.get_children():
-                part.set_transform(offset_copy(axes.transData, axes.figure, x=_SIDEWAYS * steps))
+                part.set_transform(offset_copy(axes.transData, axes.figure, x=_SIDEWAYS * shift))
         return
     step = "post" if layer.steps else None
     if layer.low:
@@ -201,6 +207,7 @@ def _curve(axes: Any, layer: Line | Points, number: int, steps: float = 0) -> No
 
 
 def _errors(middle: Sequence[Number], low: Sequence[Number], high: Sequence[Number]) -> list[list[Number]] | None:
+    """Convert intervals to matplotlib's `yerr`: the distances [below, above] the values. None without intervals."""
     if not low:
         return None
     below = [max(0, value - bottom) for value, bottom in zip(middle, low, strict=True)]
@@ -219,6 +226,7 @@ def _dots(axes: Any, layer: Bars, number: int, x: Sequence[float]) -> None:
 
 
 def _name_categories(axes: Any, labels: Sequence[str]) -> None:
+    # Slant the labels if they would need more than ten characters per inch.
     crowded = max(map(len, labels)) * len(labels) > 10 * axes.figure.get_figwidth()
     names = [fill(label, _ENTRY_CHARS) for label in labels]
     axes.set_xticks(range(len(labels)), names, rotation=35 if crowded else 0, ha="right" if crowded else "center")
@@ -267,8 +275,8 @@ def _graph(axes: Any, layer: Graph) -> None:
     for group in list(dict.fromkeys(layer.group)) or [layer.name]:
         chosen = [i for i in range(len(layer.x)) if not layer.group or layer.group[i] == group]
         x, y = [layer.x[i] for i in chosen], [layer.y[i] for i in chosen]
-        look = vertex(group)
+        style = vertex(group)
         axes.scatter(
-            x, y, s=22, marker="s", color=colour(look.colour), alpha=0.4 if look.faint else 1, label=group, zorder=2
+            x, y, s=22, marker="s", color=colour(style.colour), alpha=0.4 if style.faint else 1, label=group, zorder=2
         )
     axes.autoscale_view()

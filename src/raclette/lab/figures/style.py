@@ -1,4 +1,7 @@
-"""Print style, and settings shared by both renderers. Colours come from `report.css`."""
+"""Style of printed figures (`picture.py`), and the settings that they share with figures on web pages (`page.py`).
+
+The layers' colours are read from the pages' stylesheet, `report.css`, so that both look alike.
+"""
 
 import re
 from functools import lru_cache
@@ -11,23 +14,28 @@ GRID = "#e3e3e3"
 SHADE = "#f2b13c"
 INK = "#222222"
 COLOUR_SCALE = "YlOrBr"
-# Inches; with the dots per inch a picture is 1,440 by 960 (or 2,160 by 960) pixels: a column of print, sharp.
+# (width, height) in inches. At this resolution a picture has 1,440 by 960 pixels, and a wide one 2,160 by 960.
 SIZE, SIZE_WIDE, DPI = (7.2, 4.8), (10.8, 4.8), 200
-# Cells of a heat map that still show their numbers.
+# A heat map with more cells than this shows only colours, without numbers.
 NUMBERED_CELLS_MAX = 150
+# Indexes into the palette, for the blocks of honest nodes and of liars (Byzantine nodes).
 _HONEST, _LIAR = 0, 3
+# Matches the stylesheet's variables --s0 to --s7, the eight colours of layers.
 _LAYER = re.compile(r"--s\d: (#\w{6})")
 
 
 class Vertex(NamedTuple):
-    """How a vertex of a graph is drawn: the number of its colour, and faint if it does not count."""
+    """The style of a block in a drawn block tree: its index into the palette, and whether it is translucent."""
 
     colour: int
     faint: bool = False
 
 
 def vertex(group: str) -> Vertex:
-    """Return a block's style: liars have their own colour, and stale blocks are faint."""
+    """Return a block's style: liars have their own colour, and stale blocks are faint.
+
+    `group` is a label from `report.chain_figures.block_tree`, such as "on the chain" or "lost, by a liar".
+    """
     return Vertex(_LIAR if group.endswith("liar") else _HONEST, group.startswith("lost"))
 
 
@@ -40,8 +48,8 @@ def _palette() -> list[str]:
 
 def colour(number: int) -> str:
     """Return the print colour of the layer with this number."""
-    found = _palette()
-    return found[number % len(found)]
+    palette = _palette()
+    return palette[number % len(palette)]
 
 
 def cell_text(value: float) -> str:
