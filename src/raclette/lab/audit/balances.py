@@ -16,7 +16,10 @@ AMOUNTS = ("initial", "paid", "received", "earned", "final")
 
 
 class PaidBlock(NamedTuple):
-    """A block's raw `payments`, and the node `miner` that gets `reward` and their fees. It pays `others` too."""
+    """A block's raw `payments`, and the node `miner` that gets `reward` and their fees.
+
+    `others` lists (node, amount) for further rewards that the block pays.
+    """
 
     number: int
     miner: int
@@ -35,7 +38,7 @@ class Row:
 
     node: int
     initial: int
-    double_spends: int
+    double_spends: int  # conflicting payments that it signed, whether or not they reached the chain
     paid: int = 0
     received: int = 0
     earned: int = 0
@@ -92,16 +95,18 @@ def compute_books(
 
     `signed` maps the raw bytes of every payment that a wallet made to its content.
     """
-    tried: dict[tuple[int, Any], int] = {}
-    for said in signed.values():
-        tried[said.payer, said.spends] = tried.get((said.payer, said.spends), 0) + 1
+    # Signed payments by (payer, nonce or output that it spends). Each beyond the first is an attempted double spend.
+    counts: dict[tuple[int, Any], int] = {}
+    for content in signed.values():
+        counts[content.payer, content.spends] = counts.get((content.payer, content.spends), 0) + 1
     rows = [
-        Row(node, balance, sum(count - 1 for (payer, _), count in tried.items() if payer == node))
+        Row(node, balance, sum(count - 1 for (payer, _), count in counts.items() if payer == node))
         for node, balance in enumerate(initial)
     ]
     history = [[balance] for balance in initial]
+    # By the same key: (block number, raw bytes) of the first such payment on the chain.
     spent: dict[tuple[int, Any], tuple[int, bytes]] = {}
-    strange: dict[int, None] = {}
+    strange: dict[int, None] = {}  # an ordered set of block numbers
     for block in blocks:
         for raw in block.payments:
             payment = signed.get(raw)
@@ -124,12 +129,13 @@ def compute_books(
     for row, balance in zip(rows, final, strict=True):
         row.final = balance
         if balance != row.computed:
-            told = f"the state has {format_amount(balance)}, the payments add up to {_signed(row.computed)}"
-            row.reasons.append(told)
+            reason = f"the state has {format_amount(balance)}, the payments add up to {_signed(row.computed)}"
+            row.reasons.append(reason)
     return Books(tuple(rows), tuple(map(tuple, history)), tuple(strange))
 
 
 def _book(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> None:
+    """Add a payment to the totals of payer, receiver and miner, and note if the payer overspends."""
     payer = rows[payment.payer]
     payer.paid += payment.amount + payment.fee
     if payer.computed < 0:
@@ -139,4 +145,5 @@ def _book(rows: Sequence[Row], block: PaidBlock, payment: Payment) -> None:
 
 
 def _signed(amount: int) -> str:
+    """Format an amount that may be negative."""
     return f"-{format_amount(-amount)}" if amount < 0 else format_amount(amount)

@@ -1,4 +1,9 @@
-"""Report of a balance audit: verdict, table and HTML page with a plot."""
+"""Report of a balance audit: verdict, table and HTML page with a plot.
+
+The audit simulates nodes that pay each other, of which the last `plan.spenders` attempt double spends. Its result,
+`Audited`, has the simulator's `report` and the `books`: the balances recomputed from the chain. `METHOD` defines when a
+balance is *legal*.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -27,8 +32,8 @@ METHOD = (
 
 def rows_of(audited: Audited) -> list[tuple[Any, ...]]:
     """Return a table row per node, and one with the totals."""
-    found = audited.to_json()
-    rows = [(f"n{row['node']:02d}", row) for row in found["nodes"]] + [("all", found["total"])]
+    result = audited.to_json()
+    rows = [(f"n{row['node']:02d}", row) for row in result["nodes"]] + [("all", result["total"])]
     return [
         (name, *(row[amount] for amount in AMOUNTS), row["double_spends"], "legal" if row["legal"] else "not legal")
         for name, row in rows
@@ -38,16 +43,16 @@ def rows_of(audited: Audited) -> list[tuple[Any, ...]]:
 def verdict_of(audited: Audited) -> str:
     """Return two lines: whether the balances are legal, and what became of the double spends."""
     rows = audited.books.rows
-    wrong = sum(not row.legal for row in rows)
-    said = f"{wrong} of {len(rows)} balances are not legal" if wrong else f"All {len(rows)} balances are legal"
+    illegal = sum(not row.legal for row in rows)
+    text = f"{illegal} of {len(rows)} balances are not legal" if illegal else f"All {len(rows)} balances are legal"
     spends = next(say_double_spends([audited.report.to_json()]), "No double spend was attempted.")
-    return f"{said} after {counted(audited.report.height, 'block')}.\n{spends}"
+    return f"{text} after {counted(audited.report.height, 'block')}.\n{spends}"
 
 
 def reasons_of(audited: Audited) -> list[str]:
     """Return one line per reason why a balance is not legal."""
-    said = [f"n{row.node:02d}: {reason}" for row in audited.books.rows for reason in row.reasons]
-    return said + [f"block {number}: a transaction that no node has signed" for number in audited.books.strange]
+    reasons = [f"n{row.node:02d}: {reason}" for row in audited.books.rows for reason in row.reasons]
+    return reasons + [f"block {number}: a transaction that no node has signed" for number in audited.books.strange]
 
 
 def write_page(audited: Audited, directory: Path, command: str) -> Path:

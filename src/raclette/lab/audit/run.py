@@ -1,4 +1,9 @@
-"""The simulated network of a balance audit: nodes that pay each other, some of them twice with the same money."""
+"""The simulated network of a balance audit: nodes that pay each other, some of them twice with the same money.
+
+Afterwards `balances.py` recomputes each balance from the chain (the *books*); a balance is *legal* if it follows from
+valid payments. From `Simulation` comes the `world`, with the event queue and one host for each node. A node's *view*
+gives read access to its chain.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -23,11 +28,13 @@ from raclette.sim.revenue import beneficiary_of
 from raclette.sim.simulate import SimReport, Simulation, view_of
 
 NODES_MAX, BLOCKS_MAX = 100, 10_000
-# Interval between payments; nodes pay in turn. In slow protocols a simulated second costs more than a payment.
+# Interval between payments; nodes pay in turn. It is short, since in slow protocols simulating a second takes more CPU
+# time than a payment.
 PAY_EVERY = 2 * SECOND
-# Most coins per payment, and most multiples of FEE (0.021 coins, an integer price per unit of gas).
+# A payment moves 1 to COINS_MAX coins and pays 1 to FEES_MAX times FEE, which is 0.021 coins and a whole gas price.
 COINS_MAX, FEES_MAX = 9, 3
 FEE = GAS_PER_TRANSACTION * 10**12
+# Separates the audit's random numbers from others with the same seed.
 _STREAM = 903
 
 
@@ -66,7 +73,7 @@ class Plan:
             parameters=self.parameters,
             accounts=self.nodes,
             balances=tuple(SAMPLE_BALANCE * (1 + node) for node in range(self.nodes)),
-            workload=Workload(count=0),
+            workload=Workload(count=0),  # the audit sends its own payments
             duration=SECOND,
             blocks=self.blocks,
             limit=HOUR + self.blocks * MINUTE,
@@ -112,15 +119,18 @@ class AuditRun(Simulation):
         """Set up the simulation. Raises ConfigError."""
         self.plan = plan
         self.signed: dict[bytes, Payment] = {}
+        # Raw payments by (payer, nonce or output that they spend): one, or two for a double spend.
         self._orders: dict[tuple[int, Any], list[bytes]] = {}
         super().__init__(plan.config())
         wallet = WALLETS[traits_of(plan.ledger).model]
         self._wallets = [wallet(self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
+        # Node numbers by the account that receives the node's block rewards.
         self._miners = {beneficiary_of(signer.public_key): node for node, signer in enumerate(self._signers)}
         self._random = Random(plan.seed, _STREAM)
-        self.world.plan(PAY_EVERY, Kind.CLIENT, 0, 0, self._pay, 0)
+        self.world.plan(PAY_EVERY, Kind.CLIENT, node=0, content=0, action=self._pay, argument=0)
 
     def _sent(self, raw: bytes) -> bool:
+        """Return whether a client signed this transaction; the audit's wallets count as clients."""
         return raw in self.signed or super()._sent(raw)
 
     def _double_spends(self, honest: Sequence[Host]) -> dict[str, int]:
@@ -137,8 +147,9 @@ class AuditRun(Simulation):
 
     def _pay(self, turn: int) -> None:
         """Let the next node pay, or resubmit its payment that is not in a block yet."""
-        if not self._too_low():
+        if not self._too_low():  # the chain has reached `plan.blocks`
             return
+        # Schedule the next turn. Its number is both the event's content for the run's digest and the argument.
         self.world.plan(self.world.kernel.now + PAY_EVERY, Kind.CLIENT, 0, turn + 1, self._pay, turn + 1)
         node = turn % self.plan.nodes
         view = view_of(self.world.hosts[node])
@@ -149,8 +160,9 @@ class AuditRun(Simulation):
             return
         if (node, funds.spends) not in self._orders and not self._sign(node, funds):
             return
-        for place, raw in enumerate(self._orders[node, funds.spends]):
-            self._submit((node + place * (self.plan.nodes // 2)) % self.plan.nodes, raw)
+        # The first payment goes to the payer's node, and a conflicting one to the node half-way round the list.
+        for index, raw in enumerate(self._orders[node, funds.spends]):
+            self._submit((node + index * (self.plan.nodes // 2)) % self.plan.nodes, raw)
 
     def _sign(self, node: int, funds: Funds) -> bool:
         """Sign a payment, or two conflicting ones for a double spender. Return False if funds are too low."""
@@ -183,6 +195,7 @@ class AuditRun(Simulation):
         state = view.state(view.head.hash)
         if state is None:
             raise Misuse(f"the state of block {view.head.number} is not there")
+        # A node owns two accounts: that of its wallet, and that of its block rewards.
         final = [
             sum(self._ledger.query("balance", [account], state) for account in (sample_key(node).address, miner))
             for miner, node in self._miners.items()

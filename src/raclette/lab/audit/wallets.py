@@ -1,6 +1,8 @@
 """Wallets of the audited nodes: find spendable funds and sign payments.
 
 Each transaction model (`Traits.model`) that moves money has an entry in `WALLETS`.
+
+Node n pays with `sample_key(n)`, a well-known test key that the simulation's genesis funds.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -15,7 +17,8 @@ from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import read_coin
 from raclette.primitives.errors import ConfigError
 
-# A nonce, or the outpoint of an output: of two payments that use up the same one, a ledger may execute one.
+# What a payment uses up: an account's nonce, or the outpoint (identifier) of an unspent output. Of two payments of one
+# payer with the same key, a ledger may execute only one.
 Key: TypeAlias = int | bytes
 
 
@@ -34,14 +37,18 @@ class Funds(NamedTuple):
 
     spends: Key
     amount: int
-    coin: Coin | None = None
+    coin: Coin | None = None  # the unspent output; None on ledgers with accounts
 
 
 class Wallet(Protocol):
     """One node's wallet."""
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
-        """Return the funds for the next payment, preferring unspent ones in `signed`; None if there are none."""
+        """Return the funds for the next payment, or None if there are none.
+
+        `signed` has the keys for which the node has already signed payments. One that is still unspent comes first, so
+        that the caller resubmits that payment before it makes a new one.
+        """
 
     def sign(self, funds: Funds, to: int, amount: int, fee: int) -> bytes:
         """Sign a payment to node `to`. `fee` must be a multiple of GAS_PER_TRANSACTION."""
@@ -78,7 +85,7 @@ class CoinWallet:
         self._ledger, self._chain_id, self._key = ledger, chain_id, sample_key(node)
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
-        """Return an unspent output."""
+        """Return the largest unspent output among those in `signed`, or else the largest of all."""
         coins = [read_coin(shown) for shown in self._ledger.query("outputs", [self._key.address], state)]
         coins.sort(key=lambda coin: (coin.outpoint not in signed, -coin.output.amount, coin.outpoint))
         return Funds(coins[0].outpoint, coins[0].output.amount, coins[0]) if coins else None
@@ -89,6 +96,7 @@ class CoinWallet:
         return sign_payment(self._key, self._chain_id, [funds.coin], sample_key(to).address, amount, fee)[0]
 
 
+# Constructors by transaction model. They take (ledger, chain id, node number).
 WALLETS: Mapping[str, Callable[[Ledger, int, int], Wallet]] = {"accounts": AccountWallet, "outputs": CoinWallet}
 
 
