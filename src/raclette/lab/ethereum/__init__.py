@@ -8,4 +8,6 @@ transaction tests. The first two compute each root twice: in dictionaries (`stat
 `programs` generates random blocks from seeds, and `differential_fuzzing` compares both machines on them. `guard_pages`
 detects out-of-bounds memory accesses of the native machine. `library_comparison` checks BN254, Keccak and the transfer
 decoder against independent code. `.ci/ethereum` runs all of these (docs/project/testing.md).
+
+A *machine* is one of Raclette's two EVM interpreters: "plain" runs as Python, and "native" is compiled to machine code.
 """

@@ -1,5 +1,6 @@
 """Runner for Ethereum's test fixtures: reports how many cases an EVM implementation passes."""
 
+# A "machine" is one of Raclette's two EVM interpreters: "plain" runs as Python, "native" is compiled to machine code.
 import argparse
 import sys
 from collections.abc import Iterator, Sequence
@@ -34,12 +35,13 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def _work_off(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
+def _run_files(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
     """Yield each file with its report and print progress. Ctrl-C stops early."""
     try:
+        # `each` runs the tasks in worker processes, and yields `Died` in place of the result of a crashed worker.
         for done, (task, report) in enumerate(each(run, tasks, jobs), 1):
             if isinstance(report, Died):
-                report = Report(0, [("", str(report))], 0)
+                report = Report(passed=0, failures=[("", str(report))], seconds=0)
             outcome = f"{report.passed} passed, {len(report.failures)} failed, {report.seconds:.1f} s"
             print(f"{done}/{len(tasks)} {task.path.name}: {outcome}", file=sys.stderr, flush=True)
             yield task.path, report
@@ -48,6 +50,7 @@ def _work_off(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
 
 
 def _files_in(folder: Path) -> set[Path]:
+    """Return the fixture files below `folder`, also gzipped ones but no hidden ones; or itself if it is a file."""
     return {folder} if folder.is_file() else {path for path in visible(folder, "**/*.json*") if path.is_file()}
 
 
@@ -56,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = _options(arguments)
     try:
         if options.machine == "native":
-            kernels()
+            kernels()  # load the compiled code now, to fail before any worker starts
     except CodeUnavailable as error:
         print(f"the native machine cannot run: {error}")
         return 2
@@ -65,11 +68,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     paths = sorted(set[Path]().union(*files.values()), key=lambda path: (-path.stat().st_size, path))
     settings = options.machine, options.every, options.only, options.seconds, options.fence, tuple(options.without)
     tasks = [Task(path, *settings) for path in paths]
-    reports = list(_work_off(tasks, options.jobs))
+    reports = list(_run_files(tasks, options.jobs))
     failures = [(path, *failure) for path, report in reports for failure in report.failures]
-    for path, name, wrong in failures[:_SHOWN]:
-        again = f"make evm-tests MACHINE={options.machine} FOLDER={quote(str(path))} ONLY={quote(name)}"
-        print(f"\n{name}\n  {wrong[:500]}\n  {again}")
+    for path, name, message in failures[:_SHOWN]:
+        rerun_command = f"make evm-tests MACHINE={options.machine} FOLDER={quote(str(path))} ONLY={quote(name)}"
+        print(f"\n{name}\n  {message[:500]}\n  {rerun_command}")
     passed = sum(report.passed for _, report in reports)
     total = passed + len(failures)
     print(f"\n{passed} of {total} cases passed on the {options.machine} machine")

@@ -2,6 +2,9 @@
 
 The machine executes transactions, system calls, rewards and withdrawals. Blocks that are invalid for other reasons,
 such as their difficulty, are skipped.
+
+A *machine* is an EVM interpreter, created for one block, and a *refusal* is its reason code for an invalid transaction.
+`octets` parses hex.
 """
 
 import re
@@ -26,8 +29,8 @@ _ETHER, _GWEI = 10**18, 10**9
 # Transition networks switch forks at a height, at a time, or at the first block without difficulty.
 _CHANGE = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
 _BEACON_ROOTS = octets("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
-# EIP-2935; then EIP-7002 and EIP-7251. The last of each are where these contracts were before Prague was final, when a
-# few of the cases were made.
+# System contracts for block hashes (EIP-2935), and for requests (EIP-7002, EIP-7251). The second half of each tuple
+# has their addresses in a draft of Prague, which a few fixtures use.
 _BLOCK_HASHES = (
     octets("0000f90827f1c53a10cb7a02335b175320002935"),
     octets("0f792be4b0c0cb4dae440ef133e90c0ecd48cccc"),
@@ -58,7 +61,7 @@ class _Head(NamedTuple):
     beacon_root: bytes
 
 
-class _Point(NamedTuple):
+class _ChainState(NamedTuple):
     """A block's state, and the hashes of all blocks up to it."""
 
     state: MemoryState
@@ -71,8 +74,9 @@ def block_cases(name: str, test: Json) -> Iterator[Case]:
 
 
 def _run(test: Json, make: MachineFactory) -> str | None:
+    """Execute each block on its parent's state; return the first mismatch with the fixture, or None."""
     genesis = octets(test["genesisBlockHeader"]["hash"])
-    points = {genesis: _Point(state_of(test["pre"]), (genesis,))}
+    by_hash = {genesis: _ChainState(state_of(test["pre"]), (genesis,))}
     for index, block in enumerate(test["blocks"]):
         expected = block.get("expectException")
         if expected and "TransactionException" not in expected:
@@ -80,32 +84,35 @@ def _run(test: Json, make: MachineFactory) -> str | None:
         fields: list[Any] = rlp.decode_list(octets(block["rlp"]))
         header, transactions, uncles, *withdrawals = fields
         head = _head(header)
-        parent = points[head.parent]
+        parent = by_hash[head.parent]
         state = parent.state.copy()
         state.block_hash = parent.hashes.__getitem__
         fork = _fork_at(test["network"], head)
+        # The machine reads a copy of the state in a node's storage format, whose root is checked too.
         stored = StoredState(state)
         machine = make(fork, _environment(head, fork, test), stored.reader)
-        refusal, gas_used = _fill(machine, fork, head, transactions)
-        wrong = judge_refusal(refusal, expected)
-        if wrong is None and refusal is None:
+        refusal, gas_used = _execute(machine, fork, head, transactions)
+        error = judge_refusal(refusal, expected)
+        if error is None and refusal is None:
             _finish(machine, fork, head, uncles, withdrawals)
             changes = machine.changes()
             state.apply(changes)
-            points[head.hash] = _Point(state, (*parent.hashes, head.hash))
+            by_hash[head.hash] = _ChainState(state, (*parent.hashes, head.hash))
             if gas_used != head.gas_used:
-                wrong = f"{gas_used} gas used instead of {head.gas_used}"
+                error = f"{gas_used} gas used instead of {head.gas_used}"
             elif state.root() != head.state_root:
                 is_last = head.hash == octets(test["lastblockhash"])
-                wrong = f"another state: {difference(state, test.get('postState') if is_last else None)}"
+                error = f"another state: {difference(state, test.get('postState') if is_last else None)}"
             else:
-                wrong = stored.write_and_compare(changes, head.state_root)
-        if wrong is not None:
-            return f"block {index}: {wrong}"
+                error = stored.write_and_compare(changes, head.state_root)
+        if error is not None:
+            return f"block {index}: {error}"
     return None
 
 
 def _head(fields: list[Any]) -> _Head:
+    """Parse a header's RLP fields. Those that its fork does not have yet are empty or 0."""
+
     def bytes_at(index: int) -> bytes:
         return fields[index] if index < len(fields) else b""
 
@@ -130,6 +137,7 @@ def _head(fields: list[Any]) -> _Head:
 
 
 def _fork_at(network: str, head: _Head) -> Fork:
+    """Return the block's fork on a network such as "Cancun" or "ShanghaiToCancunAtTime15k"."""
     change = _CHANGE.fullmatch(network)
     if change is None:
         return FORKS[network]
@@ -155,7 +163,7 @@ def _environment(head: _Head, fork: Fork, test: Json) -> Environment:
     )
 
 
-def _fill(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) -> tuple[Refusal | None, int]:
+def _execute(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) -> tuple[Refusal | None, int]:
     """Execute a block's transactions; return (first refusal or None, total gas used)."""
     if fork >= Fork.CANCUN:
         machine.system_call(_BEACON_ROOTS, head.beacon_root)
@@ -168,7 +176,7 @@ def _fill(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) ->
         raw = item if isinstance(item, bytes) else rlp.encode(item)
         try:
             _, sender, transaction = decode_authored(
-                raw, 1, allow_unprotected=True, allow_high_s=fork < Fork.HOMESTEAD, types=types_of(fork)
+                raw, chain_id=1, allow_unprotected=True, allow_high_s=fork < Fork.HOMESTEAD, types=types_of(fork)
             )
         except (DecodeError, Refused) as refused:
             return refused.reason, gas_used
@@ -180,6 +188,10 @@ def _fill(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) ->
 
 
 def _finish(machine: Machine, fork: Fork, head: _Head, uncles: list[Any], withdrawals: list[Any]) -> None:
+    """Pay rewards and withdrawals, and make the system calls that end a block.
+
+    `withdrawals` is empty before Shanghai. Later its only item is the list of (index, validator, address, gwei).
+    """
     if fork < Fork.PARIS:
         # Yellow Paper, 11.3; EIP-649, EIP-1234.
         reward = (5 if fork < Fork.BYZANTIUM else 3 if fork < Fork.CONSTANTINOPLE else 2) * _ETHER

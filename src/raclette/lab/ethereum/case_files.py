@@ -1,6 +1,9 @@
 """Execution of one fixture file in a worker process.
 
 This is not part of `__main__`, which a worker that is not forked cannot import.
+
+A *fixture* is a JSON file of Ethereum's official tests. A *machine* is one of Raclette's EVM interpreters: "plain" runs
+as Python, and "native" is compiled.
 """
 
 import time
@@ -23,18 +26,15 @@ _KINDS = {"post": state_cases, "blocks": block_cases, "txbytes": transaction_cas
 
 
 class Task(NamedTuple):
-    """A fixture file, of whose cases with `only` in the name each `every`-th runs, with a CPU limit of `seconds`.
-
-    `fence` is the side of the guard pages, if any. Cases with one of `without` in the name are skipped.
-    """
+    """A fixture file, and how to select and run its cases."""
 
     path: Path
     machine: str
-    every: int
-    only: str
-    seconds: float
-    fence: str | None = None
-    without: tuple[str, ...] = ()
+    every: int  # run only each n-th of the selected cases
+    only: str  # select the cases with this text in their name
+    seconds: float  # CPU time limit for one case
+    fence: str | None = None  # put guard pages "before" or "after" the native machine's memory regions
+    without: tuple[str, ...] = ()  # skip the cases with one of these texts in their name
 
 
 class Report(NamedTuple):
@@ -63,26 +63,27 @@ def run(task: Task) -> Report:
     if task.fence:
         fence(task.fence)
     if task.machine == "native":
-        enable_compiled_functions()  # the trie of a node that can compile; the plain run covers the other
+        enable_compiled_functions()  # also test the compiled trie; runs of the plain machine test the Python one
     make, began = machine_called(task.machine), time.process_time()
     passed, failures = 0, []
     try:
         chosen = [case for case in _cases_in(task.path) if task.only in case.name]
     except ValueError as error:
-        return Report(0, [("", f"cannot be read: {error}")], 0)
+        return Report(passed=0, failures=[("", f"cannot be read: {error}")], seconds=0)
     kept = [case for case in chosen if not any(text in case.name for text in task.without)]
     skipped, chosen = len(chosen) - len(kept), kept[task.every - 1 :: task.every]
     for case in chosen:
-        wrong = _judge(case, make, task.seconds)
-        if wrong is None:
+        failure = _judge(case, make, task.seconds)
+        if failure is None:
             passed += 1
         else:
-            failures.append((case.name, wrong))
+            failures.append((case.name, failure))
     forks = frozenset(case.fork for case in chosen if case.fork)
     return Report(passed, failures, time.process_time() - began, forks, skipped)
 
 
 def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
+    """Run a case within its CPU time limit; return an error text, or None if it passes."""
     try:
         with alarm(seconds, _TooSlow, counts_cpu=True):
             return case.run(make)

@@ -3,6 +3,9 @@
 Both execute blocks generated from seeds and must agree. Each mismatch is printed with its seed and a shrunk block.
 """
 
+# Raclette has two EVM interpreters ("machines"): "plain" runs as Python, and "native" is compiled. A "plot" is a
+# generated test case (`programs.py`), and its `owners` are the initial accounts. Code consists of "pieces" that can be
+# removed one by one. `fence` puts guard pages beside the native machine's memory, so that a stray access crashes.
 import argparse
 import sys
 from collections.abc import Callable, Iterator
@@ -22,9 +25,9 @@ from raclette.primitives.errors import CodeUnavailable
 from raclette.system.usage import usable_cores
 
 # Seeds per worker task.
-_SHARE = 100
+_TASK_SEEDS = 100
 # A worker that is silent for this long counts as hung.
-_PATIENCE_S = 300
+_TIMEOUT_S = 300
 # Most failing seeds that are shrunk and printed in detail.
 _SHOWN = 10
 # Reference implementations.
@@ -48,6 +51,7 @@ def play(plot: RandomCase, machine: str) -> Iterator[Any]:
         executor = make(plot.fork, plot.environment._replace(number=number), state)
         for transaction in block:
             yield executor.transact(transaction.message)
+        # A block reward of 0 or 1 wei, so that both cases are compared.
         executor.credit(plot.environment.beneficiary, number % 2)
         changes = executor.changes()
         yield from changes.accounts.items()
@@ -55,7 +59,7 @@ def play(plot: RandomCase, machine: str) -> Iterator[Any]:
         state.apply(changes)
 
 
-def _told_by_native(plot: RandomCase) -> Iterator[Any]:
+def _native_outputs(plot: RandomCase) -> Iterator[Any]:
     try:
         yield from play(plot, "native")
     except Exception as error:  # a difference like any other
@@ -67,11 +71,11 @@ def difference(plot: RandomCase, against: str = PLAIN) -> tuple[str, str] | None
     if against == PY_EVM:
         from raclette.lab.ethereum.py_evm_comparison import difference_from_py_evm
 
-        wrong = difference_from_py_evm(plot)
-        return (plain(wrong[0]), plain(wrong[1])) if wrong else None
-    for told, other in zip_longest(play(plot, "plain"), _told_by_native(plot)):
-        if told != other:
-            return plain(told), plain(other)
+        mismatch = difference_from_py_evm(plot)
+        return (plain(mismatch[0]), plain(mismatch[1])) if mismatch else None
+    for expected, actual in zip_longest(play(plot, "plain"), _native_outputs(plot)):
+        if expected != actual:
+            return plain(expected), plain(actual)
     return None
 
 
@@ -88,20 +92,21 @@ def _without(items: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
 
 
 def _smaller(plot: RandomCase) -> Iterator[RandomCase]:
+    """Yield variants of the case with fewer blocks, fewer or simpler transactions, or less contract code."""
     for blocks in _without(plot.blocks):
         yield plot._replace(blocks=blocks)
     for at, block in enumerate(plot.blocks):
-        others = [*_without(block)]
-        for place, transaction in enumerate(block):
-            others += [(*block[:place], less, *block[place + 1 :]) for less in _plainer(transaction)]
-        for other in others:
-            yield plot._replace(blocks=(*plot.blocks[:at], other, *plot.blocks[at + 1 :]))
+        variants = [*_without(block)]
+        for index, transaction in enumerate(block):
+            variants += [(*block[:index], simpler, *block[index + 1 :]) for simpler in _simpler(transaction)]
+        for variant in variants:
+            yield plot._replace(blocks=(*plot.blocks[:at], variant, *plot.blocks[at + 1 :]))
     for at, owner in enumerate(plot.owners):
         for pieces in _without(owner.pieces):
             yield plot._replace(owners=(*plot.owners[:at], owner._replace(pieces=pieces), *plot.owners[at + 1 :]))
 
 
-def _plainer(transaction: RandomTransaction) -> Iterator[RandomTransaction]:
+def _simpler(transaction: RandomTransaction) -> Iterator[RandomTransaction]:
     message = transaction.message
     for pieces in _without(transaction.pieces):
         yield RandomTransaction(message._replace(data=b"".join(pieces)), pieces)
@@ -122,14 +127,15 @@ def shrink(plot: RandomCase, is_wrong: Callable[[RandomCase], bool]) -> RandomCa
 
 def listing(code: bytes, fork: Fork) -> str:
     """Disassemble code."""
-    opcodes, told, at = opcodes_of(fork), [], 0
+    opcodes, tokens, at = opcodes_of(fork), [], 0
     while at < len(code):
+        # PUSH1 to PUSH32 (0x60 to 0x7F) are followed by `size` bytes of data, which are shown in place of the name.
         opcode, size = opcodes[code[at]], max(code[at] - 0x5F, 0) if code[at] < 0x80 else 0
-        told.append(opcode.name if opcode else f"0x{code[at]:02x}")
+        tokens.append(opcode.name if opcode else f"0x{code[at]:02x}")
         if size:
-            told[-1] = "0x" + code[at + 1 : at + 1 + size].hex()
+            tokens[-1] = "0x" + code[at + 1 : at + 1 + size].hex()
         at += 1 + size
-    return " ".join(told)
+    return " ".join(tokens)
 
 
 def describe(plot: RandomCase) -> str:
@@ -169,7 +175,7 @@ def _fenced_difference(against: str, side: str | None, plot: RandomCase) -> tupl
 
 
 def run(task: Task) -> list[int]:
-    """Return the task's seeds on which the machines disagree. Guard pages stay in this process."""
+    """Return the task's seeds on which the machines disagree. Guard pages stay enabled in this process afterwards."""
     if task.fence:
         fence(task.fence)
     return [seed for seed in range(task.first, task.end) if difference(plot_of(seed), task.against)]
@@ -177,30 +183,32 @@ def run(task: Task) -> list[int]:
 
 def search(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
     """Yield the seeds on which the machines disagree or a worker crashes."""
-    ended: list[Task] = []
-    with Workers(run, jobs, silence=_PATIENCE_S) as workers:
-        for task, found in workers.run(tasks):
-            if not isinstance(found, Died):
-                yield from found
+    crashed: list[Task] = []
+    with Workers(run, jobs, silence=_TIMEOUT_S) as workers:
+        for task, result in workers.run(tasks):
+            if not isinstance(result, Died):
+                yield from result
             elif task.end - task.first == 1:
                 yield task.first
             else:
-                ended.append(task)
-    for task in ended:
+                crashed.append(task)
+    # A dead worker does not say which seed killed it, so repeat its seeds one at a time.
+    for task in crashed:
         yield from search((task._replace(first=seed, end=seed + 1) for seed in range(task.first, task.end)), jobs)
 
 
 def tell(seed: int, against: str = PLAIN, side: str | None = None) -> str:
     """Shrink a failing seed with guard pages on this side, and format the mismatch."""
-    with Workers(partial(_fenced_difference, against, side), 1, silence=_PATIENCE_S) as judge:
+    # Each attempt runs in a worker process, since it may crash or hang.
+    with Workers(partial(_fenced_difference, against, side), 1, silence=_TIMEOUT_S) as worker:
 
         def ask(plot: RandomCase) -> tuple[str, str] | Died | None:
-            return next(judge.run(iter([plot])))[1]
+            return next(worker.run(iter([plot])))[1]
 
         small = shrink(plot_of(seed), lambda plot: ask(plot) is not None)
-        wrong = ask(small)
-    said = wrong if isinstance(wrong, tuple) else ("", str(wrong))
-    return f"seed {seed}\n  {against + ':':7} {said[0][:600]}\n  native: {said[1][:600]}\n  {describe(small)}"
+        mismatch = ask(small)
+    texts = mismatch if isinstance(mismatch, tuple) else ("", str(mismatch))
+    return f"seed {seed}\n  {against + ':':7} {texts[0][:600]}\n  native: {texts[1][:600]}\n  {describe(small)}"
 
 
 def _options() -> argparse.Namespace:
@@ -221,19 +229,19 @@ def main() -> int:
     """Run the fuzzer. Return 1 if the machines disagreed or one crashed, 2 if the native one is missing."""
     options = _options()
     try:
-        kernels()
+        kernels()  # load the compiled code now, to fail before any worker starts
     except CodeUnavailable as error:
         print(f"the native machine cannot run: {error}")
         return 2
     end = options.first + options.seeds
-    firsts = range(options.first, end, _SHARE)
-    tasks = (Task(first, min(first + _SHARE, end), options.against, options.fence) for first in firsts)
-    wrong = 0
+    firsts = range(options.first, end, _TASK_SEEDS)
+    tasks = (Task(first, min(first + _TASK_SEEDS, end), options.against, options.fence) for first in firsts)
+    failures = 0
     for seed in search(tasks, options.jobs):
-        wrong += 1
-        print(f"\n{tell(seed, options.against, options.fence)}" if wrong <= _SHOWN else f"seed {seed}", flush=True)
-    print(f"{options.seeds} seeds, {wrong} of them wrong")
-    return int(wrong > 0)
+        failures += 1
+        print(f"\n{tell(seed, options.against, options.fence)}" if failures <= _SHOWN else f"seed {seed}", flush=True)
+    print(f"{options.seeds} seeds, {failures} of them wrong")
+    return int(failures > 0)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """Test aid: guard pages around the native EVM's memory, so that an out-of-bounds access kills the process.
 
 Regions start at their minimum size, so that they are reallocated often.
+
+The *native* EVM is compiled to machine code. It works in growable buffers (*regions*), which `Region.allot` allocates.
 """
 
 import ctypes
@@ -22,6 +24,8 @@ _allot_usual = Region.allot
 
 def fence(side: str) -> None:
     """Put a guard page directly "before" or "after" each new region, in this process. Each worker must call it."""
+    # Drop the pooled memory, which has no guards. Then shrink the regions' initial sizes and their reserve;
+    # `STEP_BYTES` is the free space that one instruction requires.
     memory_pool.idle.clear()
     memory_pool.LINE_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
     memory_pool.SPARE_BYTES = STEP_BYTES
@@ -30,11 +34,12 @@ def fence(side: str) -> None:
 
 
 def _allot(side: str, protect: Callable[..., int], size: int) -> memoryview:
-    room = -(-size // _PAGE) * _PAGE
-    whole = _allot_usual(room + 2 * _PAGE)
-    first = ctypes.addressof(ctypes.c_char.from_buffer(whole))
-    for page in (first, first + _PAGE + room):
+    """Allocate `size` bytes between two inaccessible pages, as close to the one on `side` as alignment allows."""
+    rounded_size = -(-size // _PAGE) * _PAGE
+    mapping = _allot_usual(rounded_size + 2 * _PAGE)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(mapping))
+    for page in (address, address + _PAGE + rounded_size):
         if protect(ctypes.c_void_p(page), ctypes.c_size_t(_PAGE), _NO_ACCESS):
             raise OSError(ctypes.get_errno(), "mprotect")
-    start = _PAGE + (room - size) // _ALIGNMENT * _ALIGNMENT * (side == "after")
-    return memoryview(whole)[start : start + size]
+    start = _PAGE + (rounded_size - size) // _ALIGNMENT * _ALIGNMENT * (side == "after")
+    return memoryview(mapping)[start : start + size]

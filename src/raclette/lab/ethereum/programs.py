@@ -2,6 +2,8 @@
 
 A program is a sequence of *pieces*. Each leaves the stack unchanged and uses only relative jumps within itself, so
 shrinking can remove any of them. Arguments are mostly small, and sometimes near a limit.
+
+`differential_fuzzing` runs each case (a *plot*) on two EVM interpreters (*machines*) and compares their results.
 """
 
 from collections.abc import Callable
@@ -15,6 +17,7 @@ from raclette.ledgers.evm.opcodes import Op
 from raclette.ledgers.evm.schedule import Opcode, opcodes_of
 from raclette.primitives.randomness import Random
 
+# Accounts without code, which send the transactions.
 PEOPLE = tuple(bytes([0xA0 + index]) * 20 for index in range(4))
 CONTRACTS = tuple((0xC0DE00 + index).to_bytes(20) for index in range(4))
 MINER = bytes([0xC0]) * 20
@@ -57,9 +60,10 @@ _ROLES = {
 _ENDS = ("STOP", "RETURN", "REVERT", "SELFDESTRUCT")
 _JUMPS = ("JUMP", "JUMPI")
 _EDGES = (2**32 - 32, 2**32 - 1, 2**32, 2**63, 2**64 - 32, 2**64 - 1, 2**64, 2**160, 2**255, 2**256 - 32, 2**256 - 1)
+# The size limits of deployed code (EIP-170) and of init code (EIP-3860), and one byte more.
 _SIZES = (24_576, 24_577, 49_152, 49_153)
 # Code deployed by creations: self-destructing, two that store, a reserved prefix, an EIP-7702 delegation.
-_YOUNG = (b"\x33\xff", b"\x34\x60\x01\x55", b"\x58\x80\x55", b"\xef\x01", b"\xef\x01\x00" + CONTRACTS[0])
+_DEPLOYED_CODES = (b"\x33\xff", b"\x34\x60\x01\x55", b"\x58\x80\x55", b"\xef\x01", b"\xef\x01\x00" + CONTRACTS[0])
 
 
 class InitialAccount(NamedTuple):
@@ -69,7 +73,7 @@ class InitialAccount(NamedTuple):
     balance: int
     nonce: int = 0
     pieces: tuple[bytes, ...] = ()
-    storage: tuple[int, ...] = ()
+    storage: tuple[int, ...] = ()  # values of the slots 0, 1, 2, ...
 
 
 class RandomTransaction(NamedTuple):
@@ -109,7 +113,7 @@ def plot_of(seed: int) -> RandomCase:
         base_fee=_BASE_FEE,
         random=random.bytes(32),
         difficulty=131_072,
-        burns=random.chance(1, 2),
+        burns=random.chance(1, 2),  # whether the base fee is burnt or goes to the beneficiary
     )
     people = [InitialAccount(address, 10**6 if random.chance(1, 20) else 10**18) for address in PEOPLE]
     contracts = [
@@ -129,20 +133,26 @@ def push(number: int) -> bytes:
 
 
 class _Generator:
-    """Generator of code and transactions for one fork."""
+    """Generator of code and transactions for one fork.
+
+    A `depth` limits how much further the generated code may nest. `random.chance(a, b)` is true in a of b draws.
+    """
 
     def __init__(self, random: Random, fork: Fork) -> None:
         self._random, self._fork = random, fork
+        # PUSH0 to 0x9F are the PUSH, DUP and SWAP opcodes.
         usual = [
             opcode
             for opcode in opcodes_of(fork)
             if opcode and opcode.name not in (*_ENDS, *_JUMPS, "JUMPDEST") and not Op.PUSH0 <= opcode.number <= 0x9F
         ]
+        # An opcode pops `takes` words and pushes `leaves` words.
         self._expressions = [opcode for opcode in usual if opcode.leaves]
         self._statements = [opcode for opcode in usual if not opcode.leaves]
         self._ends = [opcode for opcode in opcodes_of(fork) if opcode and opcode.name in _ENDS]
         # Calls and creations get extra weight, since bugs in them are costly.
         self._calls = [opcode for opcode in self._expressions if opcode.number >= Op.CREATE]
+        # By letter of `_ROLES`: a function from the depth to code that pushes such an argument.
         self._arguments: dict[str, Callable[[int], bytes]] = {
             "o": self._offset,
             "s": self._size,
@@ -150,6 +160,7 @@ class _Generator:
             "a": self._address,
             "w": lambda _: push(random.choice((0, 0, 0, 1, 2, 10**30))),
             "g": lambda _: bytes([Op.GAS]) if random.chance(7, 8) else push(random.choice((0, 700, 2_300, 30_000))),
+            # In block 1,000, BLOCKHASH knows the blocks 744 to 999.
             "b": lambda _: push(random.choice((0, 1, 743, 744, 999, 1_000, 1_001, 2**256 - 1))),
             "i": lambda _: push(random.choice((0, 0, 0, 1, 2, 30, 31, 32, 2**64))),
             "r": self._returned,
@@ -167,34 +178,36 @@ class _Generator:
         return tuple(pieces)
 
     def _piece(self, depth: int) -> bytes:
+        """Generate one piece. The number of values in a `case` is its weight; all others give a single statement."""
         match self._random.below(24) if depth else 23:
             case 0 | 1:
                 return self._branch(self._piece(depth - 1))
             case 2 | 3:
                 return self._loop(self._piece(depth - 1))
             case 4 | 5 | 6:
-                return self._create() + self._keep()
+                return self._create() + self._save_top()
             case 7 | 8 | 9 | 10:
-                return self._apply(self._random.choice(self._calls), 1) + self._keep()
+                return self._apply(self._random.choice(self._calls), 1) + self._save_top()
             case 11:
-                return self._juggle()
+                return self._shuffle_stack()
             case 18:
-                return self._pass_over(self._random.bytes(self._random.below(9)))
+                return self._jump_over(self._random.bytes(self._random.below(9)))
             case 12 if self._random.chance(1, 3):
                 return self._random.bytes(self._random.between(1, 5))
             case 13 if self._random.chance(1, 2):
                 return self._apply(self._random.choice(self._ends), 1)
             case 14 | 15 | 16 | 17:
-                return self.value(3) + self._keep()
+                return self.value(3) + self._save_top()
         return self._apply(self._random.choice(self._statements), depth)
 
-    def _keep(self) -> bytes:
+    def _save_top(self) -> bytes:
         """Generate code that saves the top word, usually to memory since storage is expensive."""
         if self._random.chance(1, 5):
             return push(self._random.below(4)) + bytes([Op.SSTORE])
         return push(32 * self._random.below(4)) + bytes([Op.MSTORE])
 
     def _apply(self, opcode: Opcode, depth: int) -> bytes:
+        """Generate code that pushes suitable arguments and executes the opcode."""
         roles = _ROLES.get(opcode.name, opcode.takes * "v")
         return b"".join(self._arguments[role](depth - 1) for role in reversed(roles)) + bytes([opcode.number])
 
@@ -214,19 +227,22 @@ class _Generator:
 
     def _branch(self, body: bytes) -> bytes:
         """Generate code that skips `body` if a random value is not 0."""
+        # condition PUSH2 distance PC ADD JUMPI body JUMPDEST; the distance counts from PC.
         return self.value(1) + b"\x61" + (len(body) + 3).to_bytes(2) + b"\x58\x01\x57" + body + b"\x5b"
 
-    def _pass_over(self, data: bytes) -> bytes:
+    def _jump_over(self, data: bytes) -> bytes:
         """Generate a jump over arbitrary bytes, which may turn the following code into PUSH data."""
+        # distance PC ADD JUMP data JUMPDEST
         return push(len(data) + 3) + b"\x58\x01\x56" + data + b"\x5b"
 
     def _loop(self, body: bytes) -> bytes:
         """Generate a short loop whose counter lies below the body's stack items."""
         back = (len(body) + 9).to_bytes(2)
+        # PUSH1 1 SWAP1 SUB DUP1 PUSH2 back PC SUB JUMPI POP; `back` is the distance from PC to the JUMPDEST (0x5B).
         count_down = b"\x60\x01\x90\x03\x80\x61" + back + b"\x58\x03\x57\x50"
         return push(self._random.between(1, 9)) + b"\x5b" + body + count_down
 
-    def _juggle(self) -> bytes:
+    def _shuffle_stack(self) -> bytes:
         """Generate DUP and SWAP operations on deep stack positions."""
         height = self._random.between(2, 17)
         moves = [self._random.choice((Op.DUP1, Op.SWAP1)) + self._random.below(height - 1) for _ in range(4)]
@@ -235,14 +251,16 @@ class _Generator:
 
     def _create(self) -> bytes:
         """Generate a contract creation that pushes the new address, or 0."""
-        code = self._random.choice(_YOUNG)
+        code = self._random.choice(_DEPLOYED_CODES)
         size = len(code)
-        start = bytes([Op.PUSH0 + size]) + code + push(0) + b"\x52" + push(size) + push(32 - size) + b"\xf3"
-        store = b"\x7f" + start.ljust(32, b"\0") + push(0) + b"\x52"
-        given = push(len(start)) + push(0) + push(self._random.below(2))
+        # The init code writes `code` to memory (0x52, MSTORE) and returns it (0xF3). `store` pushes the init code
+        # (0x7F, PUSH32) and writes it to memory. The arguments are its size, its offset and the wei to send.
+        init = bytes([Op.PUSH0 + size]) + code + push(0) + b"\x52" + push(size) + push(32 - size) + b"\xf3"
+        store = b"\x7f" + init.ljust(32, b"\0") + push(0) + b"\x52"
+        arguments = push(len(init)) + push(0) + push(self._random.below(2))
         if self._fork >= Fork.CONSTANTINOPLE and self._random.chance(1, 2):
-            return store + push(self._random.below(2)) + given + bytes([Op.CREATE2])
-        return store + given + bytes([Op.CREATE])
+            return store + push(self._random.below(2)) + arguments + bytes([Op.CREATE2])
+        return store + arguments + bytes([Op.CREATE])
 
     def _offset(self, _: int) -> bytes:
         return self._number(200, 5_000)
@@ -251,6 +269,7 @@ class _Generator:
         return self._number(100, 3_000)
 
     def _number(self, usual: int, rare: int) -> bytes:
+        """Generate code that pushes an offset or size: mostly below `usual`, seldom up to `rare` or at a limit."""
         random = self._random
         match random.below(300):
             case 0:
@@ -273,7 +292,7 @@ class _Generator:
     def _address(self, _: int) -> bytes:
         random = self._random
         match random.below(12):
-            case 0 | 1:
+            case 0 | 1:  # the precompiles and their neighbours
                 return push(random.choice((*range(20), 0x100)))
             case 2 | 3 | 4:
                 return push(random.below(4)) + bytes([Op.SLOAD])
@@ -303,7 +322,7 @@ class _Generator:
             max_fee=random.choice((_BASE_FEE, _BASE_FEE + 1, 20, 10, 10, 10)) - random.chance(1, 50),
             max_priority_fee=random.below(3),
             access_list=self._access_list() if fork >= Fork.BERLIN and random.chance(1, 4) else (),
-            free=random.chance(1, 10),
+            free=random.chance(1, 10),  # a read-only call, which pays nothing and uses no nonce
         )
         self._nonces[sender] += not message.free
         if to is not None and fork >= Fork.PRAGUE and random.chance(1, 4):
@@ -312,6 +331,7 @@ class _Generator:
             message = message._replace(blobs=(b"\x01" + random.bytes(31),) * random.between(1, 3), max_blob_fee=1)
         least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
         gas = random.choice((0, 2_300, 40_000, 300_000, 1_000_000, 1_000_000)) + random.below(2)
+        # Subtracting the Boolean sometimes leaves the gas, like the fee above, one below what is required.
         return RandomTransaction(message._replace(gas=least + gas - random.chance(1, 50)), pieces)
 
     def _access_list(self) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
@@ -323,6 +343,7 @@ class _Generator:
         )
 
     def _authorization(self) -> Authorization:
+        """Generate an EIP-7702 delegation. Some have a foreign chain id (2) or an invalid signature (no authority)."""
         random = self._random
         authority = random.choice((*PEOPLE, CONTRACTS[0], bytes([0xEE]) * 20))
         address = random.choice((*CONTRACTS, authority, bytes(20), bytes(19) + b"\x02"))

@@ -29,7 +29,10 @@ class PyEvmResult(NamedTuple):
 
 
 class PyEvm:
-    """Block executor with Prague rules, the newest that py-evm supports. Signatures are not checked."""
+    """Block executor with Prague rules, the newest that py-evm supports. Signatures are not checked.
+
+    The benchmark uses `prepare`. The fuzzer calls `begin` for each block, then `transact` and `account`.
+    """
 
     def __init__(self, state: MemoryState) -> None:
         accounts = {
@@ -57,11 +60,11 @@ class PyEvm:
         def run() -> list[int]:
             used = []
             for transaction in transactions:
-                machine.state.lock_changes()
-                done = machine.state.apply_transaction(transaction)
-                done.raise_if_error()
-                gas = transaction.gas - done.get_gas_remaining()
-                used.append(gas - min(done.get_gas_refund(), gas // 5))
+                machine.state.lock_changes()  # py-evm's boundary between two transactions
+                computation = machine.state.apply_transaction(transaction)
+                computation.raise_if_error()
+                gas = transaction.gas - computation.get_gas_remaining()
+                used.append(gas - min(computation.get_gas_refund(), gas // 5))  # EIP-3529 caps the refund at a fifth
             return used
 
         return run
@@ -98,6 +101,7 @@ class PyEvm:
             Log(address, tuple(topic.to_bytes(32) for topic in topics), data)
             for address, topics, data in done.get_log_entries()
         )
+        # `data_floor_gas` is the extra gas charged to reach the minimum price of calldata (EIP-7623).
         return PyEvmResult(done.is_success, gas + done.data_floor_gas, output, logs)
 
     def account(self, address: bytes, slots: Sequence[int]) -> tuple[int, int, bytes, list[int]]:
@@ -117,12 +121,12 @@ def _transaction(machine: Any, message: Message) -> SpoofTransaction:
         value=message.value,
         data=message.data,
     )
-    listed = sum(GAS_ACCESS_ADDRESS + GAS_ACCESS_SLOT * len(slots) for _, slots in message.access_list)
+    access_list_gas = sum(GAS_ACCESS_ADDRESS + GAS_ACCESS_SLOT * len(slots) for _, slots in message.access_list)
     return SpoofTransaction(
         legacy,
         from_=message.sender,
         max_fee_per_gas=message.max_fee,
         max_priority_fee_per_gas=message.max_priority_fee,
         access_list=[(address, [int.from_bytes(slot) for slot in slots]) for address, slots in message.access_list],
-        intrinsic_gas=legacy.intrinsic_gas + listed,
+        intrinsic_gas=legacy.intrinsic_gas + access_list_gas,
     )

@@ -1,6 +1,9 @@
 """Worst-case benchmark of the native EVM: loops each opcode and precompile on slow operands until gas runs out.
 
 A block full of the slowest operation must not stall a validator.
+
+The *native* EVM is Raclette's compiled interpreter. Jobs are written for `assemble`, where a number is pushed, so an
+opcode's first operand stands last.
 """
 
 import time
@@ -20,10 +23,11 @@ from raclette.primitives.keys import AccountKey
 
 # Required minimum throughput, in millions of gas per second.
 FLOOR = 20
-_TIMES = 3
+_REPEATS = 3
 _CALLER, _CONTRACT, _OTHER = (number.to_bytes(20) for number in (0x1000, 0x2000, 0x3000))
-# First address and code size of the cold contracts, each with different code of the maximum size.
+# The jobs "of new contracts" count up from the address `_LARGE`. Each address has different code of the maximum size.
 _LARGE, _LARGE_BYTES = 0x10000, 24_576
+# A job's body is repeated up to this size, so that the loop's jump hardly counts.
 _BODY_BYTES_MAX = 4_000
 
 
@@ -35,6 +39,7 @@ class Job(NamedTuple):
     data: bytes = b""
 
 
+# Operands: the largest word, another full word, a 128-bit divisor, and the largest signed word.
 _A, _B, _C, _D = f"0x{'ff' * 32}", f"0x{'ab' * 32}", f"0x{'f1' * 16}", f"0x7f{'ff' * 31}"
 
 
@@ -94,7 +99,7 @@ def _opcodes() -> dict[str, Job]:
     }
 
 
-def _wide(point: G1Point | G2Point) -> bytes:
+def _padded(point: G1Point | G2Point) -> bytes:
     """Encode a point as in EIP-2537, with 16 zero bytes before each field element."""
     data = point.to_xy_bytes_be()
     return b"".join(bytes(16) + data[at : at + 48] for at in range(0, len(data), 48))
@@ -103,9 +108,10 @@ def _wide(point: G1Point | G2Point) -> bytes:
 def precompile_inputs() -> dict[str, tuple[int, bytes]]:
     """Return (address, input) of successful precompile calls, by name."""
     r, s, parity = AccountKey(b"\1" * 32).sign_recoverable(b"\5" * 32)
-    field = 2**256 - 2**32 - 977
-    one = (1, 2)
-    two = (
+    field = 2**256 - 2**32 - 977  # the prime of secp256k1
+    # The generators of BN254's two groups.
+    bn_g1 = (1, 2)
+    bn_g2 = (
         11559732032986387107991004021392285783925812861821192530917403151452391805634,
         10857046999023057135944570762232829481370756359578518086990519993285655852781,
         4082367875863433681332203403145435568316851327593401208105741076214120093531,
@@ -113,9 +119,11 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
     )
     bls1, bls2 = G1Point() * Scalar(2**200 + 7), G2Point() * Scalar(2**200 + 7)
     factor = b"\x73" + b"\xa5" * 31
-    commitment, nothing = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
-    blob = b"\1" + sha256(commitment)[1:] + _numbers(77, 5) + commitment + nothing
-    phone = bytes.fromhex(
+    # A KZG opening of the constant polynomial 5 at the point 77. Its proof is the point at infinity.
+    commitment, proof = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
+    kzg_input = b"\1" + sha256(commitment)[1:] + _numbers(77, 5) + commitment + proof
+    # A valid P-256 signature: hash, r, s and the public key's x and y.
+    p256_input = bytes.fromhex(
         "4cee90eb86eaa050036147a12d49004b6b9c72bd725d39d4785011fe190f0b4da73bd4903f0ce3b639bbbf6e8e80d16931ff4bcf5993d58468e8"
         "fb19086e8cac36dbcd03009df8c59286b162af3bd7fcc0450c9aa81be5d10d312af6c66b1d604aebd3099c618202fcfe16ae7770b0c49ab5eadf"
         "74b754204a3bb6060e44eff37618b065f9832de4ca6ca971a7a1adc826d0f7c00181a5fb2ddf79ae00b4e10e"
@@ -130,24 +138,24 @@ def precompile_inputs() -> dict[str, tuple[int, bytes]]:
         "modexp, 256 bits": (5, _numbers(32, 32, 32) + _numbers(field - 2, field - 2, field)),
         "modexp, 264 bits": (5, _numbers(33, 32, 33) + b"\x7f" * 33 + b"\xff" * 32 + b"\xef" * 33),
         "modexp, 8,192 bits": (5, _numbers(1024, 1, 1024) + b"\x7f" * 1024 + b"\xff" + b"\xef" * 1024),
-        "bn254 sum": (6, _numbers(*one, *one)),
-        "bn254 product": (7, _numbers(*one, 2**253 - 1)),
+        "bn254 sum": (6, _numbers(*bn_g1, *bn_g1)),
+        "bn254 product": (7, _numbers(*bn_g1, 2**253 - 1)),
         "bn254 pairing of nothing": (8, b""),
-        "bn254 pairings": (8, _numbers(*one, *two) * 5),
+        "bn254 pairings": (8, _numbers(*bn_g1, *bn_g2) * 5),
         "blake2f, one round": (9, (1).to_bytes(4) + bytes(209)),
         "blake2f, 1,000 rounds": (9, (1_000).to_bytes(4) + bytes(209)),
-        "kzg": (10, blob),
-        "bls12-381 sum": (11, _wide(bls1) * 2),
-        "bls12-381 product": (12, _wide(bls1) + factor),
-        "bls12-381 products": (12, (_wide(bls1) + factor) * 16),
-        "bls12-381 sum, second group": (13, _wide(bls2) * 2),
-        "bls12-381 product, second group": (14, _wide(bls2) + factor),
-        "bls12-381 products, second group": (14, (_wide(bls2) + factor) * 16),
-        "bls12-381 pairing": (15, _wide(bls1) + _wide(bls2)),
-        "bls12-381 pairings": (15, (_wide(bls1) + _wide(bls2)) * 5),
+        "kzg": (10, kzg_input),
+        "bls12-381 sum": (11, _padded(bls1) * 2),
+        "bls12-381 product": (12, _padded(bls1) + factor),
+        "bls12-381 products": (12, (_padded(bls1) + factor) * 16),
+        "bls12-381 sum, second group": (13, _padded(bls2) * 2),
+        "bls12-381 product, second group": (14, _padded(bls2) + factor),
+        "bls12-381 products, second group": (14, (_padded(bls2) + factor) * 16),
+        "bls12-381 pairing": (15, _padded(bls1) + _padded(bls2)),
+        "bls12-381 pairings": (15, (_padded(bls1) + _padded(bls2)) * 5),
         "bls12-381 from a number": (16, bytes(63) + b"\5"),
         "bls12-381 from a pair": (17, (bytes(63) + b"\5") * 2),
-        "p256verify": (256, phone),
+        "p256verify": (256, p256_input),
     }
 
 
@@ -160,6 +168,7 @@ def _precompiles() -> dict[str, Job]:
 
 
 def _state(job: Job, gas: int) -> MemoryState:
+    """Return a state in which `_CONTRACT` loops over the job, with as many large contracts as the job can access."""
     first = assemble(job.first)
     body = assemble(job.body)
     body *= max(1, _BODY_BYTES_MAX // len(body))
@@ -178,11 +187,11 @@ def measure_job(job: Job, gas: int) -> float:
     """Return millions of gas per CPU second. Raises InvariantBroken unless the job ends out of gas."""
     block = Environment(number=1_000, timestamp=1, beneficiary=_OTHER, gas_limit=gas)
     state, best = _state(job, gas), 0.0
-    for _ in range(_TIMES):
+    for _ in range(_REPEATS):
         machine = machine_called("native")(NEWEST, block, state)
         start = time.process_time()
-        result = machine.transact(Message(_CALLER, 0, _CONTRACT, 0, job.data, gas))
-        machine.changes()
+        result = machine.transact(Message(_CALLER, 0, _CONTRACT, 0, job.data, gas))  # nonce 0, no value
+        machine.changes()  # collecting the state changes is part of the cost
         best = max(best, gas / (time.process_time() - start) / 1e6)
         if not isinstance(result, Result) or result.error != "out-of-gas":
             raise InvariantBroken(f"{job.body} ends with {result}")

@@ -1,6 +1,9 @@
 """Benchmark of the native EVM, the plain EVM and py-evm: CPU time on the same blocks and state.
 
 Only contract execution is timed, not the decoding and validation of transactions or the state root.
+
+These three interpreters are the *machines*. Raclette's *native* one is compiled, and its *plain* one runs as Python.
+`contract_called` returns a bundled contract, whose `interface.call` encodes calldata and executes nothing.
 """
 
 import time
@@ -28,7 +31,7 @@ _PROGRAMS: dict[str, tuple[str, str, Callable[[int], list[int]]]] = {
     "ray_tracer": ("RayTracer", "paint", lambda size: [size // 10 + 1, 1]),
 }
 # Of a workload with many transactions, the slow machines execute only one in this many.
-_SHARE = 10
+_SLOW_DIVISOR = 10
 
 # Returns a function that executes the messages on the initial state and returns the gas used by each.
 Prepare: TypeAlias = Callable[[Sequence[Message]], Callable[[], list[int]]]
@@ -42,6 +45,7 @@ class Throughput(NamedTuple):
 
 
 def _people(count: int) -> list[bytes]:
+    """Return the first `count` addresses of a fixed sequence."""
     return [keccak256(number.to_bytes(8))[12:] for number in range(count)]
 
 
@@ -55,15 +59,16 @@ class BenchmarkState:
             self.state.put(person, balance=10**24)
         self.token, other = self._create("Token", "Milk", "MLK"), self._create("Token", "Cheese", "CHS")
         self.exchange = self._create("Exchange", self.token, other)
+        # Addresses of the compute-heavy contracts, by name.
         self.places = {contract: self._create(contract) for contract, _, _ in _PROGRAMS.values()}
-        of_token, of_exchange = contract_called("Token").interface, contract_called("Exchange").interface
+        token_abi, exchange_abi = contract_called("Token").interface, contract_called("Exchange").interface
         for token in (self.token, other):
-            self._send(self._owner, token, of_token.call("mint", self._owner, 10**30))
-            self._send(self._owner, token, of_token.call("approve", self.exchange, 10**30))
-        self._send(self._owner, self.exchange, of_exchange.call("deposit", 10**24, 10**24, 10**24))
+            self._send(self._owner, token, token_abi.call("mint", self._owner, 10**30))
+            self._send(self._owner, token, token_abi.call("approve", self.exchange, 10**30))
+        self._send(self._owner, self.exchange, exchange_abi.call("deposit", 10**24, 10**24, 10**24))
         for person in people[1:]:
-            self._send(self._owner, self.token, of_token.call("transfer", person, 10**20))
-            self._send(person, self.token, of_token.call("approve", self.exchange, 10**20))
+            self._send(self._owner, self.token, token_abi.call("transfer", person, 10**20))
+            self._send(person, self.token, token_abi.call("approve", self.exchange, 10**20))
 
     def message(
         self, sender: bytes, to: bytes | None, data: bytes = b"", value: int = 0, gas: int = 5_000_000
@@ -84,15 +89,18 @@ class BenchmarkState:
 
 
 def _blocks(bench: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Message]]:
-    """Return one block per workload: a transaction per account but the first, or one call of similar length."""
-    of_token, of_exchange = contract_called("Token").interface, contract_called("Exchange").interface
+    """Return one block for each workload.
+
+    It has a transaction from each account but the tokens' owner, or one heavy call that scales with their number.
+    """
+    token_abi, exchange_abi = contract_called("Token").interface, contract_called("Exchange").interface
     # Recipients are new accounts, whose creation is half of a transfer's work.
     pairs = list(zip(people[1:], _people(2 * len(people))[len(people) :], strict=False))
     blocks = {
         "transfers": [bench.message(who, other, value=1, gas=21_000) for who, other in pairs],
-        "token_transfers": [bench.message(who, bench.token, of_token.call("transfer", to, 1)) for who, to in pairs],
+        "token_transfers": [bench.message(who, bench.token, token_abi.call("transfer", to, 1)) for who, to in pairs],
         "swaps": [
-            bench.message(who, bench.exchange, of_exchange.call("swap", bench.token, 10**15, 1)) for who, _ in pairs
+            bench.message(who, bench.exchange, exchange_abi.call("swap", bench.token, 10**15, 1)) for who, _ in pairs
         ],
     }
     for name, (contract, function, arguments) in _PROGRAMS.items():
@@ -102,6 +110,7 @@ def _blocks(bench: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Me
 
 
 def _succeed(result: Result | str) -> Result:
+    """Return the result of a successful transaction. Raises InvariantBroken if it failed or was rejected (a text)."""
     if isinstance(result, str) or not result.succeeded:
         raise InvariantBroken(f"a transaction of the benchmark fails: {result}")
     return result
@@ -113,12 +122,14 @@ def _prepare(name: str, state: MemoryState) -> Prepare:
     def prepare(messages: Sequence[Message]) -> Callable[[], list[int]]:
         make = machine_called(name)
         machine = make(_FORK, _BLOCK, state)
+        # `flaw` is the stateless validation that a node does when it decodes a transaction. The native machine caches
+        # that work, which keeps it out of the timed part.
         for message in messages:
             make.flaw(message, _FORK)
 
         def run() -> list[int]:
             results = [_succeed(machine.transact(message)) for message in messages]
-            machine.changes()
+            machine.changes()  # collecting the state changes is part of the cost
             return [result.gas_used for result in results]
 
         return run
@@ -149,14 +160,14 @@ def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: fl
     turns, end = 0, time.monotonic() + seconds
     while turns < 2 or time.monotonic() < end:
         for name, prepare in machines.items():
-            share = messages if name == "native" else messages[: len(messages) // _SHARE + 1]
-            run = prepare(share)
+            batch = messages if name == "native" else messages[: len(messages) // _SLOW_DIVISOR + 1]
+            run = prepare(batch)
             start = time.process_time()
             gas = run()
             spent = time.process_time() - start
-            expected = expected or gas
+            expected = expected or gas  # the native machine runs first
             if gas != expected[: len(gas)]:
                 raise InvariantBroken(f"{name} uses other gas than the native machine")
-            best[name] = max(best[name], Throughput(len(share) / spent, sum(gas) / spent))
+            best[name] = max(best[name], Throughput(len(batch) / spent, sum(gas) / spent))
         turns += 1
     return best

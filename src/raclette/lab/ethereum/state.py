@@ -61,7 +61,7 @@ class MemoryState:
         return MemoryState(self.block_hash, dict(self.accounts), dict(self.codes), storage)
 
     def apply(self, changes: Changes) -> None:
-        """Apply a block's changes."""
+        """Apply a block's changes. A `wiped` account loses its earlier slots, and one that is None is deleted."""
         self.codes |= changes.codes
         for address, change in changes.accounts.items():
             slots = {} if change.wiped else self.storage.get(address, {})

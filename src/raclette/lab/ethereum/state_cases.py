@@ -1,4 +1,8 @@
-"""Ethereum's state tests: one transaction on a given state, with the expected state root and logs."""
+"""Ethereum's state tests: one transaction on a given state, with the expected state root and logs.
+
+A *machine* is an EVM interpreter, created for one block, and a `Refusal` is its reason code for an invalid transaction.
+`number` and `octets` parse the fixture's hex as an integer and as bytes.
+"""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -30,21 +34,24 @@ def state_cases(name: str, test: Json) -> Iterator[Case]:
 
 
 def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | None:
+    """Execute one case; return its first mismatch with `expected`, or None."""
     state = state_of(test["pre"])
     previous = test["env"].get("previousHash")
+    # State tests have no chain. Unless they give a hash, a block's hash is that of its number in decimal.
     state.block_hash = lambda number: octets(previous) if previous else keccak256(str(number).encode())
+    # The machine reads a copy of the state in a node's storage format, whose root is checked last.
     stored = StoredState(state)
     machine = make(FORKS[fork], _environment(test, fork), stored.reader)
     result = _transact(test, FORKS[fork], expected["indexes"], machine.transact)
     changes = machine.changes() if isinstance(result, Result) else Changes({}, {})
     state.apply(changes)
-    wrong = judge_refusal(None if isinstance(result, Result) else result, expected.get("expectException"))
-    if wrong is None and state.root() != octets(expected["hash"]):
-        wrong = f"another state: {difference(state, expected.get('state'))}"
+    error = judge_refusal(None if isinstance(result, Result) else result, expected.get("expectException"))
+    if error is None and state.root() != octets(expected["hash"]):
+        error = f"another state: {difference(state, expected.get('state'))}"
     logs = result.logs if isinstance(result, Result) else ()
-    if wrong is None and logs_hash(logs) != octets(expected["logs"]):
-        wrong = f"other logs: {logs}"
-    return wrong or stored.write_and_compare(changes, octets(expected["hash"]))
+    if error is None and logs_hash(logs) != octets(expected["logs"]):
+        error = f"other logs: {logs}"
+    return error or stored.write_and_compare(changes, octets(expected["hash"]))
 
 
 def _environment(test: Json, fork: str) -> Environment:
@@ -63,16 +70,17 @@ def _environment(test: Json, fork: str) -> Environment:
 
 
 def _transact(
-    test: Json, fork: Fork, chosen: Json, transact: Callable[[Message], Result | Refusal]
+    test: Json, fork: Fork, indexes: Json, transact: Callable[[Message], Result | Refusal]
 ) -> Result | Refusal:
+    """Execute the variant of the transaction that `indexes` selects from the fixture's lists of gas, data and value."""
     fields = test["transaction"]
-    lists = fields.get("accessLists")
+    access_lists = fields.get("accessLists")
     transaction = transaction_of(
         fields,
-        gas=fields["gasLimit"][chosen["gas"]],
-        data=fields["data"][chosen["data"]],
-        value=fields["value"][chosen["value"]],
-        access_list=lists[chosen["data"]] if lists else None,
+        gas=fields["gasLimit"][indexes["gas"]],
+        data=fields["data"][indexes["data"]],
+        value=fields["value"][indexes["value"]],
+        access_list=access_lists[indexes["data"]] if access_lists else None,
     )
     if transaction.type not in types_of(fork):
         return "type-not-supported"

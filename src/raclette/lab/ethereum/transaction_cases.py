@@ -14,21 +14,23 @@ from raclette.primitives.errors import DecodeError, Refused
 
 
 def transaction_cases(name: str, test: Json) -> Iterator[Case]:
-    """Yield one case per fork. The result does not depend on the machine."""
+    """Yield one case per fork. Nothing is executed, so the cases ignore the EVM interpreter that they are given."""
     for fork, expected in test["result"].items():
         yield Case(f"{name} {fork}", partial(_run, octets(test["txbytes"]), fork, expected))
 
 
 def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | None:
+    """Decode and validate a transaction under the fork named `network`; return a mismatch with `expected`, or None."""
     fork = FORKS[network]
     try:
         hash_, sender, transaction = decode_authored(
-            raw, 1, allow_unprotected=True, allow_high_s=fork < Fork.HOMESTEAD, types=types_of(fork)
+            raw, chain_id=1, allow_unprotected=True, allow_high_s=fork < Fork.HOMESTEAD, types=types_of(fork)
         )
         if fork < Fork.SPURIOUS and transaction.chain_id is not None:
-            raise Refused("bad-signature")  # EIP-155
+            raise Refused("bad-signature")  # signatures have a chain id only since EIP-155
         message = message_of(sender, transaction)
-        # These tests have no state, so they accept a value that no account could pay together with the gas.
+        # `flaw` returns the reason why a transaction is invalid in any state, or None. It would reject a value that no
+        # account could pay together with the gas. These tests accept such a value, so it is left out.
         refusal = flaw(message._replace(value=0), fork)
     except (DecodeError, Refused) as refused:
         refusal = refused.reason
@@ -36,6 +38,6 @@ def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | N
         return f"taken, which is wrong: {expected['exception']}" if refusal is None else None
     if refusal is not None:
         return f"refused: {refusal}"
-    found = (hash_, sender, intrinsic_gas(message, fork))
+    actual = (hash_, sender, intrinsic_gas(message, fork))
     wanted = (octets(expected["hash"]), octets(expected["sender"]), number(expected["intrinsicGas"]))
-    return None if found == wanted else f"{found} instead of {wanted}"
+    return None if actual == wanted else f"{actual} instead of {wanted}"

@@ -1,4 +1,8 @@
-"""Comparison of a machine's results with a fixture's expectations."""
+"""Comparison of a machine's results with a fixture's expectations.
+
+A *machine* is an EVM interpreter, and a *fixture* one of Ethereum's official JSON tests. A *refusal* is the machine's
+reason code for an invalid transaction.
+"""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -17,7 +21,7 @@ class Case(NamedTuple):
     fork: str = ""
 
 
-# Fixture exception names (of two generations) and the reason codes that match them.
+# Exception names of older and of newer (upper-case) fixtures, and the reason codes that match them.
 _REFUSALS = {
     "TR_NoFunds": {"insufficient-funds"},
     "TR_NoFundsX": {"insufficient-funds"},
@@ -53,20 +57,24 @@ def judge_refusal(refusal: Refusal | None, expected: str | None) -> str | None:
         return None if refusal is None else f"refused: {refusal}"
     if refusal is None:
         return f"not refused, which {expected} asks for"
+    # "|" separates alternatives. A name that is not in the table accepts any refusal.
     accepted = [_REFUSALS.get(name.removeprefix("TransactionException."), {refusal}) for name in expected.split("|")]
     return None if refusal in set().union(*accepted) else f"refused: {refusal}, for {expected}"
 
 
 def difference(state: MemoryState, expected: Json | None) -> str:
-    """Describe how a state differs from the expected one."""
+    """Describe up to five differences from the expected accounts, for a state whose root is known to be wrong.
+
+    Code is not compared, but is named as the cause if everything else is equal.
+    """
     if expected is None:
         return "the case has only its root"
     wanted = {octets(address): account for address, account in expected.items()}
-    told = []
+    differences = []
     for address in sorted(wanted.keys() | state.accounts.keys()):
         record, account = state.accounts.get(address), wanted.get(address)
         if record is None or account is None:
-            told.append(f"0x{address.hex()} {'is missing' if record is None else 'should not be'}")
+            differences.append(f"0x{address.hex()} {'is missing' if record is None else 'should not be'}")
             continue
         have = {"nonce": record.nonce, "balance": record.balance}
         have |= {hex(slot): value for slot, value in state.storage.get(address, {}).items()}
@@ -74,5 +82,5 @@ def difference(state: MemoryState, expected: Json | None) -> str:
         want |= {hex(number(slot)): number(value) for slot, value in account["storage"].items()}
         for key in sorted(have.keys() | want.keys()):
             if have.get(key, 0) != want.get(key, 0):
-                told.append(f"0x{address.hex()} {key}: {have.get(key, 0):#x} instead of {want.get(key, 0):#x}")
-    return "; ".join(told[:5]) or "other code"
+                differences.append(f"0x{address.hex()} {key}: {have.get(key, 0):#x} instead of {want.get(key, 0):#x}")
+    return "; ".join(differences[:5]) or "other code"
