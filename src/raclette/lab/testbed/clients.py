@@ -16,7 +16,11 @@ SUBMIT_S = 2.0
 
 
 class Clients:
-    """Clients that send `raws` round-robin at `times` (ns), retrying at the next node every `patience` ns."""
+    """Clients that send `raws` round-robin at `times` (ns), retrying at the next node every `patience` ns.
+
+    `raws` are signed, encoded transactions. The `observer` watches the nodes: its `now` is the time since the run's
+    start, and its `executed` maps a transaction's hash to the time when it was first seen in a block.
+    """
 
     def __init__(
         self,
@@ -27,38 +31,38 @@ class Clients:
         observer: RunObserver,
     ) -> None:
         self.hashes = ["0x" + keccak256(raw).hex() for raw in raws]
-        self.refused: dict[str, int] = {}
+        self.refused: dict[str, int] = {}  # number of rejected submissions by error text
         self._nodes = nodes
         self._raws = raws
         self._times = times
         self._patience = patience
-        self._seen = observer
-        self._submitted = [NEVER] * len(raws)
+        self._observer = observer
+        self._submitted = [NEVER] * len(raws)  # time of each transaction's first submission
 
     async def run(self) -> None:
         """Submit until everything is executed; cancelled when the run times out."""
-        await asyncio.gather(*(self._insist(number) for number in range(len(self._raws))))
+        await asyncio.gather(*(self._submit_until_executed(number) for number in range(len(self._raws))))
 
     @property
     def waiting(self) -> int:
         """Number of transactions that no node has executed."""
-        return sum(1 for item in self.hashes if item not in self._seen.executed)
+        return sum(1 for item in self.hashes if item not in self._observer.executed)
 
     def orders(self) -> list[TransactionTimes]:
         """Return submission and execution times for the run's record."""
         pairs = zip(self._submitted, self.hashes, strict=True)
-        return [TransactionTimes(sent, self._seen.executed.get(item, NEVER)) for sent, item in pairs]
+        return [TransactionTimes(sent, self._observer.executed.get(item, NEVER)) for sent, item in pairs]
 
-    async def _insist(self, number: int) -> None:
-        await asyncio.sleep(max(0, self._times[number] - self._seen.now) / SECOND)
-        attempt = number
-        while self.hashes[number] not in self._seen.executed:
+    async def _submit_until_executed(self, number: int) -> None:
+        await asyncio.sleep(max(0, self._times[number] - self._observer.now) / SECOND)
+        attempt = number  # so that consecutive transactions start at different nodes
+        while self.hashes[number] not in self._observer.executed:
             if self._submitted[number] == NEVER:
-                self._submitted[number] = self._seen.now
+                self._submitted[number] = self._observer.now
             await self._submit(self._nodes[attempt % len(self._nodes)], self._raws[number])
             attempt += 1
-            until = self._seen.now + self._patience
-            while self._seen.now < until and self.hashes[number] not in self._seen.executed:
+            until = self._observer.now + self._patience
+            while self._observer.now < until and self.hashes[number] not in self._observer.executed:
                 await asyncio.sleep(0.02)
 
     async def _submit(self, node: LocalNode, raw: bytes) -> None:

@@ -32,9 +32,9 @@ from raclette.system.network import open_tun
 MTU_BYTES = 16_000
 # Packets that wait at most; beyond it new ones are dropped, as a router's queue would.
 QUEUE_MAX = 200_000
-# Node number of the controller, whose packets are neither delayed nor lost.
+# Node number of the controller, the process that runs the test. Its packets are neither delayed nor lost.
 CONTROL = -1
-# The stream of draws of a link's delay is this bit, the sender and the receiver.
+# `draw64(seed, stream, index)` gives 64 random bits. A link's stream number combines this bit, sender and receiver.
 _STREAM_LINK = 1 << 48
 
 
@@ -49,16 +49,19 @@ class Emulator:
         self._addresses = dict(addresses)
         self._model = model
         self._seed = seed
-        # (time, number, receiver, packet); without a packet, the time at which a receiving port is to be served.
+        # Heap of (monotonic ns, sequence number, receiver, packet). An entry without a packet calls `_serve`.
         self._waiting: list[tuple[int, int, int, bytes | None]] = []
+        # By receiver: its port, which shares the download bandwidth among senders, and the port's last wake-up time.
         self._ports: defaultdict[int, FairPort[bytes]] = defaultdict(FairPort)
         self._wake_at: dict[int, int] = {}
-        self._held = 0
-        self._period = delay_period(model)
+        self._held = 0  # packets in the heap and in the ports
+        self._period = delay_period(model)  # ns for which a link keeps one random delay; 0: one for each packet
+        # By link (sender, receiver): when its latest packet begins to arrive. `_last_arrival` has when that one is due.
         self._last_begin: dict[tuple[int, int], int] = {}
-        self._number = 0
-        self._free_at: dict[int, int] = {}
-        self._last: dict[tuple[int, int], int] = {}
+        self._sequence = 0
+        self._free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets
+        self._last_arrival: dict[tuple[int, int], int] = {}
+        # By link: the number of active faults that block it, and the delay (ns) that faults add.
         self._shut: Counter[tuple[int, int]] = Counter()
         self._extra: Counter[tuple[int, int]] = Counter()
         self._impairments: list[Impairment] = []
@@ -71,24 +74,28 @@ class Emulator:
             loop.add_reader(descriptor, self._read, node, descriptor)
 
     def command(self, words: Mapping[str, Any]) -> dict[str, Any]:
-        """Execute one command and return the packet counters. Raises KeyError for an unknown command."""
+        """Execute one command and return the packet counters. Raises KeyError for an unknown command.
+
+        `words` is the command's JSON object. Its "do" is "shut" (block links), "slow" (delay a link), "impair" (lose,
+        duplicate or reorder packets) or "count" (change nothing). With "undo", it reverts the same earlier command.
+        """
         kind = words["do"]
-        by = -1 if words.get("undo") else 1
+        sign = -1 if words.get("undo") else 1
         if kind == "shut":
             for a, b in words["pairs"]:
-                self._shut[a, b] += by
+                self._shut[a, b] += sign
         elif kind == "slow":
-            self._extra[words["a"], words["b"]] += by * words["extra"]
+            self._extra[words["a"], words["b"]] += sign * words["extra"]
         elif kind == "impair":
-            found = Impairment(
+            impairment = Impairment(
                 LinkFaults(words["loss_ppm"], words["duplicate_ppm"], words["reorder_ppm"], words["late_ns"]),
                 frozenset(words["nodes"]),
                 tuple(words["link"]),
             )
-            if by > 0:
-                self._impairments.append(found)
+            if sign > 0:
+                self._impairments.append(impairment)
             else:
-                self._impairments.remove(found)
+                self._impairments.remove(impairment)
         elif kind != "count":
             raise KeyError(kind)
         return dict(sorted(self.counts.items()))
@@ -101,18 +108,22 @@ class Emulator:
                 packet = os.read(descriptor, 65_535)
             except BlockingIOError:
                 break
+            # Only IPv4 is routed. Bytes 16 to 19 of its header are the destination address.
             receiver = self._addresses.get(packet[16:20]) if len(packet) >= 20 and packet[0] >> 4 == 4 else None
             if receiver is not None:
                 self._send(now, node, receiver, packet)
         self._wake()
 
     def _send(self, now: int, sender: int, receiver: int, packet: bytes) -> None:
+        """Apply the network model and the active faults to a packet, and queue it unless it is lost."""
         if CONTROL in (sender, receiver):
             self._write(receiver, packet)
             return
         self.counts["packets"] += 1
         self.counts["bytes"] += len(packet)
         model = self._model
+        # The ns that the packet takes at the sender's upload rate, at the receiver's download rate, and on an idle
+        # path.
         sending, receiving, path = transfer_times(
             len(packet), model.bandwidth(sender, receiver), port_rates(model, sender)[0], port_rates(model, receiver)[1]
         )
@@ -124,27 +135,32 @@ class Emulator:
             return
         delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, start))
         arrival = start + path + delay + self._extra[sender, receiver]
-        late, again = False, 0
+        reordered, copy_delay = False, 0
         for number, impairment in enumerate(self._impairments):
             if not impairment.covers(sender, receiver):
                 continue
             faults = impairment.faults
+            # `draw(...) * n >> 64` is uniform below n. Each decision of each impairment has its own stream.
             if draw(8 * number + 1) * MILLION >> 64 < faults.loss_ppm:
                 self.counts["lost"] += 1
                 return
             if draw(8 * number + 2) * MILLION >> 64 < faults.reorder_ppm:
-                late, arrival = True, arrival + (draw(8 * number + 3) * faults.reorder_ns >> 64)
+                reordered, arrival = True, arrival + (draw(8 * number + 3) * faults.reorder_ns >> 64)
             if draw(8 * number + 4) * MILLION >> 64 < faults.duplicate_ppm:
-                again = 1 + (draw(8 * number + 5) * faults.reorder_ns >> 64)
+                copy_delay = 1 + (draw(8 * number + 5) * faults.reorder_ns >> 64)
         begin = arrival - receiving
-        if not late:
+        # Jitter alone must not let a packet overtake an earlier one on its link.
+        if not reordered:
             begin = self._last_begin[sender, receiver] = max(begin, self._last_begin.get((sender, receiver), 0))
-            arrival = self._last[sender, receiver] = max(arrival, self._last.get((sender, receiver), 0) + 1)
+            arrival = self._last_arrival[sender, receiver] = max(
+                arrival, self._last_arrival.get((sender, receiver), 0) + 1
+            )
         self._queue(begin, receiver, Transfer(sender, receiving, arrival, packet))
-        if again:
-            self._queue(begin + again, receiver, Transfer(sender, receiving, arrival + again, packet))
+        if copy_delay:
+            self._queue(begin + copy_delay, receiver, Transfer(sender, receiving, arrival + copy_delay, packet))
 
     def _delay_draw(self, sender: int, receiver: int, start: int) -> int:
+        """Return the random bits for the delay of a packet sent at `start`; a link keeps them for one period."""
         if not self._period:
             return self._draw(0)
         stream = _STREAM_LINK | sender << 24 | receiver
@@ -156,13 +172,14 @@ class Emulator:
             self.counts["overflow"] += 1
             return
         self._held += 1
+        # `left` is the time that the packet needs at the receiving port. With 0 it bypasses the port.
         if transfer.left:
             self._ports[receiver].add(begin, transfer)
         self._schedule(transfer.due, receiver, None if transfer.left else transfer.item)
 
     def _schedule(self, time_ns: int, receiver: int, packet: bytes | None) -> None:
-        self._number += 1
-        heappush(self._waiting, (time_ns, self._number, receiver, packet))
+        self._sequence += 1
+        heappush(self._waiting, (time_ns, self._sequence, receiver, packet))
 
     def _wake(self) -> None:
         """Deliver the packets that are due and set a timer for the rest."""
@@ -181,13 +198,16 @@ class Emulator:
             self._timer = asyncio.get_running_loop().call_later(wait, self._wake)
 
     def _serve(self, now: int, receiver: int) -> list[bytes]:
-        """Return the packets that a receiving port has finished, and schedule its next late one."""
+        """Return the packets that a receiving port has finished.
+
+        If congestion has made the packet in service overdue, schedule another call for the time when it will finish.
+        """
         port = self._ports[receiver]
         finished = port.advance(now)
-        again = port.late_finish(now)
-        if again is not None and again != self._wake_at.get(receiver):
-            self._wake_at[receiver] = again
-            self._schedule(again, receiver, None)
+        finish_at = port.late_finish(now)
+        if finish_at is not None and finish_at != self._wake_at.get(receiver):
+            self._wake_at[receiver] = finish_at
+            self._schedule(finish_at, receiver, None)
         return [transfer.item for transfer in finished]
 
     def _write(self, receiver: int, packet: bytes) -> None:
@@ -197,6 +217,7 @@ class Emulator:
             self.counts["lost"] += 1
 
     def _draw(self, purpose: int) -> int:
+        """Return 64 random bits for the current packet, independent for each `purpose`."""
         return draw64(self._seed, purpose, self.counts["packets"])
 
 
@@ -217,8 +238,8 @@ async def serve(setup: Mapping[str, Any]) -> None:
         _answer(emulator.command(json.loads(line)))
 
 
-def _answer(words: Mapping[str, Any]) -> None:
-    sys.stdout.write(json.dumps(words) + "\n")
+def _answer(reply: Mapping[str, Any]) -> None:
+    sys.stdout.write(json.dumps(reply) + "\n")
     sys.stdout.flush()
 
 

@@ -1,4 +1,9 @@
-"""Timed injection of a scenario's faults into real processes and their network."""
+"""Timed injection of a scenario's faults into real processes and their network.
+
+The faults are the simulator's. Each begins `at` a time and has the duration `lasting`, both in ns; a crash or network
+fault with duration 0 is permanent. The *wires* are the network between the processes. Only wires that *emulate* can
+delay or drop packets, on the commands of `emulator.Emulator.command`.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -22,25 +27,26 @@ class Skipped:
 
 
 def split_faults(faults: Sequence[Fault], *, emulates: bool) -> tuple[list[Fault], list[Skipped]]:
-    """Return the faults as processes get them, and what is left out; `emulates` is that of the wires."""
-    done: list[Fault] = []
+    """Return the faults to inject, some of them simplified, and what is left out. `emulates` is `Wires.emulates`."""
+    injected: list[Fault] = []
     skipped = []
     for fault in faults:
         match fault:
             case Partition() | CutLink() | SlowLink() | Impair() if not emulates:
                 skipped.append(Skipped(fault.kind, "only --wires namespaces emulates network faults"))
-            case _ if fault.on_processes:
-                done.append(fault)
+            case _ if fault.on_processes:  # the fault declares that it works on real processes unchanged
+                injected.append(fault)
             case Crash():
                 why = "a killed process loses no write that the system has taken; done as a clean crash"
                 skipped.append(Skipped(f"{fault.kind} mode={fault.mode}", why))
-                done.append(replace(fault, mode="clean"))
+                injected.append(replace(fault, mode="clean"))
             case Standstill():
+                # A signal can stop a process, but not put its machine to sleep (`suspended`) or drop its links (`cut`).
                 skipped.append(Skipped(f"{fault.kind} with suspended or cut", "done as a plain stop of the process"))
-                done.append(replace(fault, suspended=False, cut=False))
+                injected.append(replace(fault, suspended=False, cut=False))
             case _:
                 skipped.append(Skipped(fault.kind, "cannot be done to a process from outside"))
-    return done, skipped
+    return injected, skipped
 
 
 class FaultPlan:
@@ -83,24 +89,26 @@ class FaultPlan:
             case SlowLink():
                 self._on_wires(fault, {"do": "slow", "a": fault.a, "b": fault.b, "extra": fault.extra})
             case Impair():
-                words = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
-                words |= {"reorder_ppm": fault.reorder_ppm, "late_ns": fault.late_ns}
-                self._on_wires(fault, {"do": "impair", **words, "nodes": fault.nodes, "link": fault.link})
+                rates = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
+                rates |= {"reorder_ppm": fault.reorder_ppm, "late_ns": fault.late_ns}
+                self._on_wires(fault, {"do": "impair", **rates, "nodes": fault.nodes, "link": fault.link})
             case _:
                 raise NotImplementedError(f"the fault {fault.kind} declares on_processes, but has no action")
 
-    def _on_wires(self, fault: Fault, words: dict[str, Any]) -> None:
-        self._at(fault.at, lambda: self._command(words))
+    def _on_wires(self, fault: Fault, command: dict[str, Any]) -> None:
+        """Schedule a command to the emulator for the fault's start, and its reversal for the fault's end."""
+        self._at(fault.at, lambda: self._command(command))
         if fault.lasting:
-            self._at(fault.at + fault.lasting, lambda: self._command(words | {"undo": True}))
+            self._at(fault.at + fault.lasting, lambda: self._command(command | {"undo": True}))
 
-    async def _command(self, words: dict[str, Any]) -> None:
-        await self._wires.command(words)
+    async def _command(self, command: dict[str, Any]) -> None:
+        await self._wires.command(command)
 
-    def _crash(self, node: int, at: int, back: int | None, *, wipe: bool = False) -> None:
+    def _crash(self, node: int, at: int, restart_at: int | None, *, wipe: bool = False) -> None:
+        """Schedule a kill, and a restart unless `restart_at` is None. With `wipe` the node loses its database."""
         self._at(at, lambda: self._kill(node))
-        if back is not None:
-            self._at(back, lambda: self._restart(node, wipe=wipe))
+        if restart_at is not None:
+            self._at(restart_at, lambda: self._restart(node, wipe=wipe))
 
     def _churn(self, fault: Churn) -> None:
         """Crash and restart one node after another until the fault ends, as the simulator does."""

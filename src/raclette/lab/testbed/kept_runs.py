@@ -2,6 +2,8 @@
 
 Each run has a new genesis, which the databases of an earlier run would refuse. A marker file tells a testbed's files
 from those of a chain in use, such as one of `raclette up`.
+
+The *testbed* runs a scenario on real node processes, and its option `--keep` names this folder.
 """
 
 import os
@@ -21,14 +23,16 @@ from raclette.store.files import make_folder, write_file
 MARKER = "testbed.sha256"
 _GENESIS = "genesis.json"
 _PROCESS = re.compile(r"node-\d+|tracker")
+# The files that a run writes into the folder of a node or of the tracker (the server for peer discovery).
 _OF_PROCESS = ("db", "log", "log.1", METADATA, "node.key", "node.toml", "tracker.key", "tracker.toml")
 
 
 @contextmanager
 def cleared(folder: Path) -> Iterator[None]:
-    """Lock `folder` and delete the files of an earlier run; write the new ones within `marking`.
+    """Lock `folder` for the `with` block, and delete the files of an earlier run.
 
-    Raises ConfigError if it has another network's files, and StoreRefused if a network runs there.
+    The caller then writes the new files inside `with marking(folder)`. Raises ConfigError if the folder has another
+    network's files, and StoreRefused if a network runs there.
     """
     make_folder(folder)
     with ExitStack() as stack:
@@ -66,16 +70,17 @@ def _entry(path: Path) -> str:
 
 
 def _clear(folder: Path) -> None:
-    processes, found, marker = _processes(folder), _network_files(folder), folder / MARKER
+    """Delete an earlier run's files. If any is a symbolic link or not in the marker, raise and delete nothing."""
+    processes, files, marker = _processes(folder), _network_files(folder), folder / MARKER
     listed = marker.read_bytes().splitlines() if marker.is_file() else []
-    links = [path for path in (*processes, *found) if path.is_symlink()]
-    foreign = links or [path for path in found if _entry(path).encode() not in listed]
+    links = [path for path in (*processes, *files) if path.is_symlink()]
+    foreign = links or [path for path in files if _entry(path).encode() not in listed]
     if foreign:
         raise ConfigError(
             f"--keep {folder}: {foreign[0].relative_to(folder)} is not marked as a testbed's file, and is not "
             "replaced; move that network away, or name another folder"
         )
-    for path in found:
+    for path in files:
         if path.name == "db":
             shutil.rmtree(path)
         else:

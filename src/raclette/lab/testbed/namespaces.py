@@ -2,6 +2,9 @@
 
 Needs Linux, root (or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` of iproute2 and /dev/net/tun. The only change to the
 machine's own network is one temporary device for the controller.
+
+The *emulator* (`emulator.py`) is a child process that delays and drops the nodes' packets. The *controller* is this
+process, which runs the test; it has the node number `CONTROL`. *Wires* are a network between node processes.
 """
 
 import asyncio
@@ -24,12 +27,12 @@ from raclette.system.interpreters import python_command
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
 
-# Names of namespaces and devices: this, the process that made them, and the node.
+# The name of a namespace or device consists of this prefix, the controller's process id and the node's number.
 PREFIX = "rclt"
 # Nodes in one testbed: an address holds the number in two bytes, and each node is a process.
 NODES_MAX = 1_000
 _START_TIMEOUT_S = 20.0
-_RUN = Path("/run/netns")
+_NETNS_FOLDER = Path("/run/netns")
 
 
 class WiresFailed(RacletteError):
@@ -58,7 +61,7 @@ class Namespaces:
             raise ConfigError(f"nodes: {nodes}; accepted on a testbed are 1 to {NODES_MAX}")
         self.nodes = nodes
         self._tag = f"{PREFIX}{os.getpid()}"
-        # A private network of its own for each process that makes testbeds.
+        # The /16 network depends on the process id, so that concurrent testbeds are unlikely to share addresses.
         self._net = f"10.{64 + os.getpid() % 128}"
         self._emulator: asyncio.subprocess.Process | None = None
 
@@ -66,9 +69,11 @@ class Namespaces:
         return f"{self._net}.255.254" if node == CONTROL else f"{self._net}.{node // 250}.{node % 250 + 1}"
 
     def prefix(self, node: int) -> list[str]:
+        """Return the arguments to put before a command so that it runs in the node's namespace."""
         return [] if node == CONTROL else ["ip", "netns", "exec", self._space(node)]
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
+        """Return None, which tells the caller to start an ordinary local process."""
         return None
 
     def _space(self, node: int) -> str:
@@ -78,7 +83,7 @@ class Namespaces:
         return f"{self._tag}c" if node == CONTROL else f"{self._tag}t{node}"
 
     async def open(self, network: NetworkSpec, seed: int) -> None:
-        """Start the emulator and give every node its end. Raises WiresFailed; then nothing is left behind."""
+        """Start the emulator and set up each node's namespace and device. Raises WiresFailed after cleaning up."""
         await remove_stale()
         members = [CONTROL, *range(self.nodes)]
         setup = {
@@ -95,12 +100,13 @@ class Namespaces:
             await _ip_batch("", moves)
             for node in members:
                 space = "" if node == CONTROL else self._space(node)
-                await _ip_batch(space, self._end(node))
+                await _ip_batch(space, self._device_setup(node))
         except BaseException:
             await self.close()
             raise
 
-    def _end(self, node: int) -> list[str]:
+    def _device_setup(self, node: int) -> list[str]:
+        """Return the `ip` commands that give the node's device its address and route."""
         device = self._device(node)
         lines = [
             f"address add {self.address(node)}/32 dev {device}",
@@ -119,21 +125,23 @@ class Namespaces:
         )
         await self._ask(setup)
 
-    async def _ask(self, words: Mapping[str, Any]) -> dict[str, Any]:
+    async def _ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
+        """Send one line of JSON to the emulator and return its reply."""
         emulator = self._emulator
         if emulator is None or emulator.stdin is None or emulator.stdout is None or emulator.stderr is None:
             raise WiresFailed("the emulator does not run")
-        emulator.stdin.write(json.dumps(words).encode() + b"\n")
+        emulator.stdin.write(json.dumps(request).encode() + b"\n")
         with suppress(ConnectionError):
             await emulator.stdin.drain()
         line = await asyncio.wait_for(emulator.stdout.readline(), _START_TIMEOUT_S)
         if not line:
-            said = (await emulator.stderr.read()).decode(errors="replace").strip().splitlines()
-            raise WiresFailed(f"the emulator ended: {said[-1] if said else 'no output'}")
+            errors = (await emulator.stderr.read()).decode(errors="replace").strip().splitlines()
+            raise WiresFailed(f"the emulator ended: {errors[-1] if errors else 'no output'}")
         answer: dict[str, Any] = json.loads(line)
         return answer
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
+        """Execute a command of `Emulator.command` and return the emulator's packet counters."""
         return await self._ask(words)
 
     async def close(self) -> None:
@@ -143,7 +151,7 @@ class Namespaces:
             await self._emulator.wait()
             self._emulator = None
         for node in range(self.nodes):
-            if (_RUN / self._space(node)).exists():
+            if (_NETNS_FOLDER / self._space(node)).exists():
                 await _ip_batch("", [f"netns delete {self._space(node)}"])
 
 
@@ -155,23 +163,23 @@ async def open_namespaces(nodes: int, network: NetworkSpec, seed: int) -> Namesp
 
 
 async def _ip_batch(space: str, lines: list[str]) -> None:
-    """Run `ip` with these lines, in a namespace if one is named. Raises WiresFailed that repeats what it said."""
-    words = ["ip", *(["-n", space] if space else []), "-batch", "-"]
+    """Run `ip` commands in the namespace `space` ("": this process's). Raises WiresFailed with their first error."""
+    argv = ["ip", *(["-n", space] if space else []), "-batch", "-"]
     process = await asyncio.create_subprocess_exec(
-        *words, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE
+        *argv, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE
     )
-    _, said = await process.communicate("".join(f"{line}\n" for line in lines).encode())
+    _, stderr = await process.communicate("".join(f"{line}\n" for line in lines).encode())
     if process.returncode:
-        raise WiresFailed(f"ip refused: {said.decode(errors='replace').strip().splitlines()[0]}")
+        raise WiresFailed(f"ip refused: {stderr.decode(errors='replace').strip().splitlines()[0]}")
 
 
 async def remove_stale() -> None:
     """Delete the namespaces of testbeds whose process has exited."""
-    if not _RUN.is_dir():
+    if not _NETNS_FOLDER.is_dir():
         return
-    for space in sorted(_RUN.iterdir()):
-        found = re.fullmatch(rf"{PREFIX}(\d+)-\d+", space.name)
-        if found and not Path(f"/proc/{found[1]}").exists():
+    for space in sorted(_NETNS_FOLDER.iterdir()):
+        match = re.fullmatch(rf"{PREFIX}(\d+)-\d+", space.name)
+        if match and not Path(f"/proc/{match[1]}").exists():
             await _ip_batch("", [f"netns delete {space.name}"])
 
 

@@ -2,6 +2,9 @@
 
 The record is the simulator's (`sim.record.RunRecord`), so the same figures apply. Times are those of observation, about
 a millisecond after the event.
+
+A block is referred to by its index in `record.blocks`, where 0 is genesis, whose parent is -1.
+`record.reached[block][node]` is the time when the node first had the block on its branch.
 """
 
 import asyncio
@@ -20,7 +23,7 @@ from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 # Between tries to reach a node that is down.
 RETRY_S = 0.1
-# After so long without news the node is asked.
+# Seconds without an announced head after which the node is polled.
 QUIET_S = 0.5
 
 
@@ -28,17 +31,17 @@ class RunObserver:
     """Observer that follows `nodes` until it is closed. Times count from `start` (monotonic ns)."""
 
     def __init__(self, nodes: Sequence[LocalNode], record: RunRecord, miners: Mapping[str, int]) -> None:
-        """Take in `miners` the node of each block beneficiary (lower-case hex)."""
+        """Prepare to fill `record`. `miners` maps each reward address (lower-case hex) to its node's number."""
         self.record = record
-        self.executed: dict[str, int] = {}
+        self.executed: dict[str, int] = {}  # by transaction hash: when it was first on any node's branch
         self.start = time.monotonic_ns()
         self._nodes = nodes
         self._miners = miners
-        self._places: dict[str, int] = {}
-        self._transactions: dict[int, list[str]] = {}
+        self._block_indexes: dict[str, int] = {}  # by block hash
+        self._transactions: dict[int, list[str]] = {}  # transaction hashes by block index
         self._tasks: list[asyncio.Task[None]] = []
         self._locks = [asyncio.Lock() for _ in nodes]
-        self._final = [0] * len(nodes)
+        self._final_heights = [0] * len(nodes)
 
     @property
     def now(self) -> int:
@@ -47,8 +50,9 @@ class RunObserver:
 
     async def open(self) -> None:
         """Fetch genesis from the first node and start following."""
+        # In Ethereum's block queries, False asks for the transactions' hashes only.
         genesis = await self._nodes[0].client.call("eth_getBlockByNumber", "0x0", False)
-        self._add(genesis, 0)
+        self._add(genesis, born=0)
         self.record.reached[0] = [0] * self.record.nodes
         self._tasks = [asyncio.create_task(self._follow(index)) for index in range(len(self._nodes))]
 
@@ -72,19 +76,19 @@ class RunObserver:
     async def _listen(self, index: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any], None]) -> None:
         """Record announced heads, and poll when quiet: heads from before the subscription are not announced."""
         while True:
-            coming = asyncio.ensure_future(anext(heads, None))
+            next_head = asyncio.ensure_future(anext(heads, None))
             try:
-                while not (await asyncio.wait({coming}, timeout=QUIET_S))[0]:
-                    await self._take(index, client, await client.call("eth_getBlockByNumber", "latest", False))
-                head = await coming
+                while not (await asyncio.wait({next_head}, timeout=QUIET_S))[0]:
+                    await self._record_head(index, client, await client.call("eth_getBlockByNumber", "latest", False))
+                head = await next_head
             finally:
-                coming.cancel()
-                await asyncio.wait({coming})
+                next_head.cancel()
+                await asyncio.wait({next_head})
             if head is None:
                 return
-            await self._take(index, client, head)
+            await self._record_head(index, client, head)
 
-    async def _take(self, index: int, client: RpcClient, head: Mapping[str, Any]) -> None:
+    async def _record_head(self, index: int, client: RpcClient, head: Mapping[str, Any]) -> None:
         """Record `head` as the current head of node `index`."""
         now = self.now
         async with self._locks[index]:
@@ -93,21 +97,21 @@ class RunObserver:
             if height > int(head["number"], 16):
                 # The next head became final before this query, and its announcement may never arrive.
                 head = final
-            place = await self._place(client, head["hash"], now)
-            before = next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
-            if place != before:
-                self.record.heads.append(HeadChange(now, index, place, self._given_up(before, place)))
-            cursor = place
+            new_head = await self._index_of(client, head["hash"], now)
+            old_head = next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
+            if new_head != old_head:
+                self.record.heads.append(HeadChange(now, index, new_head, self._reorg_depth(old_head, new_head)))
+            cursor = new_head
             while cursor > 0 and self.record.reached[cursor][index] == NEVER:
                 self.record.reached[cursor][index] = now
-                for item in self._transactions[cursor]:
-                    self.executed.setdefault(item, now)
+                for transaction_hash in self._transactions[cursor]:
+                    self.executed.setdefault(transaction_hash, now)
                 cursor = self.record.blocks[cursor].parent
-            if height > self._final[index]:
-                self._final[index] = height
-                self.record.finals.append(Finality(self.now, index, await self._place(client, final["hash"], now)))
+            if height > self._final_heights[index]:
+                self._final_heights[index] = height
+                self.record.finals.append(Finality(self.now, index, await self._index_of(client, final["hash"], now)))
 
-    def _given_up(self, before: int, after: int) -> int:
+    def _reorg_depth(self, before: int, after: int) -> int:
         """Count the blocks on the branch of `before` that are not on that of `after`."""
         blocks, count = self.record.blocks, 0
         branch = {after}
@@ -118,40 +122,42 @@ class RunObserver:
             before, count = blocks[before].parent, count + 1
         return count
 
-    async def _place(self, client: RpcClient, block_hash: str, now: int) -> int:
+    async def _index_of(self, client: RpcClient, block_hash: str, now: int) -> int:
         """Return a block's index in the record, first adding any unknown ancestors."""
         missing: list[Mapping[str, Any]] = []
-        while block_hash not in self._places:
+        while block_hash not in self._block_indexes:
             block = await client.call("eth_getBlockByHash", block_hash, False)
             if block is None:
                 raise Unreachable(f"a node does not know its own block {block_hash}")
             missing.append(block)
             block_hash = block["parentHash"]
         for block in reversed(missing):
-            if block["hash"] not in self._places:
+            if block["hash"] not in self._block_indexes:
                 self._add(block, now)
-        return self._places[missing[0]["hash"] if missing else block_hash]
+        return self._block_indexes[missing[0]["hash"] if missing else block_hash]
 
     def _add(self, block: Mapping[str, Any], born: int) -> None:
-        place = self._places[block["hash"]] = len(self.record.blocks)
-        self._transactions[place] = list(block["transactions"])
+        """Append a block from JSON-RPC to the record; `born` is when it was first observed."""
+        block_index = self._block_indexes[block["hash"]] = len(self.record.blocks)
+        self._transactions[block_index] = list(block["transactions"])
         self.record.blocks.append(
             BlockRecord(
                 hash=block["hash"],
-                parent=self._places.get(block["parentHash"], UNKNOWN),
+                parent=self._block_indexes.get(block["parentHash"], UNKNOWN),
                 height=int(block["number"], 16),
                 miner=self._miners.get(block["miner"].lower(), UNKNOWN),
                 born=born,
                 bytes=int(block["size"], 16),
                 transactions=len(block["transactions"]),
                 work=int(block["difficulty"], 16),
-                # Only a miner adopts its block at once; a proposal that precedes a vote cannot be seen from outside.
+                # `timed` says that `born` is the block's creation time. That holds only for mining, where the miner
+                # adopts its block at once. A proposal that awaits votes cannot be seen from outside.
                 timed=declaration_of(self.record.protocol).final_by_work,
             )
         )
         self.record.reached.append([NEVER] * self.record.nodes)
 
-    # Polling
+    # Queries of the record
 
     def head(self, index: int) -> int:
         """Return a node's last known head."""
@@ -159,18 +165,18 @@ class RunObserver:
 
     def branch(self, block: int) -> list[int]:
         """Return the block and its ancestors, newest first."""
-        found = []
+        blocks = []
         while block >= 0:
-            found.append(block)
+            blocks.append(block)
             block = self.record.blocks[block].parent
-        return found
+        return blocks
 
     def transactions(self, block: int) -> list[str]:
         """Return the hashes of the block's transactions."""
         return self._transactions[block]
 
     def finish(self) -> RunRecord:
-        """Mark the canonical and final blocks, and return the record."""
+        """Mark the branch of the lowest head as canonical and all finalised blocks as final; return the record."""
         record = self.record
         record.end = self.now
         lowest = min((self.head(index) for index in range(record.nodes)), key=lambda b: record.blocks[b].height)
@@ -196,8 +202,8 @@ async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
             except httpx.HTTPError:
                 continue  # no answer; the liveness check reports that
             for family in text_string_to_metric_families(page):
-                into = {"raclette_frames": record.sent, "raclette_frame_bytes": record.sent_bytes}.get(family.name)
-                for sample in family.samples if into is not None else ():
-                    if sample.labels.get("direction") == "out" and into is not None:
-                        row = into.setdefault(sample.labels["kind"], [0] * record.nodes)
+                counters = {"raclette_frames": record.sent, "raclette_frame_bytes": record.sent_bytes}.get(family.name)
+                for sample in family.samples if counters is not None else ():
+                    if sample.labels.get("direction") == "out" and counters is not None:
+                        row = counters.setdefault(sample.labels["kind"], [0] * record.nodes)
                         row[index] += int(sample.value)

@@ -1,4 +1,10 @@
-"""One run of a scenario on real processes: start, load, faults, settling and verdict."""
+"""One run of a scenario on real processes: start, load, faults, settling and verdict.
+
+The scenario is given as the simulator's `SimConfig`, with times in ns, and the results have the simulator's form. The
+*wires* are the network between the processes, and *emulate* if they can delay and drop packets. The *tracker* tells
+nodes their peers. The network has *settled* once all nodes run and share a chain with all the clients' transactions. A
+block is referred to by its index in the record's `blocks`.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -78,6 +84,7 @@ async def run_on_processes(
         profiles=profiles,
     )
     progress(f"starting {config.nodes} processes on {wires.name}")
+    # Delete an earlier run's files, and mark those that `LocalNetwork` writes so that the next run may delete them.
     with cleared(folder):
         with marking(folder):
             network = LocalNetwork(plan)
@@ -88,7 +95,8 @@ async def run_on_processes(
 def _simulated_parameters(config: SimConfig) -> dict[str, Any]:
     """Return the parameters of the simulator's genesis, since a local network has defaults of its own."""
     written = protocol_parameters(config, node_ids(config.nodes, config.seed))
-    # Of the keys that a genesis may omit, a local network sets only this one.
+    # A local network would fill in its own `half_life_s` (of the difficulty rule), so pass the simulator's default
+    # explicitly. It sets no other parameter that a genesis may omit.
     names = written.keys() | {"half_life_s"}
     resolved = with_defaults(config.protocol, written)
     return {key: value for key, value in resolved.items() if key in names} | dict(config.parameters)
@@ -112,22 +120,24 @@ class _Runner:
             regions=[model.region(node) for node in range(config.nodes)],
             honest=[True] * config.nodes,
             power=[1] * config.nodes,
+            # `applied` drops what real processes cannot reproduce; `stretch_of` gives a fault's name and period.
             faults=[stretch_of(fault) for fault in applied(config, emulates=wires.emulates).faults],
             conditions=conditions_of(applied(config, emulates=wires.emulates), network.genesis),
         )
         if not wires.emulates:
             self._record.conditions.network = wires.name
-        self._seen = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
+        self._observer = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         load = config.workload
         raws = sample_transactions(network.genesis, demand_of(config))
-        self._clients = Clients(nodes, raws, load.times(config.seed), load.patience, self._seen)
+        self._clients = Clients(nodes, raws, load.times(config.seed), load.patience, self._observer)
         self._faults = FaultPlan(config.faults, nodes, wires)
+        # A protocol `seals` if it mines blocks.
         self._apart_max = APART_MAX if find_protocol(config.protocol).seals else 0
 
     async def run(self) -> RunResult:
         """Run the workload and faults, then check the properties."""
         config = self._config
-        await self._seen.open()
+        await self._observer.open()
         faults = asyncio.create_task(self._faults.run())
         clients = asyncio.create_task(self._clients.run())
         try:
@@ -137,8 +147,8 @@ class _Runner:
             for task in (faults, clients):
                 task.cancel()
             await asyncio.gather(faults, clients, return_exceptions=True)
-            await self._seen.close()
-        verdicts = Verdicts(self._seen, self._network.nodes)
+            await self._observer.close()
+        verdicts = Verdicts(self._observer, self._network.nodes)
         verdicts.liveness(missing)
         verdicts.progress()
         verdicts.agreement()
@@ -147,40 +157,45 @@ class _Runner:
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
         await count_frames(self._network.nodes, self._record)
         self._record.orders = self._clients.orders()
-        self._seen.finish()
+        self._observer.finish()
         return RunResult(await self._report(verdicts), self._record)
 
     async def _wait(self, config: SimConfig) -> str:
-        """Wait until the scenario has ended and settled, or timed out; return what is still missing."""
-        start = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed))
-        until = start + config.settle
+        """Wait until the scenario has ended and settled, or timed out; return what is still missing.
+
+        After the last fault and transaction, the network has `config.settle` ns to settle. While the chain is below a
+        required height, the wait extends to `config.limit`.
+        """
+        scenario_end = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed))
+        deadline = scenario_end + config.settle
         while True:
-            now = self._seen.now
+            now = self._observer.now
             missing = self._missing()
             low = self._too_low(config)
             self._progress(f"{now / SECOND:6.1f} s  {missing or low or 'settled'}")
-            over = now >= start and not low
-            if (over and not missing) or now >= max(until, config.limit if low else 0):
+            over = now >= scenario_end and not low
+            if (over and not missing) or now >= max(deadline, config.limit if low else 0):
                 return missing or low
             await asyncio.sleep(LOOK_S)
 
     def _missing(self) -> str:
+        """Return why the network has not settled, or "" if it has."""
         down = [index for index, node in enumerate(self._network.nodes) if not node.running]
         if down:
             return f"nodes {down} are down"
         if self._clients.waiting:
             return f"{self._clients.waiting} transactions are not executed"
-        heads = [self._seen.head(index) for index in range(self._record.nodes)]
+        heads = [self._observer.head(index) for index in range(self._record.nodes)]
         common = self._common(heads)
         if min(self._height(head) for head in heads) - self._height(common) > self._apart_max:
             return f"{len(set(heads))} different heads"
-        branch = {item for block in self._seen.branch(common) for item in self._seen.transactions(block)}
+        branch = {item for block in self._observer.branch(common) for item in self._observer.transactions(block)}
         lost = sum(1 for item in self._clients.hashes if item not in branch)
         return f"{lost} transactions fell out of the chain" if lost else ""
 
     def _common(self, heads: Sequence[int]) -> int:
         """Return the newest common ancestor of the heads."""
-        branches = [self._seen.branch(head) for head in heads]
+        branches = [self._observer.branch(head) for head in heads]
         rest = [set(branch) for branch in branches[1:]]
         return next(block for block in branches[0] if all(block in branch for branch in rest))
 
@@ -188,8 +203,9 @@ class _Runner:
         return self._record.blocks[block].height
 
     def _too_low(self, config: SimConfig) -> str:
+        """Describe a required height that some node has not reached or finalised; return "" if there is none."""
         blocks, record = self._record.blocks, self._record
-        head = min(blocks[self._seen.head(index)].height for index in range(record.nodes))
+        head = min(blocks[self._observer.head(index)].height for index in range(record.nodes))
         if head < config.blocks:
             return f"height {head} of {config.blocks} is reached"
         finals = [
@@ -204,17 +220,18 @@ class _Runner:
         for node in self._network.nodes if declaration_of(self._config.protocol).rotation else ():
             with suppress(Unreachable, RpcError):
                 days += [day["day"] for day in (await node.client.call("raclette_committees"))["days"]]
+        # A "day" is one committee's period. Genesis names the committee of day 1, so that one is no election.
         return {"elections": max(days) - 1} if days else {}
 
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:
         config, record = self._config, self._record
-        lowest = min((self._seen.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
+        lowest = min((self._observer.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
         waits = measures.latencies(record)
         head = record.blocks[lowest]
-        carried: Mapping[str, int] = {}
+        packet_counts: Mapping[str, int] = {}
         if self._wires.emulates:
             with suppress(asyncio.TimeoutError):
-                carried = await self._wires.command({"do": "count"})
+                packet_counts = await self._wires.command({"do": "count"})
         skipped = not_done(config, self._network.plan.neighbours, emulates=self._wires.emulates)
         return {
             "protocol": config.protocol,
@@ -230,12 +247,12 @@ class _Runner:
             "violations": verdicts.violations,
             "transactions": len(waits.ended),
             "submitted": config.workload.count,
-            "virtual_ms": self._seen.now // MILLISECOND,
+            "virtual_ms": self._observer.now // MILLISECOND,
             "p50_ms": waits.percentile_ms(50),
             "p99_ms": waits.percentile_ms(99),
             "messages": {kind: sum(row) for kind, row in sorted(record.sent.items())},
             "bytes": {kind: sum(row) for kind, row in sorted(record.sent_bytes.items())},
-            "packets": dict(carried),
+            "packets": dict(packet_counts),
             "refused": dict(sorted(self._clients.refused.items())),
             "crashes": self._faults.crashes,
             "skipped": [vars(each) for each in skipped],

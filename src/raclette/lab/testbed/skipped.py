@@ -1,4 +1,9 @@
-"""The division of a scenario into what real processes reproduce and what they skip."""
+"""The division of a scenario into what real processes reproduce and what they skip.
+
+A scenario is written for the simulator (`SimConfig`), and the *testbed* runs it on real processes. `emulates` says
+whether their network can delay and drop packets. They find peers through a *tracker*, whose policy can reproduce only
+the full mesh and the topology `FANOUT`. *Liars* are Byzantine nodes, and *mischief* counts attacks by clients.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -9,11 +14,14 @@ from raclette.sim.config import SimConfig
 from raclette.sim.models import NetworkSpec
 from raclette.sim.topology import FANOUT
 
-_PLAIN = SimConfig()
+_DEFAULTS = SimConfig()
 
 
 def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
-    """Return only what reaches the processes; `emulates` is that of their wires. Equal results are equal runs."""
+    """Return the config with defaults in place of all that real processes cannot reproduce.
+
+    Two configs with the same result therefore describe the same testbed run.
+    """
     is_fanned_out = config.topology == FANOUT
     return SimConfig(
         protocol=config.protocol,
@@ -21,9 +29,9 @@ def applied(config: SimConfig, *, emulates: bool) -> SimConfig:
         nodes=config.nodes,
         observers=config.observers,
         seed=config.seed,
-        network=config.network if emulates else _PLAIN.network,
-        topology=FANOUT if is_fanned_out else _PLAIN.topology,
-        degree=config.degree if is_fanned_out else _PLAIN.degree,
+        network=config.network if emulates else _DEFAULTS.network,
+        topology=FANOUT if is_fanned_out else _DEFAULTS.topology,
+        degree=config.degree if is_fanned_out else _DEFAULTS.degree,
         parameters=config.parameters,
         accounts=config.accounts,
         balances=config.balances,
@@ -57,10 +65,11 @@ def _of_nodes(config: SimConfig) -> Iterator[Skipped]:
         yield Skipped(f"liar n{node:02d}: {spec}", "a real node runs honest code")
     for setting in config.settings:
         yield Skipped(f"setting {setting}", "a testbed runs the deployed settings")
+    # Observers are the last nodes, and do not mine.
     if len(set(config.hash_shares[: config.nodes - config.observers])) > 1:
         yield Skipped("hash-power", "every miner has one thread of this machine")
     for key, field in (("fsync", "fsync_us"), ("cpu", "cpu_us"), ("slowness", "slowness")):
-        if getattr(config, field) != getattr(_PLAIN, field):
+        if getattr(config, field) != getattr(_DEFAULTS, field):
             yield Skipped(f"machine.{key}", "a process has the speed of its real machine")
     if config.workload.mischief:
         yield Skipped("workload.mischief", "a testbed has only honest clients")
@@ -72,5 +81,5 @@ def _of_links(config: SimConfig, neighbours: str, *, emulates: bool) -> Iterator
     policy = tracker_policy(config, neighbours)
     if config.topology != "full" and not (config.topology == FANOUT and policy == tracker_policy(config)):
         yield Skipped(f"topology {config.topology}", f"the tracker links newcomers with others: {policy}")
-    if not emulates and config.network not in (_PLAIN.network, NetworkSpec()):
+    if not emulates and config.network not in (_DEFAULTS.network, NetworkSpec()):
         yield Skipped(f"network {config.network}", "only --wires namespaces emulates latency and bandwidth")

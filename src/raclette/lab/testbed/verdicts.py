@@ -1,4 +1,8 @@
-"""Checks of the simulator's properties on real processes, as far as they are externally observable."""
+"""Checks of the simulator's properties on real processes, as far as they are externally observable.
+
+The checks run at the end, on the nodes' RPC answers and on what a `RunObserver` has recorded. There a block is an index
+into `record.blocks` (0 is genesis), and its `branch` is the block with all its ancestors.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -18,16 +22,18 @@ class Verdicts:
 
     def __init__(self, observer: RunObserver, nodes: Sequence[LocalNode]) -> None:
         self.violations: list[dict[str, Any]] = []
-        self._seen = observer
+        self._seen = observer  # everything that was seen of the nodes during the run
         self._nodes = nodes
 
     def _report(self, checker: str, node: int, detail: str) -> None:
+        """Record a violation; `node` is -1 if it concerns no particular node."""
         time = self._seen.now // MILLISECOND
         self.violations.append({"checker": checker, "time_ms": time, "node": node, "detail": detail})
 
     def agreement(self) -> None:
         """Check that no two nodes finalised different blocks at one height, and that no final block was reverted."""
         record = self._seen.record
+        # By height: (block, node) of the first finalisation.
         final: dict[int, tuple[int, int]] = {}
         for _, node, block in record.finals:
             for each in self._seen.branch(block):
@@ -44,35 +50,36 @@ class Verdicts:
     def exactly_once(self) -> None:
         """Check that no transaction appears twice on a node's branch."""
         for node in range(self._seen.record.nodes):
-            found: set[str] = set()
+            on_branch: set[str] = set()
             for block in self._seen.branch(self._seen.head(node)):
-                here = self._seen.transactions(block)
-                if found.intersection(here) or len(set(here)) < len(here):
+                in_block = self._seen.transactions(block)
+                if on_branch.intersection(in_block) or len(set(in_block)) < len(in_block):
                     self._report("exactly-once", node, f"height {self._height(block)} repeats a transaction")
                     return
-                found.update(here)
+                on_branch.update(in_block)
 
     async def supply(self, genesis: int) -> None:
         """Check that the supply equals the genesis allocation plus rewards."""
         for index, node in enumerate(self._nodes):
             try:
-                found = await node.client.call("raclette_supply")
+                totals = await node.client.call("raclette_supply")
             except (Unreachable, RpcError):
-                continue  # liveness says so
-            extra = int(found["supply"]) - int(found["issued"]) - genesis
+                continue  # the liveness check reports nodes that are down
+            extra = int(totals["supply"]) - int(totals["issued"]) - genesis
             if extra:
                 self._report("supply", index, f"supply is off by {extra} units")
 
     async def outcomes(self, calls: Sequence[Call], hashes: Sequence[str]) -> None:
         """Check that planned contract calls succeeded or reverted as planned."""
-        for place, (call, name) in enumerate(zip(calls, hashes, strict=False)):
+        for index, (call, transaction_hash) in enumerate(zip(calls, hashes, strict=False)):
             try:
-                receipt = await self._nodes[0].client.call("eth_getTransactionReceipt", name)
+                receipt = await self._nodes[0].client.call("eth_getTransactionReceipt", transaction_hash)
             except (Unreachable, RpcError):
-                return  # liveness says so
-            said = surprise(place, call, int(receipt["status"], 16) == 1) if receipt is not None else ""
-            if said:
-                self._report("outcomes", -1, said)
+                return  # the liveness check reports nodes that are down
+            # `surprise` describes an outcome that differs from the plan, and is empty otherwise.
+            mismatch = surprise(index, call, int(receipt["status"], 16) == 1) if receipt is not None else ""
+            if mismatch:
+                self._report("outcomes", -1, mismatch)
 
     def liveness(self, missing: str) -> None:
         """Report a violation if anything was still `missing` at the deadline."""
