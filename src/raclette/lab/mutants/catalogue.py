@@ -1,4 +1,7 @@
-"""The ids of the published bugs, and those among them that do not apply to Raclette."""
+"""The ids of the published bugs, and those among them that do not apply to Raclette.
+
+Known bugs are *planted* (patched into the running code) to test whether randomised fault testing finds them.
+"""
 
 from collections.abc import Mapping
 

@@ -2,6 +2,9 @@
 
 Planting replaces functions in this process inside a `with` block, so production code has no hooks for mutants. The hunt
 runs the same checks with and without a mutant.
+
+The *hunt* is Raclette's randomised fault testing: each seed gives one *schedule* of faults, and named *checkers* watch
+the invariants during its run.
 """
 
 from collections.abc import Callable

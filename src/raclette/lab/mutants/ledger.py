@@ -2,6 +2,9 @@
 
 Every replica makes the same mistake, so consensus does not notice it under any protocol. It takes an audit of the money
 supply and of the transactions signed for this chain.
+
+Each `mutant(id, where it is tested, title, ...)` is a deliberate bug that randomised testing must find. Its `swaps`
+monkey-patch the real code, and one of the checkers in `invariants` must report it.
 """
 
 from collections.abc import Sequence
@@ -28,6 +31,8 @@ from raclette.primitives.hashing import sha256d
 # Bitcoin's amounts had 64 bits (CVE-2010-5139); so have the sums of this mutant.
 _WORD = 1 << 64
 
+# The real functions, saved before any patch. `Execute` runs one block of the bank ledger; its `obstacle` returns why a
+# transaction cannot run, or None.
 _obstacle = Execute.obstacle
 _run = Execute.run
 _finish = Execute.finish
@@ -69,6 +74,7 @@ def _run_in_64_bits(self: Execute, transaction: Transaction) -> Receipt:
 def _obstacle_at_start(self: Execute, transaction: Transaction) -> str | None:
     """Check against the sender's balance before the block, ignoring what it spent in the block."""
     account = self._account(transaction.sender)
+    # `account.record` is the stored (nonce, balance) from before the block.
     balance, account.balance = account.balance, max(account.balance, decode_account(account.record)[1])
     reason = _obstacle(self, transaction)
     account.balance = balance
@@ -76,6 +82,7 @@ def _obstacle_at_start(self: Execute, transaction: Transaction) -> str | None:
 
 
 def _run_saturating(self: Execute, transaction: Transaction) -> Receipt:
+    """Run the transaction, and clamp an overdrawn balance to zero."""
     receipt = _run(self, transaction)
     account = self._account(transaction.sender)
     account.balance = max(0, account.balance)
@@ -85,8 +92,9 @@ def _run_saturating(self: Execute, transaction: Transaction) -> Receipt:
 def _check_alone(
     self: Mempool, transaction: Transaction, nonce: int, standing: Standing, fee: int
 ) -> tuple[Entry | None, list[Entry]]:
-    more = standing._replace(funds=standing.funds + _queued(self, transaction))
-    return _check_lane(self, transaction, nonce, more, fee)
+    """Check a transaction for the mempool as if the sender's waiting ones (its *lane*) cost nothing."""
+    inflated = standing._replace(funds=standing.funds + _queued(self, transaction))
+    return _check_lane(self, transaction, nonce, inflated, fee)
 
 
 def _queued(pool: Mempool, transaction: Transaction) -> int:
@@ -95,7 +103,7 @@ def _queued(pool: Mempool, transaction: Transaction) -> int:
     return 0 if lane is None else lane.cost
 
 
-# N6, N6b, N8, N9b.
+# N8: no check of the chain id. N6: an ambiguous Merkle root. N6b: lost nonces. N9b: a double reward.
 
 
 def _require_nothing(have: int, want: int) -> None:
@@ -112,10 +120,12 @@ def _tree_of_pairs(items: Sequence[bytes], **_: Any) -> bytes:
 
 
 def _reassembly_of_pairs(self: Reassembly, header: Any, ids: bytes, lookup: Any, *_: Any, **__: Any) -> None:
+    """Make the reassembly of compact blocks use the ambiguous root."""
     _reassembly_init(self, header, ids, lookup, _tree_of_pairs)
 
 
 def _sync_of_pairs(self: Sync, *arguments: Any, **keywords: Any) -> None:
+    """Make sync use the ambiguous root, in place of any that the caller passes."""
     _sync_init(self, *arguments[:5], **keywords | {"root": _tree_of_pairs})
 
 

@@ -1,6 +1,8 @@
-"""Missing limits of ledgers, and a database check that misses damage.
+"""Deliberate bugs that remove limits of ledgers, damage the database, or make its check miss damage.
 
-Simulated networks are too small to reach these limits. The hunt probes ledgers alone, and damages databases.
+Each `mutant(id, where it is tested, title, ...)` monkey-patches the real code with its `swaps`. One of the checkers in
+`invariants` must then fire in the *hunt*, Raclette's randomised fault testing. Simulated networks are too small to
+reach these limits, so the hunt also tests ledgers without a network, and damages databases.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -25,7 +27,7 @@ _archive_init = Archive.__init__
 
 
 def _call_and_stop(function: Callable[..., Any], *arguments: object, **limits: Any) -> Any:
-    """Report a call that needs too much stack or memory as a process without memory, which stops the node."""
+    """Turn a user's rule that exceeds its stack or memory limit into a MemoryError, which stops the node."""
     try:
         return call_user_code(function, *arguments, **limits)
     except TooLarge as large:
@@ -33,7 +35,7 @@ def _call_and_stop(function: Callable[..., Any], *arguments: object, **limits: A
 
 
 def _index_by_page(self: Unspent, state: StateWriter, *, by_size: bool = False) -> None:
-    """Keep the outputs of an owner in pages, of which a payment writes one whole, on every chain."""
+    """Ignore `by_size`: always index an owner's unspent outputs in pages, which a payment must rewrite whole."""
     _unspent_init(self, state, by_size=False)
 
 
@@ -43,7 +45,7 @@ def _count_all(organiser: bytes, height: int, state: StateReader) -> int:
 
 
 def _accept_undo(*_: Any) -> Iterator[str]:
-    """Find no damage in undo records that can be decoded."""
+    """Skip the check of the undo records, from which the states of earlier blocks are restored."""
     return iter(())
 
 
@@ -66,7 +68,7 @@ class _Halves:
 
 
 def _archive_in_halves(self: Archive, store: Store) -> None:
-    """Open the records of a chain, of which a crash can leave one half of each write."""
+    """Open the chain's storage so that its writes are not atomic: a crash can leave half of a batch."""
     _archive_init(self, cast(Store, _Halves(store)))
 
 
@@ -75,7 +77,7 @@ def _accept_choices(choices: Sequence[bytes]) -> None:
 
 
 def _refuse_entry(self: ValidatorRegistry, account: bytes) -> bool:
-    """Refuse every new entry on a full roll."""
+    """Refuse a new account when the validator registry (the *roll*) is full, instead of evicting the lowest stake."""
     return False
 
 

@@ -1,4 +1,8 @@
-"""Bugs of a node's sync, gossip and engine restart, such as a believed height, or bans of peers after a pause."""
+"""Bugs of a node's sync, gossip and engine restart, such as a believed height, or bans of peers after a pause.
+
+Each `mutant(id, where it is tested, title, ...)` is a deliberate bug that randomised testing must find. Its `swaps`
+monkey-patch the real code, and one of the checkers in `invariants` must report it.
+"""
 
 from collections.abc import Callable, Sequence
 from types import MappingProxyType
@@ -20,7 +24,7 @@ from raclette.node.sync_handler import SyncHandler
 from raclette.node.wire import ConsensusMessage, Status
 from raclette.primitives.units import SECOND
 
-# What fires when cheap messages cost a node much work or memory.
+# The checkers that fire when cheap messages cost a node much work or memory.
 WORK = ("work-of-event", "work-of-return", "livelock", "memory")
 # How far behind the highest claim a node may be and still take part in consensus.
 NEAR_BLOCKS = 16
@@ -29,6 +33,7 @@ ANNOUNCERS_MAX = 8
 # Silence after which a peer is considered dead.
 SILENCE_NS = 2 * SECOND
 
+# The real methods, saved before any patch. `Node._guarded` runs an event's handler; `peer` is None for a timer.
 _guarded = Node._guarded
 _received = ConsensusRelay.received
 _status = SyncHandler.status
@@ -44,6 +49,7 @@ class _Claims:
         self.highest: WeakKeyDictionary[Chain, int] = WeakKeyDictionary()
 
     def status(self, desk: SyncHandler, peer: bytes, said: Status) -> None:
+        """Record the height that a peer claims. `desk` is the node's handler, whose chain identifies the node."""
         self.highest[desk._chain] = max(said.height, self.highest.get(desk._chain, 0))
         _status(desk, peer, said)
 
@@ -56,12 +62,12 @@ class _Claims:
 CLAIMS = _Claims()
 
 
-def _status_believed(self: SyncHandler, peer: bytes, said: Status) -> None:
-    CLAIMS.status(self, peer, said)
+def _status_believed(self: SyncHandler, peer: bytes, status: Status) -> None:
+    CLAIMS.status(self, peer, status)
 
 
-def _received_when_near(self: ConsensusRelay, peer: bytes, said: ConsensusMessage) -> None:
-    CLAIMS.received(self, peer, said)
+def _received_when_near(self: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
+    CLAIMS.received(self, peer, message)
 
 
 class _Sleepers:
@@ -84,21 +90,23 @@ class _Sleepers:
 SLEEPERS = _Sleepers()
 
 
-def _guarded_by_clock(self: Node, peer: bytes | None, action: Callable[..., None], *given: Any) -> None:
-    SLEEPERS.guarded(self, peer, action, *given)
+def _guarded_by_clock(self: Node, peer: bytes | None, action: Callable[..., None], *arguments: Any) -> None:
+    SLEEPERS.guarded(self, peer, action, *arguments)
 
 
 def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
+    """Deny that a block forks far below the head, so that the node executes it however costly that is."""
     return False
 
 
 def _release_many(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
-    """Release a branch by its number of headers, ignoring its work."""
+    """Fetch a branch's bodies (*release* it) once enough of its headers are held, ignoring its work."""
     download.released = download.released or len(download.held) >= self._limits.headers_max
     _release(self, download, proof)
 
 
 def _always_reproducible(event: Event, make_engine: Callable[[], Any]) -> bool:
+    """Blame the current event for an engine error, without trying the event on a fresh engine."""
     return True
 
 
@@ -108,10 +116,12 @@ def _restart_without_sync(self: Node, failed: Event) -> None:
 
 
 def _room_for_the_first(self: MissingItems, peer: bytes, wanted: int) -> int:
+    """Give new announcements only the table's free entries, instead of evicting those of flooding peers."""
     return min(wanted, self._limits.missing_max - self._count)
 
 
 def _whole_share(self: MissingItems, now: int, peer: bytes) -> int:
+    """Allow a peer its full quota of open announcements, however many it has failed to deliver."""
     return self._limits.missing_peer_max
 
 
@@ -141,6 +151,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("no-honest-ban",),
         swaps=(
             Swap(Node, "_guarded", _guarded_by_clock),
+            # Give the invented offence the penalty of proven misbehaviour.
             Swap(scores, "PENALTIES", MappingProxyType({**scores.PENALTIES, "silent": scores.PROOF_POINTS})),
         ),
     ),

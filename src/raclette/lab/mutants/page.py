@@ -1,4 +1,8 @@
-"""The page that `raclette lab mutants --page` writes: planted bugs, their results, and unplanted bugs."""
+"""The page that `raclette lab mutants --page` writes: planted bugs, their results, and unplanted bugs.
+
+A *planted* bug (a mutant) is patched into the running code, to test whether the *hunt*, Raclette's randomised fault
+testing, finds it. The Markdown page is also the store of results: an update parses it and merges new rows in.
+"""
 
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -34,7 +38,7 @@ NO_EFFECT = "no effect"
 
 def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
     """Parse the results in a page, by (protocol, id)."""
-    found: dict[tuple[str, str], dict[str, str]] = {}
+    results: dict[tuple[str, str], dict[str, str]] = {}
     columns: list[str] = []
     for line in page.splitlines():
         cells = [cell.strip() for cell in line.strip().strip("|").split("|")]
@@ -42,8 +46,8 @@ def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
             columns = cells
         elif line.startswith("| ") and len(cells) == len(columns):
             row = dict(zip(columns, cells, strict=True))
-            found[row["protocol"], row["id"]] = {key: row[key] for key in MEASURED}
-    return found
+            results[row["protocol"], row["id"]] = {key: row[key] for key in MEASURED}
+    return results
 
 
 def render(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> str:
@@ -58,19 +62,20 @@ def not_covered() -> str:
 
 
 def _planted(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iterable[list[str]]:
-    told: dict[tuple[str, str], str] = {}
+    """Yield a row of `COLUMNS` for each mutant. A bug that several protocols share is described only once."""
+    first_protocols: dict[tuple[str, str], str] = {}
     # Rows keep their order in the page; new ones come last.
-    order = {key: place for place, key in enumerate(measured)}
+    order = {key: index for index, key in enumerate(measured)}
     for mutant in sorted(built_in_mutants(), key=lambda one: order.get((one.protocol, one.id), len(order))):
         result = measured.get((mutant.protocol, mutant.id), {})
-        first = told.setdefault((mutant.id, mutant.title), mutant.protocol)
+        first = first_protocols.setdefault((mutant.id, mutant.title), mutant.protocol)
         bug = [mutant.title, mutant.source] if first == mutant.protocol else [f"as for {first}", ""]
-        found = [result.get(key, UNKNOWN) for key in MEASURED]
+        cells = [result.get(key, UNKNOWN) for key in MEASURED]
         if mutant.no_effect:
-            found = [NO_EFFECT, mutant.no_effect]
-        elif mutant.test and not found[1].isdecimal():
-            found = [BY_TEST, mutant.test]
-        yield [mutant.protocol, mutant.id, *bug, *found]
+            cells = [NO_EFFECT, mutant.no_effect]
+        elif mutant.test and not cells[1].isdecimal():  # no seed is known to show the bug
+            cells = [BY_TEST, mutant.test]
+        yield [mutant.protocol, mutant.id, *bug, *cells]
 
 
 def _table(columns: Iterable[str], rows: Iterable[list[str]]) -> str:

@@ -2,6 +2,9 @@
 
 A mutant is a few `Swap`s, each replacing a function or method. Caches are cleared on entry and exit, so that results
 computed with the bug are never used without it, or the reverse.
+
+The bugs test whether randomised fault testing finds them. A *checker* watches one invariant during a run; `SAFETY`,
+`PROGRESS` and `RULES` group checkers' names for use as a mutant's `invariants`.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,10 +18,10 @@ from raclette.ledgers.poll.secret.claims import VERDICTS
 from raclette.node.consensus.self_checks import SelfChecks
 from raclette.protocols.nakamoto import medians, rules
 
-# Caches of the code under test that outlive a node and that a planted bug can affect.
+# Functions that clear those caches of the code under test that outlive a node and that a planted bug can affect.
 MEMOS: tuple[Callable[[], None], ...] = (medians._medians.clear, rules.rules_of.cache_clear, VERDICTS.clear)
 
-# What fires when two honest replicas may disagree: the disagreement itself, or what must lead to it.
+# The checkers that fire when two honest replicas disagree, or do something that leads to disagreement.
 SAFETY = (
     "agreement",
     "finality-kept",
@@ -36,7 +39,7 @@ SAFETY = (
     "validity",
     "one-verdict",
 )
-# What fires when honest replicas cannot go on, or only at a price that nothing bounds.
+# The checkers that fire when honest replicas make no progress, or need unbounded time or memory for it.
 PROGRESS = ("liveness", "pace", "progress", "bounded-views", "left-behind", "livelock", "memory")
 # Checkers of a ledger's own rules, which fire before the supply audit.
 RULES = ("ledger-form", "ledger-admission", "ledger-execution", "ledger-state", "ledger-pool")
@@ -63,15 +66,15 @@ def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iter
 
     Raises AttributeError, with nothing changed, if a replaced name does not exist.
     """
-    before = [vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _absent(swap) for swap in swaps]
+    originals = [vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _absent(swap) for swap in swaps]
     _call_all(memos)
     try:
         for swap in swaps:
             setattr(swap.owner, swap.name, swap.value)
         yield
     finally:
-        for swap, honest in zip(swaps, before, strict=True):
-            setattr(swap.owner, swap.name, honest)
+        for swap, original in zip(swaps, originals, strict=True):
+            setattr(swap.owner, swap.name, original)
         _call_all(memos)
 
 
@@ -80,7 +83,7 @@ def do_nothing(*_: object) -> None:
 
 
 def without_self_checks() -> AbstractContextManager[None]:
-    """Let nodes carry out any effects inside the context, so that a planted bug shows its consequences."""
+    """Turn off the node's checks of its engine's output, so that a planted bug shows its consequences."""
     return swapped(*(Swap(SelfChecks, name, lambda checks, effects: None) for name in ("check", "check_flushed")))
 
 
@@ -113,8 +116,8 @@ def mutant(
 
 def with_quorum(committee: Any, quorum: int, action: Callable[[], Any]) -> Any:
     """Return the result of `action` with the committee's quorum temporarily replaced."""
-    honest, committee.quorum = committee.quorum, quorum
+    original, committee.quorum = committee.quorum, quorum
     try:
         return action()
     finally:
-        committee.quorum = honest
+        committee.quorum = original

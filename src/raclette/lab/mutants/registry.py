@@ -1,7 +1,8 @@
-"""Lookup of mutants by protocol and id.
+"""Lookup of mutants (deliberate bugs that randomised testing must find) by protocol and id.
 
-The module `lab.bugs` of a protocol or ledger exports its mutants as `MUTANTS`. That of a protocol may also export
-`HOSTS`: the roles (see `contract`) in which it hosts bugs of the node and of the ledgers.
+The module `lab.bugs` of a protocol or ledger exports its mutants as `MUTANTS`. A bug of the node or of a ledger may
+name a *role*, such as `contract.ON_COMMITTEE`, in place of a protocol. A protocol *hosts* that bug, that is, the bug is
+tested under it, if its `lab.bugs` lists the role in `HOSTS`.
 """
 
 from dataclasses import replace
@@ -26,12 +27,13 @@ def built_in_mutants() -> tuple[Mutant, ...]:
 
 
 def _collect(protocol: str) -> list[Mutant]:
+    """Return the protocol's own mutants, those that it hosts by role, and the shared ones that name it."""
     bugs = find_protocol(protocol).lab("bugs")
     modules = (node_sync, ledger, ledger_limits, usage, *(lab_of(name, "bugs") for name in BUILT_IN))
     general = [mutant for module in modules if module is not None for mutant in module.MUTANTS]
     hosted = [replace(mutant, protocol=protocol) for mutant in general if mutant.protocol in getattr(bugs, "HOSTS", ())]
-    of_rules = (*term_bugs.MUTANTS, *repetition.MUTANTS, *sync_runs.MUTANTS, *storage.MUTANTS, *routines.MUTANTS)
-    named = [mutant for mutant in of_rules if mutant.protocol == protocol]
+    shared = (*term_bugs.MUTANTS, *repetition.MUTANTS, *sync_runs.MUTANTS, *storage.MUTANTS, *routines.MUTANTS)
+    named = [mutant for mutant in shared if mutant.protocol == protocol]
     return [*getattr(bugs, "MUTANTS", ()), *hosted, *named]
 
 
@@ -42,10 +44,10 @@ def mutants_of(protocol: str) -> tuple[Mutant, ...]:
     """
     if protocol in PROTOCOLS:
         return tuple(mutant for mutant in built_in_mutants() if mutant.protocol == protocol)
-    found = _collect(protocol)
-    if not found:
+    mutants = _collect(protocol)
+    if not mutants:
         raise ConfigError(f"{protocol} has no known bugs to plant; expected MUTANTS in its module {protocol}.lab.bugs")
-    return tuple(found)
+    return tuple(mutants)
 
 
 def find_mutant(protocol: str, id: str) -> Mutant:

@@ -1,4 +1,11 @@
-"""Bugs by which progress depends on a message that is sent once (`spec/repetition.md`)."""
+"""Bugs by which progress depends on a message that is sent once (`spec/repetition.md`).
+
+Each bug is planted on purpose by `Swap`s (monkey-patches), and randomised testing must find it. REP-n are rules of that
+file, TERM-n of `spec/terms.md`.
+
+A *term* is the period of one validator set, its last block is the *border*, and the *handover* proves that block to
+peers. A *link report* names a node's neighbours. A *thin relay* forwards to a few peers instead of all.
+"""
 
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
@@ -15,18 +22,25 @@ _clear_doubts = TransactionHandler._clear_doubts
 
 
 def _repeat_to_validators(self: SyncHandler) -> None:
+    """Repeat the node's status only to validators, instead of to all peers."""
     status = self.own_status()._replace(neighbours=self._vote_relay.repeated_report())
     validators = self._links.among(self._port.engine.validators())
     self._out.transmit(validators, Lane.CONSENSUS, wire.encode_status(status), "status")
 
 
 def _drop_promises_too(self: TransactionHandler) -> None:
+    """Give up for good each transaction that is invalid at the head, even if that head is not final.
+
+    `_clear_doubts` rechecks the skipped (*doubtful*) transactions. A *promise* is the node's duty to retry a
+    transaction that it has acknowledged, and `settle` ends it.
+    """
     pooled = [item for item in self._doubtful if item in self._mempool]
     _clear_doubts(self)
     self.promises.settle(item for item in pooled if item not in self._mempool)
 
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, checker: str = "") -> Mutant:
+    """Build a mutant that breaks `rule`; `checker` or one of the progress checkers must report it."""
     source = f"raclette docs {'terms' if rule.startswith('TERM') else 'repetition'}, {rule}"
     return mutant(
         id, protocol, title, source=source, invariants=(checker, *PROGRESS) if checker else PROGRESS, swaps=swaps

@@ -1,4 +1,12 @@
-"""Bugs with which an operator's routine forks or halts a chain, or hides that a node is cut off."""
+"""Bugs with which an operator's routine forks or halts a chain, or hides that a node is cut off.
+
+A routine is a task such as restoring a backup or moving a validator to another machine. Each `mutant(id, protocol,
+title, ...)` is deliberate: its `swaps` monkey-patch the real code, and one of the checkers in `invariants` must report
+it in randomised testing. `source` names the broken rule in `spec/`.
+
+Validators change their set by signed *approvals*; a *border* is the last block of the old set. A *renewal* is a change
+that lets a validator sign again after it has lost its record of votes. A *seat* is its right to vote.
+"""
 
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, mutant
@@ -15,6 +23,7 @@ _inherit = Assurance._inherit
 
 
 def _inherit_without_age(assurance: Assurance, arrival: int, status: Status) -> None:
+    """Adopt a peer's unexpired evidence of being up to date as if it were new, so that it never expires."""
     if (status.evidence_age_ms or 0) <= EVIDENCE_AGE_MAX_MS:
         _inherit(assurance, arrival, status._replace(evidence_age_ms=0))
 
@@ -26,6 +35,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a validator that has lost its voting record signs at once",
         source="raclette docs terms, TERM-50",
         invariants=("agreement", "one-machine", "accountability", "no-honest-ban", "no-false-accusation"),
+        # An empty `Silence` means that there is no reason to refrain from signing.
         swaps=(Swap(lost_record, "silence_of", lambda store, node_id, terms=None: lost_record.Silence()),),
     ),
     mutant(
@@ -35,6 +45,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="raclette docs terms, TERM-20 and TERM-21",
         invariants=("liveness", "approvals"),
         swaps=(
+            # Drop approvals with an untimely date, treat every approved change as due, and retry without limit.
             Swap(ApprovalBook, "add", lambda book, approvals, now: book.keep(book._timely(approvals, now), now)),
             Swap(ApprovalBook, "due", ApprovalBook.approved),
             Swap(BorderAttempts, "allows", lambda attempts, record_hash, now: True),

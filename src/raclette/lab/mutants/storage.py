@@ -1,4 +1,10 @@
-"""Bugs of pruning, snapshots, trusted blocks and durability."""
+"""Bugs of pruning, snapshots, trusted blocks and durability.
+
+Each bug is planted on purpose by a `Swap` (a monkey-patch), and randomised testing must find it.
+
+A *term* is the period of one validator set. A *trusted block* is one that the operator names; before a node imports
+blocks, it follows the headers' hashes up to that block (the *proof of the past*).
+"""
 
 from collections.abc import Container
 
@@ -14,14 +20,17 @@ _prune, _sweep = Chain.prune, PruningHandler._sweep
 
 
 def _sweep_once(self: PruningHandler) -> bool:
+    """Report no work after the last step of a pass over the address index, although another pass may be due."""
     return _sweep(self) and self._cursor is not None
 
 
 def _prune_anchors(self: Chain, below: int, anchors: Container[int] = ()) -> bool:
+    """Prune without sparing the `anchors`, the heights whose headers must stay."""
     return _prune(self, below)
 
 
 def _bug(id: str, checker: str, title: str, swap: Swap) -> Mutant:
+    """Build a mutant that is tested under PBFT, and that the invariant checker `checker` must report."""
     source = "raclette docs join-and-tracker" if checker in ("snapshots", "trust") else "raclette docs storage"
     return mutant(id, "pbft", title, source=source, invariants=(checker,), swaps=(swap,))
 
@@ -40,6 +49,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(PastProof, "allows", lambda proof, header: True)),
     _bug("R125", "trust", "consensus messages bring blocks to a node that awaits its trusted block",
          Swap(trusted_block, "bypasses_sync", lambda content: False)),
+    # `keep_promise` flushes pending writes to disk without waiting for the next outgoing message.
     _bug("R150", "agreement", "a validator without peers reports a final block that a power cut can still undo",
          Swap(Outbound, "keep_promise", do_nothing)),
 )

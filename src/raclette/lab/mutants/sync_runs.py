@@ -1,4 +1,8 @@
-"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37, REP-6)."""
+"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37, REP-6).
+
+Each bug is planted on purpose by `Swap`s (monkey-patches), and randomised testing must find it. The rules are in
+`spec/terms.md` and `spec/repetition.md`. A *certificate* proves that a block, and so each ancestor, is final.
+"""
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
@@ -15,18 +19,22 @@ _admits, _release = HeaderCheck._admits, HeaderCheck._release
 def _admits_certified(
     self: HeaderCheck, now: int, download: HeaderDownload, header: Header, proof: bytes, parent: Header, lookup: Lookup
 ) -> bool:
+    """Reject a header without a certificate (`proof`), unless the download is for one requested `target` block."""
     return bool(proof or download.target) and _admits(self, now, download, header, proof, parent, lookup)
 
 
 def _release_whole_answer(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
+    """Queue all downloaded headers for import, instead of only those up to the certified header `proof`."""
     _release(self, download, proof and download.tip)
 
 
 def _due_from_all(self: Sync, peer: bytes, wanted: Wanted) -> bool:
+    """Expect every peer to have a block's body, even if the block is undecided and another peer sent its header."""
     return True
 
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
+    """Build a mutant that breaks `rule`; one of the checkers of sync or of progress must report it."""
     invariants = ("sync-requests", "sync-answers", "sync-back-off", "sync-state", "catching-up", *PROGRESS)
     source = f"raclette docs {'terms' if rule.startswith('TERM') else 'repetition'}, {rule}"
     return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps)

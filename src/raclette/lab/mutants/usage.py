@@ -1,4 +1,11 @@
-"""Bugs that need load or permissions: in batching, gossip, a full mempool, block limits, roles and secret ballots."""
+"""Bugs that need load or permissions: in batching, gossip, a full mempool, block limits, roles and secret ballots.
+
+Each bug is planted on purpose by a `Swap` (a monkey-patch), and randomised testing must find it.
+
+*Batching* delays a proposal under load, and a *look* is its periodic check for new transactions. The *gate* verifies
+peers' frames. In the mempool, a *lane* holds one sender's transactions by nonce, its *tail* is the last one, and its
+*share* is its size limit. A *queued* transaction waits for a missing nonce.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -29,8 +36,10 @@ from raclette.node.pool.promised_transactions import PromisedTransactions
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import Refused
 
+# The two values of a mutant's `source`: a real bug of a past release, or an invented one.
 _FAULT, _EDIT = "a fault of Raclette 0.12", "an edit of one line"
 
+# The real functions, saved before any patch. `_gives_way` decides whether a full mempool may evict a tail.
 _batching_fired = BlockBatching.fired
 _check_lane = Mempool._check_lane
 _gives_way = mempool._gives_way
@@ -44,6 +53,7 @@ _enrol = execution._enrol
 
 
 def _look_delays_every_parent(batching: BlockBatching, name: str) -> None:
+    """Extend the delay after every parent block to the latest of all, even if that delay is over."""
     delays = batching._delays.values()
     usual, latest = max(((delay.usual, delay.latest) for delay in delays), default=(0, 0))
     for delay in delays:
@@ -52,6 +62,7 @@ def _look_delays_every_parent(batching: BlockBatching, name: str) -> None:
 
 
 def _share_refuses_missing_nonce(pool: Mempool, *arguments: Any) -> tuple[Entry | None, list[Entry]]:
+    """Refuse a transaction for which the sender's own queued ones would have to be evicted."""
     replaced, displaced = _check_lane(pool, *arguments)
     if displaced:
         raise Refused("account-limit", "account limit exceeded")
@@ -63,6 +74,7 @@ def _own_tail_stays(tail: Entry, transaction: Transaction, fee: int, is_queued: 
 
 
 def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
+    """Evict another sender's tail only if it or a predecessor pays less (`floor`), even if it is queued."""
     return _gives_way(tail, transaction, fee, is_queued) and (
         tail.lane.key == lane_key(transaction) or tail.floor < fee
     )
@@ -74,13 +86,14 @@ def _limit_needs_permissions(ledger: Community, transaction: Transaction, state:
 
 
 class _OnlyDuePromises(PromisedTransactions):
-    """Promises that a sweep cannot list."""
+    """The record of acknowledged transactions, but one that looks empty to the mempool's periodic sweep."""
 
     def hashes(self) -> tuple[bytes, ...]:
         return ()
 
 
 def _sweep_waits_for_links(handler: TransactionHandler, name: str) -> None:
+    """Run the handler's timer with the acknowledged transactions hidden from it."""
     handler.promises.__class__ = _OnlyDuePromises
     try:
         _transactions_fired(handler, name)
@@ -109,6 +122,7 @@ def _publish_only_own(gossip: GossipHandler, topic: Topic, ids: tuple[bytes, ...
 def _copy_only_grants(
     lists: permissions.Permissions, accounts: Sequence[bytes], state: StateReader, elections: StateWriter
 ) -> None:
+    """Copy grants of the right to organise into the elections' state, but no revocations."""
     granted = [account for account in accounts if lists.allows(permissions.ORGANISE, account, state)]
     _copy_organisers(lists, granted, state, elections)
 
@@ -118,7 +132,8 @@ def _enrol_with_short_weight(name: bytes, account: bytes, voter: Voter, state: S
 
 
 def _bug(id: str, title: str, source: str, checker: str, swap: Swap, *also: str) -> Mutant:
-    # A model of the pool also runs without nodes, in the tactic `ledger`.
+    """Build a mutant that the invariant checker `checker`, or one of `also`, must report."""
+    # The mempool is also tested alone, without nodes; there the checker "ledger-pool" reports its bugs.
     invariants = (checker, "ledger-pool") if checker == "mempool" else (checker, *also)
     return mutant(id, ON_COMMITTEE, title, source=source, invariants=invariants, swaps=(swap,))
 
@@ -186,7 +201,7 @@ MUTANTS = (
         "a block waits ten times as long while frames are queued at the gate",
         _EDIT,
         "batching",
-        Swap(block_batching, "PATIENCE", 20),
+        Swap(block_batching, "PATIENCE", 20),  # the real factor is 2
     ),
     _bug(
         "Q10",
