@@ -21,7 +21,7 @@ known state. So the first finding is minimal, and each state is visited once. Ea
 engine invariants, and every path must end with all transactions final.
 
 A replica's step depends only on its own state and inbox, so the real engine runs each such pair once and the result is
-cached (`machine`).
+cached (`transitions`). Throughout this package, a replica's **place** is its index in the network.
 """
 
 from raclette.lab.explore.exploring import ExploreConfig, ExploreReport, explore

@@ -2,6 +2,8 @@
 
 Unlike `copy.deepcopy`, it shares immutable values, which is ten times as fast, and it rebinds closures to the copy.
 A frozen object is immutable only if all that it holds is.
+
+The model checker (`lab.explore`) copies a consensus engine before it tries another input on it.
 """
 
 import copy
@@ -30,6 +32,7 @@ from raclette.primitives.immutable import Immutable
 T = TypeVar("T")
 # What was copied already, by the id of the original.
 Memo: TypeAlias = dict[int, Any]
+# The function that copies the values of one type.
 _Plan: TypeAlias = Callable[[Any, Memo], Any]
 
 # CPython's Py_TPFLAGS_HEAPTYPE: the type was made by a class statement.
@@ -101,7 +104,7 @@ class Copier:
     """Deep copier of object graphs. Objects of the types in `shared` are not copied."""
 
     def __init__(self, shared: Iterable[type] = ()) -> None:
-        self._constant: set[type] = {*_PLAIN, *shared}
+        self._constant: set[type] = {*_PLAIN, *shared}  # types whose objects are shared with the copy
         self._plans: dict[type, _Plan] = {
             dict: self._dict,
             list: self._list,
@@ -110,6 +113,7 @@ class Copier:
             tuple: self._tuple,
             frozenset: self._frozenset,
             defaultdict: self._defaultdict,
+            # Only the garbage collector reveals the mapping behind a proxy.
             MappingProxyType: lambda value, memo: MappingProxyType(self._copy(gc.get_referents(value)[0], memo)),
             CellType: self._cell,
             FunctionType: self._function,
@@ -120,8 +124,8 @@ class Copier:
 
     def copy(self, value: T) -> T:
         """Return an independent copy."""
-        found: T = self._copy(value, {})
-        return found
+        clone: T = self._copy(value, {})
+        return clone
 
     def _copy(self, value: Any, memo: Memo) -> Any:
         kind = type(value)
@@ -139,6 +143,7 @@ class Copier:
         return plan(value, memo)
 
     def _plan_for(self, kind: type) -> _Plan:
+        """Choose how to copy a type: by attributes, or by `deepcopy` if it has hidden state or its own copy hooks."""
         if issubclass(kind, tuple):
             return self._tuple
         plain = kind.__reduce_ex__ is object.__reduce_ex__ and not hasattr(kind, "__deepcopy__")
@@ -153,57 +158,59 @@ class Copier:
         return frozenset(self._copy(held, memo) for held in value)
 
     def _defaultdict(self, value: defaultdict[Any, Any], memo: Memo) -> defaultdict[Any, Any]:
-        found = memo[id(value)] = defaultdict[Any, Any]()
-        found.default_factory = self._copy(value.default_factory, memo)
-        found.update((self._copy(key, memo), self._copy(held, memo)) for key, held in value.items())
-        return found
+        clone = memo[id(value)] = defaultdict[Any, Any]()
+        clone.default_factory = self._copy(value.default_factory, memo)
+        clone.update((self._copy(key, memo), self._copy(item, memo)) for key, item in value.items())
+        return clone
 
     def _dict(self, value: dict[Any, Any], memo: Memo) -> dict[Any, Any]:
         constant = self._constant
         if constant.issuperset(map(type, value.values())) and constant.issuperset(map(type, value)):
-            found = memo[id(value)] = value.copy()
-            return found
-        found = memo[id(value)] = {}
-        for key, held in value.items():
+            clone = memo[id(value)] = value.copy()
+            return clone
+        clone = memo[id(value)] = {}
+        for key, item in value.items():
             key = key if type(key) in constant else self._copy(key, memo)
-            found[key] = held if type(held) in constant else self._copy(held, memo)
-        return found
+            clone[key] = item if type(item) in constant else self._copy(item, memo)
+        return clone
 
     def _list(self, value: list[Any], memo: Memo) -> list[Any]:
-        found: list[Any] = []
-        memo[id(value)] = found
+        clone: list[Any] = []
+        memo[id(value)] = clone
         if value:
             constant = self._constant
-            found += [held if type(held) in constant else self._copy(held, memo) for held in value]
-        return found
+            clone += [item if type(item) in constant else self._copy(item, memo) for item in value]
+        return clone
 
     def _set(self, value: set[Any], memo: Memo) -> set[Any]:
-        found = memo[id(value)] = {self._copy(held, memo) for held in value}
-        return found
+        clone = memo[id(value)] = {self._copy(item, memo) for item in value}
+        return clone
 
     def _tuple(self, value: tuple[Any, ...], memo: Memo) -> tuple[Any, ...]:
         constant = self._constant
         if constant.issuperset(map(type, value)):
             return value
-        items = [self._copy(held, memo) for held in value]
+        items = [self._copy(item, memo) for item in value]
         if all(map(_is, items, value)):
             return value
-        found = memo[id(value)] = tuple.__new__(type(value), items)
-        return found
+        clone = memo[id(value)] = tuple.__new__(type(value), items)
+        return clone
 
     def _planned(self, slots: tuple[str, ...]) -> _Plan:
+        """Return a function that copies an object's `__dict__` and these slots, without calling its constructor."""
+
         def plan(value: Any, memo: Memo) -> Any:
-            found = object.__new__(type(value))
-            memo[id(value)] = found
-            held = getattr(value, "__dict__", None)
-            if held:
-                constant, own = self._constant, found.__dict__
-                for name, item in held.items():
-                    own[name] = item if type(item) in constant else self._copy(item, memo)
+            clone = object.__new__(type(value))
+            memo[id(value)] = clone
+            attributes = getattr(value, "__dict__", None)
+            if attributes:
+                constant, clone_attributes = self._constant, clone.__dict__
+                for name, item in attributes.items():
+                    clone_attributes[name] = item if type(item) in constant else self._copy(item, memo)
             for name in slots:
                 if hasattr(value, name):
-                    object.__setattr__(found, name, self._copy(getattr(value, name), memo))
-            return found
+                    object.__setattr__(clone, name, self._copy(getattr(value, name), memo))
+            return clone
 
         return plan
 
@@ -212,16 +219,16 @@ class Copier:
         if not value.__closure__:
             return value
         cells = tuple(self._copy(cell, memo) for cell in value.__closure__)
-        found = FunctionType(value.__code__, value.__globals__, value.__name__, value.__defaults__, cells)
-        found.__kwdefaults__ = value.__kwdefaults__
-        memo[id(value)] = found
-        return found
+        clone = FunctionType(value.__code__, value.__globals__, value.__name__, value.__defaults__, cells)
+        clone.__kwdefaults__ = value.__kwdefaults__
+        memo[id(value)] = clone
+        return clone
 
     def _cell(self, value: CellType, memo: Memo) -> CellType:
-        found = memo[id(value)] = CellType()
-        for held in gc.get_referents(value):  # none if the variable is unbound
-            found.cell_contents = self._copy(held, memo)
-        return found
+        clone = memo[id(value)] = CellType()
+        for content in gc.get_referents(value):  # none if the variable is unbound
+            clone.cell_contents = self._copy(content, memo)
+        return clone
 
     def _method(self, value: MethodType, memo: Memo) -> MethodType:
         return MethodType(value.__func__, self._copy(value.__self__, memo))

@@ -1,4 +1,10 @@
-"""Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt."""
+"""Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt.
+
+An *exploration* model-checks a protocol: it tries all schedules with up to n *deviations* (delays and faults) from the
+fault-free one, which is *level* n. A large level is split into *parts*, one for each *place* (replica's index) at which
+the last deviation happens. The *hunt* is Raclette's randomised fault testing, and a *mutant* is a known bug that is
+planted to test the search.
+"""
 
 import time
 from collections.abc import Callable, Iterable
@@ -78,10 +84,10 @@ class ExploreReport:
     seen: int = 0
     seconds: float = 0.0
     ended: str = ""
-    breach: Breach | None = None
-    plan: Plan | None = None
-    folder: str = ""
-    unwritten: str = ""
+    breach: Breach | None = None  # the confirmed violation
+    plan: Plan | None = None  # the schedule that shows it
+    folder: str = ""  # where the finding was saved
+    unwritten: str = ""  # the error, if saving failed
     # Violations that did not recur when their schedule was replayed.
     unconfirmed: list[str] = field(default_factory=list)
 
@@ -134,15 +140,15 @@ class Limits:
 
     def __init__(self, seconds: float, jobs: int) -> None:
         self.deadline = time.monotonic() + seconds if seconds else 0.0
-        self.memory = int(MEMORY_SHARE * physical_memory() / jobs)
+        self.memory = int(MEMORY_SHARE * physical_memory() / jobs)  # bytes for each process
         self.ended = ""
 
     def for_part(self, place: int, jobs: int) -> "Limits":
         """Return limits with one part's share of the remaining time, when `jobs` parts run at once."""
         limits = copy(self)
         if self.deadline:
-            turns = -(-(NODES - place) // jobs)
-            limits.deadline = time.monotonic() + max(0.0, self.deadline - time.monotonic()) / turns
+            batches_left = -(-(NODES - place) // jobs)  # rounded up
+            limits.deadline = time.monotonic() + max(0.0, self.deadline - time.monotonic()) / batches_left
         return limits
 
     def reached(self) -> bool:
@@ -158,6 +164,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     """Run an exploration, calling `progress` periodically. Raises ConfigError."""
     config.validate()
     report = ExploreReport(config)
+    # `processes` falls back to one if workers could not run the same code as this process.
     jobs = measured_code([config.protocol]).processes(config.jobs or usable_cores())
     started = time.monotonic()
     limits = Limits(config.seconds, jobs)
@@ -175,6 +182,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
             limits.ended = "interrupted"
     report.ended = limits.ended
     report.seen, report.seconds = max(report.seen, len(search.seen)), time.monotonic() - started
+    # The bug is no longer planted here. A schedule that still fails does not count as catching it.
     if (
         config.mutant
         and report.plan is not None
@@ -198,11 +206,12 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
     while True:
         if _is_decided(found, report) or not search.whole:
             return
-        if len(report.states) == search.level:
+        if len(report.states) == search.level:  # unless `_try_parts` has counted this level
             report.states.append(len(search.seen))
         if wanted and search.level == wanted:
             return
         last = search.level + 1 == wanted
+        # Parts discard their states. To go deeper still, this process must explore the same level again.
         if search.width >= WIDE and (not _try_parts(search, report, jobs, limits) or last):
             return
         found = search.deepen()
@@ -224,7 +233,7 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
             seen.update(part.states)
             report.seen, whole = len(seen), whole and part.whole
             search.share = number / NODES
-            search.enough()
+            search.enough()  # reports progress
     if whole:
         report.states.append(len(seen))
     elif not limits.reached():
@@ -253,6 +262,7 @@ def try_part(item: tuple[Task, int]) -> Part:
     task, place = item
     if _search is not None:
         return _try(_search, task, place)
+    # This worker has inherited no search, so it repeats the levels up to `task.level`.
     with planted(task.protocol, task.mutant), omitting(task.without):
         _search = _make_search(task.protocol, task.limits.reached)
         list(_search.begin())

@@ -7,6 +7,9 @@ States are equivalent if they differ only in
 - which replicas signed a certificate, as long as their number is the same.
 
 An engine that depends on these could behave differently; only the first of several equivalent states is explored.
+
+The model checker (`lab.explore`) uses these hashes to recognise states that it has visited. Here a *look* is the hash
+function of one type, a *word* is text or bytes, and a *proof* is a certificate: many signatures over one digest.
 """
 
 import gc
@@ -24,6 +27,8 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, IdealSignatures
 
+# Arbitrary hashes for None, False, True, values without state (such as code) and an object that was already visited;
+# then the tags of a relative time and of a certificate.
 _NONE, _NO, _YES, _CODE, _AGAIN, _AGE, _PROOF = (0x5EED0000 + number for number in range(7))
 # Times in nanoseconds since 1970 are above this, and nothing else is.
 TIMES_FROM = 1 << 60
@@ -33,7 +38,7 @@ _Look: TypeAlias = Callable[[Any], int]
 
 
 class Signatures(IdealSignatures):
-    """Ideal signatures that record the digest behind each signature."""
+    """Simulated signatures whose table `signed` maps each signature to the digest that it signs."""
 
     __slots__ = ("signed",)
 
@@ -42,9 +47,9 @@ class Signatures(IdealSignatures):
         self.signed: dict[bytes, bytes] = {}
 
     def tag(self, author: bytes, digest: bytes) -> bytes:
-        found = super().tag(author, digest)
-        self.signed[found] = digest
-        return found
+        signature = super().tag(author, digest)
+        self.signed[signature] = digest
+        return signature
 
 
 class Fingerprints:
@@ -73,7 +78,7 @@ class Fingerprints:
             tuple: self._list,
             set: self._set,
             frozenset: self._set,
-            Claim: lambda claim: self.word(claim.signature),
+            Claim: lambda claim: self.word(claim.signature),  # a `Claim` is a signature with its author and digest
             MappingProxyType: self._dict,
             FunctionType: lambda value: (
                 self._list(value.__closure__) if value.__closure__ and not self._inside else _CODE
@@ -111,9 +116,10 @@ class Fingerprints:
             self._words[value] = known
         return known
 
-    # --- how ------------------------------------------------------------------------------------------------------
+    # --- hash functions -------------------------------------------------------------------------------------------
 
     def _learn(self, kind: type) -> _Look:
+        """Choose and register the hash function of a type that is met for the first time."""
         if issubclass(kind, Enum):
             look: _Look = lambda value: self.word(value.name)  # noqa: E731
         elif issubclass(kind, tuple):
@@ -187,7 +193,10 @@ class Fingerprints:
         return hash(tuple(self._all(value))) if value else 0
 
     def _record(self) -> _Look:
-        """Return a hash function for one named tuple type, cached while its values are plain."""
+        """Return a hash function for one named tuple type, cached while its values are plain.
+
+        The cache is given up at the first value that fails `_is_plain`.
+        """
         known: dict[Any, int] | None = {}
 
         def look(value: Any) -> int:
@@ -210,19 +219,22 @@ class Fingerprints:
         return hash(frozenset(map(hash, zip(self._all(value), self._all(value.values()), strict=True))))
 
     def _object(self, kind: type, *, fixed: bool) -> _Look:
+        """Return a function that hashes an object's attributes; once for each object if it is `fixed` (immutable)."""
         slots, name = slots_of(kind), self.word(kind.__qualname__)
-        known, met = self._known, self._met
+        known, visited = self._known, self._met
 
         def parts(value: Any) -> int:
-            held = getattr(value, "__dict__", None)
-            numbers = [name]
-            if held:
+            attributes = getattr(value, "__dict__", None)
+            hashes = [name]
+            if attributes:
                 # Ignore the cached properties of frozen objects.
-                names = kind.__dataclass_fields__ if fixed and hasattr(kind, "__dataclass_fields__") else held
-                numbers += self._all(held.values() if names is held else [held[field] for field in names])
+                names = kind.__dataclass_fields__ if fixed and hasattr(kind, "__dataclass_fields__") else attributes
+                hashes += self._all(
+                    attributes.values() if names is attributes else [attributes[field] for field in names]
+                )
             if slots:
-                numbers += self._all([getattr(value, slot, None) for slot in slots])
-            return hash(tuple(numbers))
+                hashes += self._all([getattr(value, slot, None) for slot in slots])
+            return hash(tuple(hashes))
 
         def look_once(value: Any) -> int:
             entry = known.get(id(value))
@@ -234,9 +246,9 @@ class Fingerprints:
             return entry[1]
 
         def look(value: Any) -> int:
-            if id(value) in met:
+            if id(value) in visited:
                 return _AGAIN
-            met.add(id(value))
+            visited.add(id(value))
             return parts(value)
 
         return look_once if fixed else look
@@ -251,6 +263,7 @@ class Fingerprints:
         return hash((_PROOF, self.word(digest), len(items)))
 
     def _digest_in(self, item: Any) -> bytes | None:
+        """Return the digest behind a signature, a `Claim` or a (signer, signature) pair; None for anything else."""
         if type(item) is bytes:
             return self._signed.get(item) if len(item) == SIGNATURE_BYTES else None
         if type(item) is Claim:
@@ -272,18 +285,22 @@ class Fingerprints:
         return self._encoded(items) if isinstance(items, list) else None
 
     def _encoded(self, items: rlp.Item) -> int:
+        """Hash decoded RLP. The item before concatenated signatures names their signers, and is left out."""
         if isinstance(items, bytes):
             return self.word(items)
-        numbers: list[int] = []
+        hashes: list[int] = []
         for item in items:
-            joined = isinstance(item, bytes) and len(item) >= PROOF_BYTES and item[:SIGNATURE_BYTES] in self._signed
-            if joined and numbers:
-                numbers.pop()  # the signer bit field
-            numbers.append(self._encoded(item))
-        return hash(tuple(numbers))
+            is_signatures = (
+                isinstance(item, bytes) and len(item) >= PROOF_BYTES and item[:SIGNATURE_BYTES] in self._signed
+            )
+            if is_signatures and hashes:
+                hashes.pop()  # the signer bit field
+            hashes.append(self._encoded(item))
+        return hash(tuple(hashes))
 
 
 def _is_plain(value: Iterable[Any]) -> bool:
+    """Return whether all items are text, bytes or integers other than times, so that the hash never changes."""
     return all(type(item) in (bytes, str) or (type(item) is int and item < TIMES_FROM) for item in value)
 
 

@@ -1,6 +1,14 @@
 """Deviations from the calm schedule that are possible in one round.
 
 A delay (late message, early timer) counts once. A fault (loss, crash, isolation, forged message) counts twice.
+
+The *calm* schedule is the model checker's fault-free one. A *place* is a replica's index, a *liar* the one Byzantine
+replica, and a *lie* its forged message. `plan.py` describes each kind of move.
+
+`Machine` interns all values, so these are indices into its tables: `local` (a replica's state), `inbox` (its incoming
+pairs of sender and message) and `words` (the messages that it sends). With n places, a state is (n locals, net, packed
+transaction count and liar), and `machine.nets[net]` is (n inboxes, delayed messages). Each delayed message is
+(receiver, inbox that holds only this message).
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -47,9 +55,9 @@ class Moves:
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
-        self._turns: dict[tuple[int, int, bool], list[Turn]] = {}
-        self._hasty: dict[tuple[int, int], list[Turn]] = {}
-        self._nets: dict[tuple[int, int, int, Inbox], int] = {}
+        self._turns: dict[tuple[int, int, bool], list[Turn]] = {}  # by (local, inbox, faults)
+        self._hasty: dict[tuple[int, int], list[Turn]] = {}  # early-timer moves, by (local, inbox)
+        self._nets: dict[tuple[int, int, int, Inbox], int] = {}  # the next net, by (net, place, inbox, late)
         self._may_lie = machine.host.adapter.liars_max(machine.places) > 0
 
     def tables(self) -> list[Any]:
@@ -66,8 +74,8 @@ class Moves:
         for place in range(places) if part < 0 else (part,):
             for turn in self._turns_of(state, place, faults):
                 if turn.breach is not None and is_omitted(turn.breach.checker):
-                    continue
-                if turn.liar < 0 or liar in (-1, turn.liar):
+                    continue  # the user has turned this invariant off
+                if turn.liar < 0 or liar in (-1, turn.liar):  # at most one replica is Byzantine
                     yield turn.move, self._apply(state, turn)
         yield from self._everywhere(state, part, faults)
 
@@ -92,26 +100,26 @@ class Moves:
             raise Broken(turn.breach, turn.move)
         machine, place = self.machine, turn.move.place
         places = machine.places
-        where = (state[places], place, turn.inbox, turn.late)
-        number = self._nets.get(where)
-        if number is None:
+        cache_key = (state[places], place, turn.inbox, turn.late)
+        next_net = self._nets.get(cache_key)
+        if next_net is None:
             net = machine.nets[state[places]]
             late = machine.inbox((*machine.inboxes[net[places]], *turn.late))
-            number = self._nets[where] = machine.net((*net[:place], turn.inbox, *net[place + 1 : places], late))
-        return (*state[:place], turn.local, *state[place + 1 : places], number, _since(state[places + 1], turn.liar))
+            next_net = self._nets[cache_key] = machine.net((*net[:place], turn.inbox, *net[place + 1 : places], late))
+        return (*state[:place], turn.local, *state[place + 1 : places], next_net, _since(state[places + 1], turn.liar))
 
     # --- the whole network ----------------------------------------------------------------------------------------
 
     def _everywhere(self, state: State, part: int, faults: bool) -> Iterator[tuple[Move, State]]:
         """Yield network-wide moves: delivery to one replica only, a false proposal, or a delay past all timeouts."""
         places, net = self.machine.places, self.machine.nets[state[self.machine.places]]
-        busy = [place for place in range(places) if self._is_mail(net[place])]
-        if len(busy) < 2:
+        receivers = [place for place in range(places) if self._is_mail(net[place])]
+        if len(receivers) < 2:
             return
         if not faults:
             yield from self._slow(state, part)
             return
-        for place in busy:
+        for place in receivers:
             if part in (-1, place):
                 alone = [box if at == place else NOTHING for at, box in enumerate(net[:places])]
                 yield Move("alone", place), self._with(state, (*alone, net[places]))
@@ -125,6 +133,10 @@ class Moves:
         return (*state[:places], self.machine.net(net), _since(state[places + 1], liar))
 
     def _slow(self, state: State, part: int) -> Iterator[tuple[Move, State]]:
+        """Yield the move that delays all messages until each replica with a timeout has reached its first one.
+
+        The move concerns all replicas, so it is assigned to place 0 and not repeated in the other parts.
+        """
         machine, places = self.machine, self.machine.places
         net = machine.nets[state[places]]
         waits = [min(rests) for place in range(places) if (rests := self._patience(state, place))] if part < 1 else []
@@ -140,17 +152,19 @@ class Moves:
         """Yield the moves that replace this replica's proposal with a forgery."""
         machine = self.machine
         *boxes, late = machine.nets[state[machine.places]]
-        said = {item for box in boxes for sender, item in machine.inboxes[box] if sender == place}
-        for item in sorted(said):
+        sent = {item for box in boxes for sender, item in machine.inboxes[box] if sender == place}
+        for item in sorted(sent):
             truth = machine.items[item]
             if not carries_block(truth):
                 continue
             for which, lie in enumerate(self._lies_of(place, state[place], truth)):
+                # Skip forgeries whose header differs at most in its timestamp.
                 if carries_block(lie) and replace(lie.header, timestamp=truth.header.timestamp) != truth.header:
-                    told_to = [self._instead(box, (place, item), (place, machine.item(lie))) for box in boxes]
-                    yield Move("false", place, str(which)), self._with(state, (*told_to, late), liar=place)
+                    forged_inboxes = [self._instead(box, (place, item), (place, machine.item(lie))) for box in boxes]
+                    yield Move("false", place, str(which)), self._with(state, (*forged_inboxes, late), liar=place)
 
     def _instead(self, inbox: int, truth: tuple[int, int], lie: tuple[int, int]) -> int:
+        """Return the inbox with the (sender, message) pair `truth` replaced by `lie`."""
         return self.machine.inbox(tuple(lie if one == truth else one for one in self.machine.inboxes[inbox]))
 
     def _lies_of(self, author: int, local: int, truth: Message) -> list[Message]:
@@ -161,6 +175,7 @@ class Moves:
         return relabelled(replica.engine, host.signatures, node_id, truth, hashes, replica.chain)[:LIES_MAX]
 
     def _is_mail(self, inbox: int) -> bool:
+        """Return whether the inbox holds a signed message."""
         return self._matters(self.machine.inboxes[inbox])
 
     def _patience(self, state: State, place: int) -> list[int]:
@@ -168,6 +183,7 @@ class Moves:
         replica = self.machine.replica(state[place])
         net = self.machine.nets[state[self.machine.places]]
         names = [turn.move.what for turn in self._early_of(place, state[place], net[place])]
+        # `age` is the replica's clock. `FOUND` is no timeout: it is the timer at which a miner finds a block.
         return [max(0, replica.timers[name] - replica.age) for name in names if name != FOUND]
 
     # --- one place ------------------------------------------------------------------------------------------------
@@ -206,32 +222,33 @@ class Moves:
         if sender == CLIENT or not self._may_lie:
             return
         items = machine.inboxes[inbox]
-        at = items.index(item)
+        index = items.index(item)
         known = {self._outcome(local, inbox)}
         for which, lie in enumerate(self._lies_of(sender, local, machine.items[item[1]])):
-            false = machine.inbox((*items[:at], (sender, machine.item(lie)), *items[at:]))
-            outcome = self._outcome(local, false)
+            forged_inbox = machine.inbox((*items[:index], (sender, machine.item(lie)), *items[index:]))
+            outcome = self._outcome(local, forged_inbox)
             if outcome is None or outcome not in known:
                 known.add(outcome)
-                yield Turn(Move("lie", place, f"{number}.{which}"), local, false, liar=sender)
+                yield Turn(Move("lie", place, f"{number}.{which}"), local, forged_inbox, liar=sender)
 
     def _early_of(self, place: int, local: int, inbox: int) -> list[Turn]:
         """Return the early-timer moves of a replica, at most one per timer."""
         turns = self._hasty.get((local, inbox))
         if turns is None:
             replica = self.machine.replica(local)
-            rests = {name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER}
+            # `OFFER` is the harness's timer for announcing the head, not one of the engine.
+            remaining = {name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER}
             turns = self._hasty[local, inbox] = [
                 turn
-                for name, rest in rests.items()
-                for turn in self._early(Move("early", place, name), local, inbox, rest)
+                for name, wait_ns in remaining.items()
+                for turn in self._early(Move("early", place, name), local, inbox, wait_ns)
             ]
         return turns
 
-    def _early(self, move: Move, local: int, inbox: int, rest: int) -> Iterator[Turn]:
+    def _early(self, move: Move, local: int, inbox: int, wait_ns: int) -> Iterator[Turn]:
         """Yield the move that fires a timer before this round's messages, if the replica then sends something."""
         machine = self.machine
-        item = machine.item(Find() if move.what == FOUND else Wait(rest))
+        item = machine.item(Find() if move.what == FOUND else Wait(wait_ns))
         try:
             after, words = machine.step(local, machine.inbox(((CLIENT, item),)))
         except Broken as broken:
@@ -253,28 +270,30 @@ class Moves:
 
     def _is_heard(self, replica: ExploredReplica, words: int) -> bool:
         """Return whether the replica signed a message or sent a block."""
-        said = (claim.author for word in self.machine.words[words] for claim in word.message.claims())
-        return replica.node_id in said or any(carries_block(word.message) for word in self.machine.words[words])
+        signers = (claim.author for word in self.machine.words[words] for claim in word.message.claims())
+        return replica.node_id in signers or any(carries_block(word.message) for word in self.machine.words[words])
 
     def _late(self, place: int, words: int) -> Inbox:
+        """Return the messages `words` of this replica as delayed messages, which arrive in the next round."""
         machine = self.machine
         return tuple((receiver, machine.inbox((envelope,))) for receiver, envelope in machine.envelopes(place, words))
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
         """Return the numbered groups of signed messages; votes that count only together form one group."""
         replica = self.machine.replica(local)
-        found: dict[Hashable, list[tuple[int, int]]] = {}
+        groups: dict[Hashable, list[tuple[int, int]]] = {}
         for item in self.machine.inboxes[inbox]:
             message = self.machine.items[item[1]]
             ballot = self.machine.host.ballot(replica, message) if item[0] != CLIENT else None
+            # `ballot.place` is not a replica: it is the position in the protocol that the vote is for.
             key = item if ballot is None or ballot.alone else (ballot.place, ballot.statement)
-            found.setdefault(key, []).append(item)
-        return [(number, tuple(group)) for number, group in enumerate(found.values()) if self._matters(group)]
+            groups.setdefault(key, []).append(item)
+        return [(number, tuple(group)) for number, group in enumerate(groups.values()) if self._matters(group)]
 
 
-def _since(before: int, liar: int) -> int:
+def _since(packed: int, liar: int) -> int:
     """Record `liar` in a `pack`ed value, unless it is -1."""
-    return before if liar < 0 else pack(unpack(before)[0], liar)
+    return packed if liar < 0 else pack(unpack(packed)[0], liar)
 
 
 __all__ = ["FAULTS", "Move", "Moves"]

@@ -1,4 +1,9 @@
-"""An explored schedule as data, and its exact replay without caching or state merging."""
+"""An explored schedule as data, and its exact replay without caching or state merging.
+
+The model checker delivers messages in rounds. Its *calm* schedule is the fault-free one, and a *deviation* changes one
+round at one *place* (a replica's index). Plans are saved and replayed like the schedules of the *hunt*, Raclette's
+randomised fault testing.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -16,9 +21,11 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import replica_name
 
+# The name under which the hunt knows this kind of schedule.
 TACTIC = "explored"
 # Length of a round in transcripts and diagrams.
 ROUND_NS = 10 * MILLISECOND
+# The description of each kind of deviation; it follows the replica's name.
 _WORDS: Mapping[str, str] = {
     "lost": "loses message {which} of this round",
     "late": "gets message {which} of this round a round later",
@@ -50,7 +57,7 @@ class Plan(Schedule):
     parameters: Mapping[str, Any] = field(default_factory=dict)
     deviations: tuple[Deviation, ...] = ()
     seed: int = 0
-    parts_field = "deviations"
+    parts_field = "deviations"  # the field that lists the schedule's removable parts
 
     @property
     def places(self) -> int:
@@ -67,9 +74,9 @@ class Plan(Schedule):
     def describe(self) -> list[str]:
         parameters = format_pairs(self.parameters, ", ")
         lines = [f"{self.nodes} {self.protocol} engines, in rounds", f"parameters {parameters or 'as they are'}"]
-        for one in self.deviations:
-            said = _WORDS[one.fault].format(which=one.which)
-            lines.append(f"{one.round:>4}  r{one.place} {said}")
+        for deviation in self.deviations:
+            description = _WORDS[deviation.fault].format(which=deviation.which)
+            lines.append(f"{deviation.round:>4}  r{deviation.place} {description}")
         return lines
 
     def check(self, path: str) -> None:
@@ -88,45 +95,46 @@ def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], timed_mo
 
 
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:
-    """Replay a plan."""
+    """Replay a plan, and return its outcome with the first violation, if any. `sink` receives the log of events."""
     host = ReplicaHost(find_adapter(plan.protocol), plan.nodes, plan.parameters)
     machine = Machine(host, exact=True)
-    moves, due, rounds = Moves(machine), sorted(plan.deviations, key=lambda one: one.round), 0
+    moves, due, rounds = Moves(machine), sorted(plan.deviations, key=lambda deviation: deviation.round), 0
     breaches: tuple[Breach, ...] = ()
     try:
         state = machine.start()
         while True:
             while due and due[0].round == rounds:
-                one = due.pop(0)
+                deviation = due.pop(0)
                 host.sink = sink
-                if one.fault == "crash":  # log the events before the crash
-                    machine.step(state[one.place], machine.nets[state[plan.nodes]][one.place])
-                _note(host, one)
-                host.sink = None
-                state = moves.make(state, Move(one.fault, one.place, one.which))
+                if deviation.fault == "crash":  # log the events before the crash
+                    # The arguments are the replica's local state and its inbox; see `transitions.State`.
+                    machine.step(state[deviation.place], machine.nets[state[plan.nodes]][deviation.place])
+                _note(host, deviation)
+                host.sink = None  # `make` tries out other moves, which must not be logged
+                state = moves.make(state, Move(deviation.fault, deviation.place, deviation.which))
             host.sink = sink
             after = machine.calm(state)
             host.sink = None
-            if after is None:
+            if after is None:  # all transactions are final
                 break
             state, rounds = after, rounds + 1
             host.now += ROUND_NS
-            if rounds > patience_of(host.slots) + max((one.round for one in plan.deviations), default=0):
+            if rounds > patience_of(host.slots) + max((deviation.round for deviation in plan.deviations), default=0):
                 raise Broken(Breach("liveness", f"{rounds} rounds, and not everything is final"))
     except Broken as broken:
         breaches = (replace(broken.breach, time=host.now - host.start_time).named(plan.name_of),)
-    happened = {"rounds": rounds, "deviations": len(plan.deviations)}
-    return Outcome(plan.seed, TACTIC, breaches, happened, f"{machine.digest:016x}")
+    counts = {"rounds": rounds, "deviations": len(plan.deviations)}
+    return Outcome(plan.seed, TACTIC, breaches, counts, f"{machine.digest:016x}")
 
 
-def _note(host: ReplicaHost, one: Deviation) -> None:
+def _note(host: ReplicaHost, deviation: Deviation) -> None:
     """Log a deviation for the transcript and the diagram."""
-    replica = host.instances[one.place]
-    if one.fault == "crash":
+    replica = host.instances[deviation.place]
+    if deviation.fault == "crash":
         host.note(replica, "crash", {"wiped": False})
         host.note(replica, "restart", {"wiped": False})
     else:
-        host.note(replica, one.fault, {"which": one.which})
+        host.note(replica, deviation.fault, {"which": deviation.which})
 
 
 __all__ = ["TACTIC", "Deviation", "Plan", "make_plan", "play"]

@@ -5,6 +5,10 @@ start from the shared states and are independent, so their results are determini
 
 Most time goes into calm continuations, which usually soon resemble a known one. These are deferred until all others
 have started, so a time-limited search sees unusual states first, and an unlimited one sees all.
+
+*Calm* means fault-free, and a *deviation* (`Move`) is a delay or a fault in one round. *Level* n holds the states that
+need n deviations, where a fault counts twice. A *place* is a replica's index; -1 stands for all replicas. `Broken` is
+the exception for a violated invariant, and a `Breach` describes the violation.
 """
 
 from array import array
@@ -22,8 +26,9 @@ from raclette.sim.harness.slots import Slots
 
 # Rounds of calm within which everything must be final.
 PATIENCE = 400
-# For a clocked protocol: its units of time that may pass, the rounds of messages in a slot, and the milliseconds for
-# which one more round is allowed, since replicas repeat themselves while they wait.
+# A protocol that runs in time slots may need more rounds. It gets `CLOCKED_UNITS` times its `Slots.unit_ms` of time,
+# with `ROUNDS_OF_SLOT` rounds for each slot. Since waiting replicas retransmit, it gets one more round for every
+# `MS_OF_ROUND` milliseconds.
 CLOCKED_UNITS, ROUNDS_OF_SLOT, MS_OF_ROUND = 24, 8, 80
 # Most findings examined per part.
 FOUND_MAX = 5
@@ -64,11 +69,11 @@ class Continuation:
     """A calm continuation after `move` at the state `origin`, with its current state and length in rounds."""
 
     number: int
-    state: State | None
-    origin: int
+    state: State | None  # None once all transactions are final
+    origin: int  # an index into `Search._states`, or -1 for the start
     move: Move | None
     rounds: int = 0
-    waited: bool = False
+    waited: bool = False  # the path was already deferred at its current state
 
 
 class Search:
@@ -89,7 +94,7 @@ class Search:
         self._paths = 0
         # For each path that merged into another: that path's number.
         self._joined: dict[int, int] = {}
-        self._waiting: deque[Continuation] = deque()
+        self._waiting: deque[Continuation] = deque()  # deferred paths
         # Coarse hashes (`Machine.coarse_hash`) of the known states.
         self._coarse_hashes: set[int] = set()
         # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
@@ -125,48 +130,57 @@ class Search:
         self.whole = True
 
     def _next(self) -> list[tuple[int, bool]]:
-        """Return (state, needs a fault) for the origins of the next level; the fewer faults come first."""
+        """Return (state's index, needs a fault) for the origins of the next level; those that need a fault first."""
         last, end = self._firsts[-1], len(self._states)
         before = self._firsts[-2] if self.level else last
         return [*((at, True) for at in _scattered(before, last)), *((at, False) for at in _scattered(last, end))]
 
     def try_part(self, place: int, is_true: Callable[[Found], bool]) -> Part:
-        """Explore one more deviation at `place` until a finding is confirmed, then discard the new states."""
+        """Explore one more deviation at `place` until a finding is confirmed, then discard the new states.
+
+        `is_true` replays a finding and returns whether the violation recurs.
+        """
         machine, found, whole = self.machine, list[Found](), True
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
-        machine.fleeting = known = len(machine.locals)
-        states = len(self.seen)
-        for some in self._all_of(place):
-            found += some
-            if len(found) >= FOUND_MAX or any(map(is_true, some)) or self.enough():
+        # Replicas in local states from `fleeting` on are modified in place instead of being copied.
+        machine.fleeting = locals_before = len(machine.locals)
+        states_before = len(self.seen)
+        for batch in self._all_of(place):
+            found += batch
+            if len(found) >= FOUND_MAX or any(map(is_true, batch)) or self.enough():
                 whole = False
                 break
         self._waiting.clear()
-        part = Part(found, array("q", list(self.seen)[states:]), whole)
+        part = Part(found, array("q", list(self.seen)[states_before:]), whole)
+        # The tables only grow, so truncating them restores the search as it was before this part.
         for table, size in tables:
             while len(table) > size:
                 if isinstance(table, dict):
                     table.popitem()
                 else:
                     del table[size:]
-        machine.forget(known)
+        machine.forget(locals_before)
         machine.fleeting = FOR_EVER
         return part
 
     def _all_of(self, place: int) -> Iterator[list[Found]]:
         """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
         self._coarse_hashes = {self.machine.coarse_hash(state) for state in self._states}
-        fresh: dict[tuple[int, bool], tuple[int, bool]] = {}
+        distinct: dict[tuple[int, bool], tuple[int, bool]] = {}
         alike: list[tuple[int, bool]] = []
-        for one in self._next():
-            if fresh.setdefault((self.machine.coarse_hash(self._states[one[0]]), one[1]), one) != one:
-                alike.append(one)
-        for origin, faults in (*fresh.values(), *alike):
+        for candidate in self._next():
+            if (
+                distinct.setdefault((self.machine.coarse_hash(self._states[candidate[0]]), candidate[1]), candidate)
+                != candidate
+            ):
+                alike.append(candidate)
+        for origin, faults in (*distinct.values(), *alike):
             yield list(self._deviate(origin, place, faults=faults, keep=False))
         while self._waiting:
             yield list(self._follow(self._waiting.popleft(), keep=False))
 
     def _deviate(self, origin: int, place: int, *, faults: bool, keep: bool) -> Iterator[Found]:
+        """Apply each delay (or fault) to a state and follow the results; `keep` stores their states for expansion."""
         turns = self._moves.after(self._states[origin], place, faults=faults)
         while True:
             try:
@@ -229,7 +243,7 @@ class Search:
         while origin >= 0:
             origin, move = self._origins[origin]
             moves.append(move)
-        timed_moves, rounds = [], -1
+        timed_moves, rounds = [], -1  # the first None is the start, not a round
         for move in reversed(moves):
             if move is None:
                 rounds += 1
@@ -239,6 +253,7 @@ class Search:
 
 
 def _found(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found]:
+    """Yield the violation as a finding, unless the user has turned its invariant off."""
     if not is_omitted(broken.breach.checker):
         yield Found(broken.breach, timed_moves)
 

@@ -1,8 +1,11 @@
 """Harness that runs one replica at a time: delivers a round's inbox and captures the messages sent.
 
-The replica is the hunt's (`hunt.engines.replica`): an engine on a light chain with a disk. Routing is done by
-`machine`. Each replica has its own clock, and block timestamps are frozen, so that a block's hash does not depend on
-when it is made. They advance only in clocked protocols, whose rounds depend on them.
+A replica (`sim.harness.replica`) is a consensus engine on a light chain with a disk. Its *world* is the host that
+carries out its effects. Its `place` is its index in the network, and its `number` the index of its node id. *Checkers*
+watch invariants, and a message's *claims* are its signatures. `transitions.Machine` routes the messages.
+
+Each replica has its own clock, and block timestamps are frozen, so that a block's hash does not depend on when it is
+made. They advance only in *clocked* protocols (those with `slots`), whose rounds depend on them.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -134,7 +137,7 @@ class ExploredReplica(Replica):
         self.checkers = checkers
         # Its votes so far by position, to detect equivocation.
         self.words: dict[Hashable, bytes] = {}
-        self.searched: Header | None = None
+        self.searched: Header | None = None  # the header that is being mined
 
     @property
     def clock(self) -> int:
@@ -156,7 +159,7 @@ class ExploredReplica(Replica):
             return
         super().carry_out(effect)
         if isinstance(effect, Accuse) and effect.evidence:
-            self.world.heard.append(Said(b"", Blame(effect.peer)))
+            self.world.heard.append(Said(b"", Blame(effect.peer)))  # no node has the empty id
 
     def _seal(self, effect: Seal) -> None:
         """Start mining, or swap the header without resetting the timer. Miners find blocks in turn."""
@@ -186,16 +189,18 @@ class ExploredReplica(Replica):
             self.handle(Sealed(self.clock, header))
 
     def _grow(self, age: int) -> None:
+        """Set the clock to `age` ns. Unless the protocol is clocked, offset it so that timestamps stand still."""
         self.age = age
         if isinstance(self.chain, Chain) and self.world.slots is None:
             self.chain.ahead = age - RESTART_NS * (self.boots - 1)
 
     def _ring(self, name: str) -> None:
+        """Handle the expiry of the timer `name`."""
         if name == FOUND:
             self.find()
         elif name == OFFER:
             self.timers[OFFER] = self.age + OFFER_NS
-            greeting = self.world.adapter.greeting(self)
+            greeting = self.world.adapter.greeting(self)  # the message that announces the head
             if greeting is not None:
                 self.world.heard.append(Said(None, Offer(greeting)))
         else:
@@ -207,16 +212,18 @@ class CrashPoint(NamedTuple):
 
     disk: Disk
     checkers: list[Checker]
-    words: dict[Hashable, bytes]
-    out: int
+    words: dict[Hashable, bytes]  # the replica's votes so far
+    out: int  # the number of messages already sent
 
 
 class ReplicaHost(EngineWorld):
     """Host of the running replica. `heard` collects its messages, and `crash_points`, if not None, its crash points."""
 
     def __init__(self, adapter: Adapter, nodes: int, drawn: Mapping[str, Any]) -> None:
+        """Set up `nodes` replicas of the protocol that `adapter` describes; `drawn` overrides its parameters."""
         ids = [bytes((0xA0, number)) * 16 for number in range(nodes)]
         parameters = adapter.parameters(drawn, ids)
+        # Any replica may turn out to be the Byzantine one. `adapter.seals` means that the protocol mines.
         super().__init__(
             adapter.factory(), parameters, ids, liars=range(nodes), keeps_all_blocks=adapter.seals, power=[1] * nodes
         )
@@ -229,11 +236,11 @@ class ReplicaHost(EngineWorld):
         self.fingerprints = Fingerprints(self.signatures, (ReplicaHost, IdealSigner, Signatures))
         self.fingerprints.teach(Chain, self._look_at_chain)
         self.heard: list[Said] = []
-        # All messages sent so far, maintained by `machine`.
+        # All messages sent so far, maintained by `transitions.Machine`.
         self.items: Sequence[Any] = ()
         self.crash_points: list[CrashPoint] | None = None
-        self._soon: list[Callable[[], object]] = []
-        self._passed: set[int] = set()
+        self._soon: list[Callable[[], object]] = []  # actions to run after the current one
+        self._passed: set[int] = set()  # fingerprints of the messages that `gate` has checked
         # Does this protocol say which messages are votes?
         self._counts: bool | None = None
 
@@ -241,7 +248,8 @@ class ReplicaHost(EngineWorld):
 
     def boot(self, place: int, number: int) -> ExploredReplica:
         """Create and start a replica."""
-        # Lemmas need the history of a whole run, and a replica's state here belongs to many runs.
+        # Lemmas (checkers of the steps of a protocol's proof) need the history of a whole run, and a replica's state
+        # here belongs to many runs.
         checkers = [checker for checker in self.adapter.checkers() if not isinstance(checker, Lemmas)]
         replica = ExploredReplica(self, place, number, checkers)
         self.instances[place] = replica
@@ -290,6 +298,7 @@ class ReplicaHost(EngineWorld):
             self._soon.pop(0)()
 
     def _hand(self, replica: ExploredReplica, sender: int, item: Any) -> None:
+        """Deliver one input to the replica."""
         match item:
             case Wait(time):
                 replica.wait(time)
@@ -324,6 +333,7 @@ class ReplicaHost(EngineWorld):
             self.heard.append(Said(self.instances[sender].node_id, Answer(tuple(reversed(path)))))
 
     def _take(self, replica: ExploredReplica, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
+        """Import the unknown blocks of an answer, up to the first that the replica does not store."""
         for block, certificate in path:
             if replica.chain.header(block.hash) is None:
                 self.give_block(replica, self.instances[sender].node_id, block, certificate)
@@ -353,6 +363,7 @@ class ReplicaHost(EngineWorld):
             replica.timers[name] = replica.age + delay
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        """Check and record an outgoing message, with a crash point before and after it."""
         if not isinstance(sender, ExploredReplica):
             return
         message = effect.message
@@ -364,9 +375,10 @@ class ReplicaHost(EngineWorld):
             except Violation as violation:
                 violation.report()
         self._check_word(sender, message)
-        number = self.fingerprints.of(message, sender.clock)
-        if number not in self._passed:
-            self._passed.add(number)
+        fingerprint = self.fingerprints.of(message, sender.clock)
+        if fingerprint not in self._passed:
+            self._passed.add(fingerprint)
+            # Check once that the message survives encoding and verification; `gate` acts only while `wire` is set.
             self.wire = True
             self.gate(sender, message)
             self.wire = False
@@ -384,15 +396,15 @@ class ReplicaHost(EngineWorld):
         last = self.crash_points[-1] if self.crash_points else None
         if last is None or last.out != len(self.heard) or last.disk != replica.disk:
             disk, checkers, words = self.copier.copy((replica.disk, replica.checkers, replica.words))
-            disk.journal.clear()
+            disk.journal.clear()  # a crash loses the unsynced writes
             self.crash_points.append(CrashPoint(disk, checkers, words, len(self.heard)))
 
     def ballot(self, replica: ExploredReplica, message: Message) -> VoteInfo | None:
-        """Return a message's ballot, or None if it is not a vote."""
+        """Return a vote's author, position in the protocol (`place`) and statement; None for other messages."""
         if self._counts is None:  # cached, since the check is slow
             self._counts = isinstance(replica.engine, CountsVotes)
-        found: VoteInfo | None = replica.engine.ballot(message) if self._counts else None
-        return found
+        vote: VoteInfo | None = replica.engine.ballot(message) if self._counts else None
+        return vote
 
     def _check_word(self, replica: ExploredReplica, message: Message) -> None:
         """Report equivocation: two statements of the replica for one ballot position."""
@@ -402,37 +414,41 @@ class ReplicaHost(EngineWorld):
         if replica.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
             Violation("equivocation", f"{replica.name} equivocated at {ballot.place}", replica.number).report()
 
-    # --- looking --------------------------------------------------------------------------------------------------
+    # --- fingerprints ---------------------------------------------------------------------------------------------
 
     def number_of(self, replica: ExploredReplica) -> int:
         """Return a fingerprint that is equal for equivalent replicas."""
-        look = self.fingerprints.look
+        hash_of = self.fingerprints.look
         disk = replica.disk
-        self.fingerprints.of(0, replica.clock)
-        number = hash(
+        self.fingerprints.of(0, replica.clock)  # begins a new value, with times relative to this clock
+        fingerprint = hash(
             (
                 replica.place,
                 replica.boots,
-                look(replica.engine),
+                hash_of(replica.engine),
                 self._look_at_chain(replica.chain),
-                look(disk.records),
-                hash(tuple(look(block.hash) for block, _ in disk.finals)),
-                look(disk.head),
+                hash_of(disk.records),
+                hash(tuple(hash_of(block.hash) for block, _ in disk.finals)),
+                hash_of(disk.head),
                 len(disk.journal),
-                hash(frozenset(hash((look(name), at - replica.age)) for name, at in replica.timers.items())),
+                hash(frozenset(hash((hash_of(name), at - replica.age)) for name, at in replica.timers.items())),
             )
         )
-        return number if self.slots is None else hash((number, replica.age))
+        return fingerprint if self.slots is None else hash((fingerprint, replica.age))
 
     def _look_at_chain(self, chain: Any) -> int:
-        word = self.fingerprints.word
+        hash_of = self.fingerprints.word
         return hash(
             (
-                word(chain.head.hash),
-                word(chain.finalized.hash),
-                hash(frozenset(map(word, chain._blocks))),
-                hash(frozenset(word(name) for name, kept in chain._certificates.items() if kept)),
-                hash(tuple(map(word, chain.pool))),
+                hash_of(chain.head.hash),
+                hash_of(chain.finalized.hash),
+                hash(frozenset(map(hash_of, chain._blocks))),
+                hash(
+                    frozenset(
+                        hash_of(block_hash) for block_hash, certificate in chain._certificates.items() if certificate
+                    )
+                ),
+                hash(tuple(map(hash_of, chain.pool))),
             )
         )
 

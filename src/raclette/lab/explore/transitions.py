@@ -3,6 +3,10 @@
 A *state* is a tuple of integers: each replica's local state, the messages in flight, and the number of client
 transactions packed with the Byzantine replica (`pack`). A replica's step depends only on its local state and inbox, so
 each such pair is executed once.
+
+A *place* is a replica's index. To *intern* a value is to store it once in a table of `Machine` and refer to it by its
+index: `local`, `item`, `inbox`, `net` and `words` are usually such indices. A protocol is *clocked* if its rounds
+follow the time of day. `is_omitted` tells whether the user has turned an invariant off.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -27,16 +31,20 @@ from raclette.primitives.randomness import mix64
 from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.world import Violation
 
+# With n places: `state[:n]` are the local states, `state[n]` is the net, and `state[n + 1]` comes from `pack`.
 State: TypeAlias = tuple[int, ...]
 # A replica's incoming (sender's place, message number), in order of arrival.
 Inbox: TypeAlias = tuple[tuple[int, int], ...]
 
 # Client transactions, each sent when the previous one is final.
 HEIGHTS = 2
+# The index of the empty inbox, the empty net and the empty list of sent messages.
 NOTHING = 0
+# The sender of inputs that come from no replica: transactions and the passing of time.
 CLIENT = -1
 # Most replica objects cached, about 20 KB each.
 REPLICAS_MAX = 20_000
+# A value of `Machine.fleeting` that no local state reaches.
 FOR_EVER = 1 << 62
 _MASK = (1 << 64) - 1
 
@@ -80,7 +88,7 @@ class Local(NamedTuple):
     protocol is clocked, else 0.
     """
 
-    rest: int
+    rest: int  # -1 without a timer
     has: int
     head: int
     finals: tuple[int, ...]
@@ -88,7 +96,10 @@ class Local(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """The step that led to a local state: `inbox` delivered in state `local`, with a crash point `crash` or -1."""
+    """The step that led to a local state: `inbox` delivered in state `local`, with a crash point `crash` or -1.
+
+    For a replica's initial state, `local` is -1 and `inbox` holds its place.
+    """
 
     local: int
     inbox: int
@@ -116,24 +127,26 @@ class Machine:
         self._local_keys: list[int] = []
         self._item_keys: list[int] = []
         self._net_keys: list[int] = [0]
-        # Local states from this number on are rarely needed twice.
+        # Local states from this number on are rarely needed twice, so `_wake` hands out their replicas uncopied.
         self.fleeting = FOR_EVER
-        self.items: list[Any] = []
+        self.items: list[Any] = []  # messages and other inputs
         host.items = self.items
         self.inboxes: list[Inbox] = [()]
-        # (inbox of each place..., messages that come a round later).
+        # Messages in flight: (inbox of each place..., messages that come a round later). The last entry is interned
+        # like an inbox, but its pairs are (receiver, inbox that holds only the delayed message).
         self.nets: list[tuple[int, ...]] = [(NOTHING,) * (self.places + 1)]
-        self.words: list[tuple[Said, ...]] = [()]
-        self._steps: dict[tuple[int, int], tuple[int, int]] = {}
-        self._routes: dict[tuple[int, ...], int] = {}
+        self.words: list[tuple[Said, ...]] = [()]  # what one replica sends in one round
+        self._steps: dict[tuple[int, int], tuple[int, int]] = {}  # (local, inbox) -> (next local, words)
+        self._routes: dict[tuple[int, ...], int] = {}  # (words of each place..., delayed messages) -> net
         # Places convicted by a round's messages, if any.
         self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
+        # The reverse of the tables above: a value's index by its key.
         self._local_of: dict[int, int] = {}
         self._item_of: dict[Hashable, int] = {}
         self._inbox_of: dict[Inbox, int] = {(): NOTHING}
         self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: NOTHING}
         self._words_of: dict[tuple[Any, ...], int] = {(): NOTHING}
-        self._agreed: set[tuple[tuple[int, ...], ...]] = set()
+        self._agreed: set[tuple[tuple[int, ...], ...]] = set()  # combinations of final chains that passed `_check`
 
     # --- numbers --------------------------------------------------------------------------------------------------
 
@@ -189,6 +202,7 @@ class Machine:
 
     def _local(self, replica: ExploredReplica, origin: Origin) -> int:
         """Intern a replica's state and cache the replica object; return the state's number."""
+        # An exact run gives each state a new key, so that none are merged.
         key = -len(self.locals) if self.exact else self.host.number_of(replica)
         number = self._local_of.get(key)
         if number is None:
@@ -200,6 +214,7 @@ class Machine:
         return number
 
     def _keep(self, local: int, replica: ExploredReplica) -> None:
+        """Cache a replica object; a full cache drops its older half."""
         replicas = self._replicas
         replicas[local] = replica
         if len(replicas) > REPLICAS_MAX and not self.exact:
@@ -207,19 +222,20 @@ class Machine:
                 del replicas[old]
 
     def _look(self, replica: ExploredReplica) -> Local:
-        chain, word = replica.chain, self.host.fingerprints.word
-        decides = replica.engine.needs_certificate
-        last = chain.finalized.number if decides else chain.head.number
-        has = 0
+        """Summarise a replica. A transaction is settled if it is final or, without finality, in the head's chain."""
+        chain, hash_of = replica.chain, self.host.fingerprints.word
+        has_finality = replica.engine.needs_certificate
+        settled_height = chain.finalized.number if has_finality else chain.head.number
+        settled_mask = 0
         for number in range(HEIGHTS):
-            if chain.included.get(transaction_of(number), last + 1) <= last:
-                has |= 1 << number
+            if chain.included.get(transaction_of(number), settled_height + 1) <= settled_height:
+                settled_mask |= 1 << number
         finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
         return Local(
             min(replica.timers.values(), default=replica.age - 1) - replica.age,
-            has,
-            0 if decides else word(chain.head.hash),
-            tuple(word(header.hash) for header in finals if header is not None),
+            settled_mask,
+            0 if has_finality else hash_of(chain.head.hash),
+            tuple(hash_of(header.hash) for header in finals if header is not None),
             0 if self.host.slots is None else replica.age,
         )
 
@@ -227,8 +243,8 @@ class Machine:
         """Return the append-only lists and dictionaries, so that the search can truncate them."""
         numbered = (self.locals, self.items, self.inboxes, self.nets, self.words, self._origins)
         keys = (self._local_keys, self._item_keys, self._net_keys)
-        found = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._words_of)
-        return [*numbered, *keys, *found, self._steps, self._routes, self._blamed]
+        indices = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._words_of)
+        return [*numbered, *keys, *indices, self._steps, self._routes, self._blamed]
 
     def forget(self, locals: int) -> None:
         """Drop the cached replicas of local states from number `locals` on."""
@@ -239,12 +255,12 @@ class Machine:
 
     def start(self) -> State:
         """Start all replicas and return the initial state."""
-        spoken, numbers = [], []
+        outputs, local_states = [], []
         for place, instance in enumerate(self.host.instances):
             replica = self.host.boot(place, instance.number)
-            spoken.append(self.said(self.host.heard))
-            numbers.append(self._local(replica, Origin(-1, place)))
-        return self._go_on(tuple(numbers), self._route(tuple(spoken), NOTHING), 0)
+            outputs.append(self.said(self.host.heard))
+            local_states.append(self._local(replica, Origin(-1, place)))
+        return self._go_on(tuple(local_states), self._route(tuple(outputs), NOTHING), 0)
 
     def replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state. The caller must not modify it."""
@@ -284,10 +300,10 @@ class Machine:
 
     def step(self, local: int, inbox: int) -> tuple[int, int]:
         """Return a replica's (local state, sent messages) after a round with this inbox. Raises Broken."""
-        found = self._steps.get((local, inbox))
-        if found is None:
-            found = self._steps[local, inbox] = self._run(local, inbox)
-        return found
+        result = self._steps.get((local, inbox))
+        if result is None:
+            result = self._steps[local, inbox] = self._run(local, inbox)
+        return result
 
     def _run(self, local: int, inbox: int) -> tuple[int, int]:
         replica = self._wake(local)
@@ -304,13 +320,13 @@ class Machine:
         """Return (local state, sent messages) after a restart from each crash point of this round."""
         replica = self.host.copier.copy(self.replica(local))
         crash_points, words = self._moments(replica, inbox)
-        found: dict[tuple[int, int], None] = {}
+        results: dict[tuple[int, int], None] = {}
         for number, point in enumerate(crash_points):
             with _guarded(replica.place):
-                again = self.host.revive(replica, point)
-            said = self.said([*words[: point.out], *self.host.heard])
-            found[self._local(again, Origin(local, inbox, number)), said] = None
-        return list(found)
+                restarted = self.host.revive(replica, point)
+            output = self.said([*words[: point.out], *self.host.heard])
+            results[self._local(restarted, Origin(local, inbox, number)), output] = None
+        return list(results)
 
     def _moments(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
         """Run a round; return its crash points and the messages sent without a crash."""
@@ -322,73 +338,74 @@ class Machine:
         finally:
             host.crash_points = None
 
-    def _route(self, spoken: tuple[int, ...], late: int) -> int:
+    def _route(self, outputs: tuple[int, ...], late: int) -> int:
         """Return the messages in flight after a round, given each replica's output and the `late` messages."""
-        key = (*spoken, late)
-        found = self._routes.get(key)
-        if found is None:
+        key = (*outputs, late)
+        net = self._routes.get(key)
+        if net is None:
             boxes: list[list[tuple[int, int]]] = [[] for _ in range(self.places)]
             for receiver, item in self.inboxes[late]:
                 sender, what = self.inboxes[item][0]
                 boxes[receiver].append((sender, what))
-            said = [word.message for words in spoken for word in self.words[words]]
-            blamed = [message.node_id for message in said if isinstance(message, Blame)]
+            messages = [word.message for words in outputs for word in self.words[words]]
+            blamed = [message.node_id for message in messages if isinstance(message, Blame)]
             if blamed:
                 self._blamed[key] = frozenset(map(self.host.ids.index, blamed))
-            for sender, words in enumerate(spoken):
+            for sender, words in enumerate(outputs):
                 for receiver, envelope in self.envelopes(sender, words):
                     boxes[receiver].append(envelope)
-            found = self._routes[key] = self.net((*(self.inbox(tuple(box)) for box in boxes), NOTHING))
-        return found
+            net = self._routes[key] = self.net((*(self.inbox(tuple(box)) for box in boxes), NOTHING))
+        return net
 
     def envelopes(self, sender: int, words: int) -> list[tuple[int, tuple[int, int]]]:
         """Return (receiver, (sender, message)) for each delivery of these messages."""
-        found = []
+        deliveries = []
         for word in self.words[words]:
             item = self.item(word.message)
             for receiver, instance in enumerate(self.host.instances):
                 if receiver != sender and word.to in (None, instance.node_id):
-                    found.append((receiver, (sender, item)))
-        return found
+                    deliveries.append((receiver, (sender, item)))
+        return deliveries
 
     def calm(self, state: State) -> State | None:
         """Return the state after one fault-free round, or None if the run is complete. Raises Broken."""
         places, steps = self.places, self._steps
-        if not state[places]:
+        if not state[places]:  # `_go_on` leaves the net empty only at the end
             return None
         net = self.nets[state[places]]
-        taken = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
-        spoken = tuple([words for _, words in taken])
-        key = (*spoken, net[places])
-        following = self._routes.get(key)
-        if following is None:
-            following = self._route(spoken, net[places])
+        results = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
+        outputs = tuple([words for _, words in results])
+        key = (*outputs, net[places])
+        next_net = self._routes.get(key)
+        if next_net is None:
+            next_net = self._route(outputs, net[places])
+        # Evidence may convict only the Byzantine replica.
         convicted = self._blamed[key] - {unpack(state[places + 1])[1]} if key in self._blamed else None
         if convicted and not is_omitted("evidence"):
             raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
-        after = self._go_on(tuple([local for local, _ in taken]), following, state[places + 1])
+        after = self._go_on(tuple([local for local, _ in results]), next_net, state[places + 1])
         if self.exact:
             self.digest = mix64(self.digest ^ hash((*map(self._number_of, after[:places]), after[places + 1])) & _MASK)
         return after
 
-    def _go_on(self, numbers: tuple[int, ...], net: int, before: int) -> State:
+    def _go_on(self, local_states: tuple[int, ...], net: int, packed: int) -> State:
         """Build the next state; if no message is in flight, schedule a client transaction or the next timer."""
-        sent, liar = unpack(before)
-        honest = numbers if liar < 0 else numbers[:liar] + numbers[liar + 1 :]
+        sent, liar = unpack(packed)
+        honest = local_states if liar < 0 else local_states[:liar] + local_states[liar + 1 :]
         self._check(honest)
         if net == NOTHING:
             if not self._is_done(honest, sent):
-                item: Any = self._next_timer(numbers)
+                item: Any = self._next_timer(local_states)
             elif sent < HEIGHTS:
                 item = Submit(transaction_of(sent))
                 sent += 1
             else:
-                return (*numbers, NOTHING, before)
+                return (*local_states, NOTHING, packed)
             net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
-        return (*numbers, net, pack(sent, liar))
+        return (*local_states, net, pack(sent, liar))
 
     def _next_timer(self, numbers: Sequence[int]) -> Wait | Until:
-        """Return the wait for the first timer. In a clocked protocol it also ends the lead of a replica's clock."""
+        """Return the wait for the first timer. In a clocked protocol it is absolute, so lagging clocks catch up."""
         waiting = [self.locals[number] for number in numbers if self.locals[number].rest >= 0]
         first = min((local.age + local.rest for local in waiting), default=0)
         return Wait(first) if self.host.slots is None else Until(first)
@@ -398,8 +415,10 @@ class Machine:
 
     def _is_done(self, numbers: Sequence[int], sent: int) -> bool:
         """Return whether all submitted transactions are settled on all these replicas."""
-        found = [self.locals[number] for number in numbers]
-        return all(one.has == (1 << sent) - 1 for one in found) and len({one.head for one in found}) == 1
+        summaries = [self.locals[number] for number in numbers]
+        return (
+            all(local.has == (1 << sent) - 1 for local in summaries) and len({local.head for local in summaries}) == 1
+        )
 
     def _check(self, numbers: tuple[int, ...]) -> None:
         """Check agreement: each replica's final chain is a prefix of the longest."""
