@@ -1,6 +1,11 @@
 """Races under a longest-chain rule whose ties are decided by hashes.
 
 The attacker looks at a hash only once its block can meet a rival, so a state needs one rank and one result of a tie.
+
+A *race* (`races.py`) is a fork between the attacker's branch, `ours`, of which `shown` blocks are public, and the
+honest one, `theirs`. A block's *rival* is the other branch's block of the same height. `Luck.wins` says whether the
+attacker wins a tie at the honest branch's length. `Luck.rank` is the quantile, by strength in ties, of the hash that
+meets a rival next.
 """
 
 from collections.abc import Iterator
@@ -15,15 +20,17 @@ class HashRaces(Races):
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        # Refuse a rule that also depends on uncles or arrivals (it is not sparse), on weights or on times.
         if not self.is_sparse or self.detail.weights or self.detail.times:
             raise unsupported(self.rule)
         self.ties = HashTies(self.rule)
-        self.draws_max = 2 * self.ties.ranks
+        self.draws_max = 2 * self.ties.ranks  # a won or lost tie, with each rank
 
     def is_longest_chain(self) -> bool:
         return False
 
     def with_more(self, need: Needs) -> Races:
+        """Add the property that the rule has read. A hash can only have been read outside a tie, which is refused."""
         if need.args[0] == "hash":
             raise unsupported(self.rule)
         return super().with_more(need)
@@ -32,6 +39,7 @@ class HashRaces(Races):
         return super().start()._replace(luck=Luck(rank=0))
 
     def options(self, position: Position, *, is_cut: bool) -> list[Option]:
+        """Return the usual moves, preceded by publishing up to the honest length if that wins the tie."""
         options = super().options(position, is_cut=is_cut)
         if position.luck and position.luck.wins:
             tie = self._win(position._replace(shown=len(position.theirs)))
@@ -43,20 +51,22 @@ class HashRaces(Races):
         return super()._publications(position._replace(shown=len(position.theirs)))
 
     def draws(self, before: Position, after: Position) -> list[tuple[float, Position]]:
+        """Return (probability, `after` with its luck) for each result that the new block's hash can have."""
         had_won, rank = before.luck or Luck()
         ours, theirs = len(after.ours), len(after.theirs)
         if ours < theirs:
-            chance = 0.0
-        elif after.is_fresh:
-            chance = self.ties.chance(rank)
+            win_chance = 0.0
+        elif after.is_fresh:  # a new honest block meets the attacker's ranked one
+            win_chance = self.ties.chance(rank)
         else:
-            chance = 1 - self.ties.chance(rank) if ours == theirs else float(had_won)
+            # The attacker's new block meets the ranked honest tip, or extends a lead and leaves the tie as it was.
+            win_chance = 1 - self.ties.chance(rank) if ours == theirs else float(had_won)
         ranks: list[int | None] = list(range(self.ties.ranks)) if has_rank(ours, theirs) else [None]
         if not after.is_fresh and ours > theirs and rank is not None:
-            ranks = [rank]
+            ranks = [rank]  # the same block still awaits its rival
         return [
             (weight / len(ranks), after._replace(luck=Luck(wins, each)))
-            for wins, weight in ((True, chance), (False, 1 - chance))
+            for wins, weight in ((True, win_chance), (False, 1 - win_chance))
             if weight
             for each in ranks
         ]

@@ -1,10 +1,16 @@
-"""The blocks of the search's model, which notice what a rule reads."""
+"""The blocks of the search's model, which notice what a rule reads.
+
+The search for the best mining attack runs a *rule* (fork choice and rewards) on these blocks. To keep its states few,
+it first omits most properties of blocks. If the rule reads an omitted one, the block raises `Needs`, and the search
+starts again with more `Detail`. A *position* is one state of a fork; *references* are uncles.
+"""
 
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from raclette.protocols.mining import Arrival
 
+# The time between blocks, and the work of every block.
 INTERVAL_S, USUAL = 600, 1 << 40
 
 
@@ -35,7 +41,7 @@ class Reads:
     """
 
     detail: Detail = Detail()
-    arrivals: dict[int, Arrival] = field(default_factory=dict)
+    arrivals: dict[int, Arrival] = field(default_factory=dict)  # when honest miners received each block, by its tick
     floor: int = 0
     reach: int = 0
     reads_heights: bool = False
@@ -60,6 +66,8 @@ NOTHING = Paid()
 
 
 class Timeless(Arrival):
+    """An arrival whose absolute time the model omits."""
+
     @property
     def time_ms(self) -> int:
         raise Needs("times")
@@ -95,6 +103,7 @@ class ModelBlock:
     @property
     def parent(self) -> "ModelBlock | None":
         reads = self.reads
+        # Count the blocks from the fork's last common block down to the parent, both included.
         reads.reach = max(reads.reach, reads.floor + 2 - self.number)
         return self.below
 

@@ -1,4 +1,10 @@
-"""Variants of `Races` with the assumptions of three papers, for the experiments that reproduce them."""
+"""Variants of `Races` with the assumptions of three papers, for the experiments that reproduce them.
+
+A *race* is a fork above the block `base`, between the attacker's branch `ours` and the honest branch `theirs`;
+`races.Position` has the other fields. To *adopt* is to abandon the attacker's branch. A race is *cut off* at the
+search's depth limit. A block's `below` is its parent, its `references` are its uncles, and `paid` sums the rewards of
+its chain.
+"""
 
 from collections.abc import Hashable
 from dataclasses import replace
@@ -22,6 +28,7 @@ class ZhangPreneelRaces(Races):
     """
 
     def outcomes(self, position: Position) -> tuple[Outcome, Outcome | None, Outcome | None]:
+        # The next block is the attacker's, an honest one on the honest branch, or an honest one on the attacker's.
         found, against, joined = super().outcomes(position)
         if joined is None or not joined.position.ours:
             return found, against, joined
@@ -30,7 +37,7 @@ class ZhangPreneelRaces(Races):
         for block in after.ours:
             chain.append(replace(block, below=chain[-1], references=()))
         (honest,) = after.theirs
-        honest = replace(honest, references=honest.references or (honest,))  # any block that is in time
+        honest = replace(honest, references=honest.references or (honest,))  # itself as a dummy uncle
         return found, against, joined._replace(position=after._replace(ours=tuple(chain[1:]), theirs=(honest,)))
 
 
@@ -42,6 +49,7 @@ class NiuFengRaces(Races):
     """
 
     def key(self, position: Position, *, summarise: bool = True) -> Hashable:
+        """Return a value that is equal for positions that count as one state."""
         ours = position.ours
         if len(ours) < 2:
             return super().key(position), _unpaid(position)
@@ -50,8 +58,10 @@ class NiuFengRaces(Races):
         return lengths, _unpaid(position), tuple((ours[-1].number - each.number, each.finder) for each in uncles)
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
+        """Publish `show` blocks or adopt, and pay at once for the whole of a branch that can no longer lose."""
         if len(position.ours) < 2:
             return super().play(position, show, adopt)
+        # Give all blocks the tip's sum of rewards, so that winning the race later pays nothing again.
         base, *ours = (replace(block, paid=position.ours[-1].paid) for block in (position.base, *position.ours))
         option = super().play(position._replace(base=base, ours=tuple(ours)), show, adopt)
         return option._replace(paid=_unpaid(position))

@@ -2,6 +2,14 @@
 
 A *state* is a position in which the attacker moves; a move leads to a *stand*, from which the next block leads to a
 state. Positions with equal keys are one state. The attacker's share enters only when the process is solved.
+
+A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* (`races.py`) is a fork between the attacker's
+branch, `ours`, and the honest one, `theirs`. A move publishes (*shows*) blocks or *adopts* the honest branch. At the
+depth limit a race is *cut off*: it must end.
+
+The next block has three *outcomes*: the attacker's, honest on the honest branch, and honest on the attacker's. If
+hashes decide ties, each outcome splits into *draws*, which differ in the attacker's prospects in a tie (its *luck*).
+`Paid` has the columns (attacker's rewards, all rewards, blocks, uncles).
 """
 
 from collections.abc import Callable, Hashable, Iterable
@@ -72,12 +80,12 @@ class Enumeration:
         strategy: Strategy | None = None,
     ) -> None:
         self._races, self._depth, self._strategy, self._report = races, depth, strategy, report
-        self._positions: list[Position] = []
-        self._numbers: dict[Hashable, int] = {}
-        self._stands: dict[Hashable, int] = {}
-        self._states: list[tuple[int, int, bool, bool, bool]] = []
-        self._moves: list[list[tuple[float, ...]]] = []
-        self._outcomes: list[tuple[float, ...]] = []
+        self._positions: list[Position] = []  # one for each state, in order of discovery
+        self._numbers: dict[Hashable, int] = {}  # a state's index by its key
+        self._stands: dict[Hashable, int] = {}  # a stand's index by its key
+        self._states: list[tuple[int, int, bool, bool, bool]] = []  # the rows of `Process.states`
+        self._moves: list[list[tuple[float, ...]]] = []  # by state: (state, shown, adopt, stand, *Paid)
+        self._outcomes: list[tuple[float, ...]] = []  # by stand: (*next states, *weights, *Paid)
         self._number_of(races.start())
         self._complete(states_max)
 
@@ -109,6 +117,7 @@ class Enumeration:
         )
 
     def _complete(self, states_max: int) -> None:
+        """Expand every state that is not expanded yet, including those that this discovers."""
         while (number := len(self._states)) < len(self):
             if len(self) > states_max:
                 raise TooLarge(f"more than {states_max:,} states")
@@ -122,17 +131,20 @@ class Enumeration:
     def _expand(
         self, number: int, *, is_cut: bool
     ) -> tuple[tuple[int, int, bool, bool, bool], list[tuple[float, ...]]]:
+        """Return a state's entries of `_states` and `_moves`."""
         races, position, strategy = self._races, self._positions[number], self._strategy
         fork = Fork(len(position.ours), len(position.theirs), position.shown)
         if strategy is None or is_cut:
             options = races.options(position, is_cut=is_cut)[: 1 if strategy else None]
         else:
+            # A strategy reacts to an honest block in `heard`, and to its own block in `found`.
             move = strategy.heard(fork) if position.is_fresh else strategy.found(fork)
             options = [races.play(position, move.show, move.adopt)]
         moves = [(number, show, adopt, self._stand_of(after), *paid) for show, adopt, paid, after in options]
         return (fork.ours, fork.theirs, position.is_fresh, position.follow > 0, is_cut), list(moves)
 
     def _stand_of(self, position: Position) -> int:
+        """Return the index of the stand; for a new one, record its outcomes and discover their states."""
         stand = self._stands.setdefault(self._races.key(position), len(self._outcomes))
         if stand == len(self._outcomes):
             outcomes = self._races.outcomes(position)

@@ -3,6 +3,10 @@
 The model is that of Sapirshtein, Sompolinsky and Zohar 2016, section 3, with every decision left to the rule. The
 attacker mines one branch, publishes a prefix of it or abandons it. Blocks have equal work and come one interval apart.
 The share gamma of the honest miners receives the attacker's answer to an honest block before that block.
+
+A *rule* defines fork choice and rewards, and `decisions` calls it and checks its answers. *References* are uncles. To
+*adopt* is to abandon the attacker's branch. The model records only the properties in `Races.detail`; if the rule
+depends on another, `Needs` is raised, and the search starts again with it.
 """
 
 from collections.abc import Hashable, Iterator
@@ -34,16 +38,16 @@ class Position(NamedTuple):
     `is_fresh`: the last block is honest and on its way. `arrivals` are the honest miners' records by tick.
     """
 
-    base: ModelBlock
-    ours: tuple[ModelBlock, ...]
-    theirs: tuple[ModelBlock, ...]
-    stale: tuple[ModelBlock, ...]
+    base: ModelBlock  # the last common block
+    ours: tuple[ModelBlock, ...]  # the attacker's branch above it
+    theirs: tuple[ModelBlock, ...]  # the honest branch above it
+    stale: tuple[ModelBlock, ...]  # public blocks of lost branches that may still become uncles
     shown: int
     follow: float
     is_fresh: bool
-    tick: int
+    tick: int  # the number of blocks found so far
     arrivals: dict[int, Arrival]
-    luck: Luck | None = None
+    luck: Luck | None = None  # the attacker's prospects, if hashes decide ties
 
 
 class Option(NamedTuple):
@@ -51,7 +55,7 @@ class Option(NamedTuple):
 
     show: int
     adopt: bool
-    paid: Paid
+    paid: Paid  # the rewards of the blocks that the move settles
     after: Position
 
 
@@ -89,10 +93,10 @@ class Races(Reads):
         """Return whether the rule differs from Bitcoin's only in ties, in the races so far and in some long ones."""
         if not self.is_sparse or self.detail.times or self.detail.weights:
             return False
-        position, most = self.start(), decisions.RACE_MAX
-        for _ in range(most):
+        position, length_max = self.start(), decisions.RACE_MAX
+        for _ in range(length_max):  # grow both branches by one block
             position = self._honest_finds(self.outcomes(position)[0].position)
-        for long in range(1, most + 1):
+        for long in range(1, length_max + 1):
             for short in {1, max(long - 1, 1), long}:
                 for ours, theirs in ((long, short), (short, long)):
                     result = decisions.compare(self.rule, position.theirs[:theirs], position.ours[:ours])
@@ -107,8 +111,10 @@ class Races(Reads):
 
     def start(self) -> Position:
         """Return the position after the first honest block."""
-        base = ModelBlock(self, 0, 0, None, HONEST)
-        position = Position(base, (), (), (), 0, 0.0, False, 0, {})
+        base = ModelBlock(self, tick=0, number=0, below=None, finder=HONEST)
+        position = Position(
+            base, ours=(), theirs=(), stale=(), shown=0, follow=0.0, is_fresh=False, tick=0, arrivals={}
+        )
         for _ in range(ANCESTORS):
             position = self._adopt(self._honest_finds(position)).after
         return self._honest_finds(position)
@@ -117,14 +123,16 @@ class Races(Reads):
 
     def key(self, position: Position, *, summarise: bool = True) -> Hashable:
         """Return a value that is equal for positions with the same future: by the rule's summary, or the whole race."""
+        # Blocks answer the rule from `self.arrivals` and `self.floor`, so both are set before the rule is called.
         base, ours, theirs, stale, shown, follow, is_fresh, _, self.arrivals, luck = position
         self.floor = base.number
         if self.is_sparse and shown < len(theirs) and not follow:
-            shown = 0
+            shown = 0  # a shorter public prefix has no effect
         rest = decisions.summary(self.rule, Race(base, ours, theirs, stale)) if summarise else None
         return len(ours), len(theirs), shown, follow, is_fresh, luck, self._whole(position) if rest is None else rest
 
     def _whole(self, position: Position) -> Hashable:
+        """Describe the race's blocks in the recorded detail, with heights and times made relative."""
         detail, floor = self.detail, position.base.number
 
         def plain(block: ModelBlock) -> Hashable:
@@ -146,7 +154,7 @@ class Races(Reads):
     def options(self, position: Position, *, is_cut: bool) -> list[Option]:
         """Return the moves that can matter; if the race `is_cut`, only those that end it."""
         waiting = position._replace(is_fresh=False)
-        wins, others, adoptions = [], [Option(0, False, NOTHING, waiting)], []
+        wins, others, adoptions = [], [Option(show=0, adopt=False, paid=NOTHING, after=waiting)], []
         if position.theirs and not position.follow:
             adoptions.append(self._adopt(waiting))
         follow = position.follow
@@ -156,6 +164,7 @@ class Races(Reads):
                 if not self.detail.arrivals:
                     break
                 continue
+            # A publication that does not win matters if it moves miners, offers an uncle or fixes an arrival time.
             is_referable = bool(self.rule.references_max and self._candidates(after, None, after.ours[after.shown - 1]))
             if after.follow != follow or is_referable or self.detail.arrivals:
                 others.append(Option(after.shown, False, NOTHING, after))
@@ -168,14 +177,19 @@ class Races(Reads):
 
     def play(self, position: Position, show: int, adopt: bool) -> Option:
         """Return the result of a strategy's move."""
-        option = Option(0, False, NOTHING, position._replace(is_fresh=False))
+        option = Option(show=0, adopt=False, paid=NOTHING, after=position._replace(is_fresh=False))
         for after, has_won in self._publications(position):
             if after.shown == show:
                 option = self._win(after) if has_won else Option(show, False, NOTHING, after)
         return self._adopt(option.after)._replace(show=option.show) if adopt else option
 
     def _publications(self, position: Position) -> Iterator[tuple[Position, bool]]:
-        """Yield the position after each further block is published, and whether that wins the race."""
+        """Yield the position after each further block is published, and whether that wins the race.
+
+        `late` is the probability that a miner follows the attacker if it receives the honest tip first. For a miner
+        that receives the attacker's blocks first, `early` is the probability that it switches to them, and `stay` that
+        it is still on them after the honest tip arrives. `follow` mixes both groups by gamma.
+        """
         rule, (base, ours, theirs, stale, shown, late, is_fresh, tick, arrivals, _) = self.rule, position
         self.floor = base.number
         early, is_rushed = 0.0, is_fresh and self.gamma > 0
@@ -183,9 +197,10 @@ class Races(Reads):
         for count in range(max(shown + 1, least), len(ours) + 1):
             branch = ours[:count]
             head = count - 1 if late == 1 else len(theirs)
+            # Whether this is the first public block of its height.
             is_first = count > len(theirs) or (is_fresh and count == len(theirs))
             self.arrivals = arrivals = self._arrive(arrivals, branch[-1], tick, base.number + head, is_first)
-            result = decisions.compare(rule, theirs, branch)
+            result = decisions.compare(rule, theirs, branch)  # negative if the attacker's branch is better
             if not self.detail.weights and (result < 0, result > 0) != (len(theirs) < count, len(theirs) > count):
                 raise Needs("weights")
             late += (1 - late) * float(result < 0 if result else decisions.tie(rule, theirs, branch))
@@ -211,6 +226,7 @@ class Races(Reads):
         return True
 
     def _win(self, position: Position) -> Option:
+        """Return the move by which the published blocks win; the withheld ones begin the next race."""
         shown = position.shown
         return Option(
             shown, False, *self._settle(position, position.ours[:shown], position.theirs, position.ours[shown:])
@@ -232,6 +248,7 @@ class Races(Reads):
         if self.rule.references_max:
             public = (*position.stale, *lost)
             stale = (*self._referable(base, public), *(block for block in public if block.number > base.number))
+        # Keep only recent arrivals, so that positions do not grow with the chain.
         lowest = base.tick - 4 * (self.rule.reference_depth + len(won) + len(ours)) - 64
         arrivals = {tick: arrival for tick, arrival in position.arrivals.items() if tick >= lowest}
         after = Position(base, ours, (), stale, 0, 0.0, False, position.tick, arrivals)
@@ -314,10 +331,12 @@ class Races(Reads):
         return sorted(self._referable(tip, blocks), key=lambda block: block.number)
 
     def _referable(self, parent: ModelBlock, blocks: tuple[ModelBlock, ...]) -> Iterator[ModelBlock]:
+        """Yield the `blocks` that a child of `parent` may reference."""
         reads_heights = self.reads_heights
         near = decisions.unreferenced(self.rule, parent, blocks)
-        self.reads_heights = reads_heights  # the kit has read them, not the rule
+        self.reads_heights = reads_heights  # `unreferenced` has read them, not the rule
         for block in near:
+            # The rule sees a stale block's parent only if that is on the referencing chain.
             seen = block if block.below == _ancestor(parent, block.number - 1) else replace(block, below=None)
             if decisions.may_reference(self.rule, parent, seen):
                 yield seen

@@ -1,4 +1,10 @@
-"""The search for the best attack on a rule: the depth that it can afford, the policy, its bounds and the threshold."""
+"""The search for the best attack on a rule: the depth that it can afford, the policy, its bounds and the threshold.
+
+A *rule* is a variant of Bitcoin's fork choice and rewards. A *race* is a fork between the attacker and the honest
+miners, and the *depth* limits its branches' length. `share` is the attacker's fraction of the hash power, and `gamma`
+the fraction of honest miners that receive its competing block first. A rule's optional `summary` says which races may
+count as one state. *Among engines* means in a simulation of the real consensus code.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -26,13 +32,15 @@ T = TypeVar("T")
 # Depths that are enumerated in turn, to predict the next one's size. Sapirshtein et al. use the last.
 DEPTHS = (2, 3, 4, 5, 6, 8, 12, 20, 40, 95)
 DEPTH_MAX = 200
-# States of all races up to a depth that the search chooses, of the longer races that it adds, and for a given depth.
+# Limits on states: if the search chooses the depth; for the longer races that it then adds; if the user gives a depth.
 STATES_USUAL, STATES_ADDED, STATES_MAX = 30_000, 16_000, 250_000
 # Rounds in which races are added, and the frequency of a state below which none is added for it.
 _ROUNDS_MAX, _RARE = 24, 1e-7
 # At a share of 1/3, a race of 40 blocks changes the threshold by less than the bisection's width.
 THRESHOLD_DEPTH = 40
+# The most blocks below a fork that a state may record.
 _HISTORY_MAX = 3
+# The length of the simulation that confirms a policy.
 ENGINE_BLOCKS = 8_000
 
 
@@ -90,22 +98,22 @@ class Search:
         """Load the rule by its name and test its summary."""
         if not 0 <= gamma <= 1:
             raise ConfigError(f"gamma: {gamma}; accepted are 0 to 1")
-        measured_code([rule])
+        measured_code([rule])  # loads and hashes the code of a custom rule
         self.name = rule
         self._parameters = parameters or {}
         self._races = model(find_rule(rule, parameters), gamma)
         self._progress = progress
-        self._solvers: dict[int, Solver] = {}
+        self._solvers: dict[int, Solver] = {}  # by depth, like `_enumerations`
         self._enumerations: dict[int, Enumeration] = {}
-        self._checked: Races | None = None
-        self._retrying(lambda: None)
+        self._checked: Races | None = None  # the model that has passed `_check_keys`
+        self._retrying(lambda: None)  # only tests the keys
 
     def attack(self, share: float, depth: int | None = None, *, threshold: bool = True) -> Attack:
         """Solve for this share, in races of up to `depth` blocks; without it, in as many as the search can afford."""
         check_share(share)
-        most = DEPTH_MAX if isinstance(self._races.rule, Bitcoin) else decisions.RACE_MAX
-        if depth is not None and not DEPTHS[0] <= depth <= most:
-            raise ConfigError(f"depth: {depth}; accepted are {DEPTHS[0]} to {most}")
+        depth_max = DEPTH_MAX if isinstance(self._races.rule, Bitcoin) else decisions.RACE_MAX
+        if depth is not None and not DEPTHS[0] <= depth <= depth_max:
+            raise ConfigError(f"depth: {depth}; accepted are {DEPTHS[0]} to {depth_max}")
         return self._retrying(lambda: self._attack(share, depth, threshold))
 
     def confirm(self, attack: Attack) -> Attack:
@@ -139,6 +147,7 @@ class Search:
         return self._retrying(build)
 
     def _attack(self, share: float, wanted: int | None, needs_threshold: bool) -> Attack:
+        """Solve at the depth `wanted`. Without one, go as deep as fits, and then add the likeliest longer races."""
         self._check_honest_mining(share)
         races, solver = self._races, self._deepen(wanted)
         depth, threshold = solver.process.depth, None
@@ -177,6 +186,7 @@ class Search:
     def _check_honest_mining(self, share: float) -> None:
         """Refuse a model in which honest mining does not earn its share, since attacks are measured against that."""
         chain = Solver(Enumeration(self._races, DEPTHS[0], STATES_MAX, strategy=Honest()).process())
+        # Each state has only the strategy's move, so `first_move` is the policy.
         earned = chain.earnings(share, chain.process.first_move).revenue
         if abs(earned - share) > 1e-6:
             raise self._unfit(f"honest mining with a share of {share:g} earns {earned:.4f} in the model")
@@ -189,12 +199,12 @@ class Search:
         """Return the solver for all races of this depth, or of the greatest of `DEPTHS` that fits."""
         done: list[Process] = []
         for depth in (*(each for each in DEPTHS if each < wanted), wanted) if wanted else DEPTHS:
-            most = STATES_MAX if wanted else STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
+            states_max = STATES_MAX if wanted else STATES_USUAL if depth >= THRESHOLD_DEPTH else STATES_USUAL * 2 // 5
             try:
-                if (predicted := _predict(done, wanted or depth)) > most:
+                if (predicted := _predict(done, wanted or depth)) > states_max:
                     raise TooLarge(f"about {float(f'{predicted:.1g}'):,.0f} states or more")
                 if depth not in self._solvers:
-                    self._enumerations[depth] = self._enumerate(depth, most)
+                    self._enumerations[depth] = self._enumerate(depth, states_max)
                     self._solvers[depth] = Solver(self._enumerations[depth].process())
             except TooLarge as error:
                 if done and not wanted:
@@ -202,7 +212,7 @@ class Search:
                 fits = f" (depth {done[-1].depth} has {len(done[-1].states):,})" if done else ""
                 raise TooLarge(
                     f"the state space of {self.name} is too large: depth {wanted or depth} has {error}{fits}; accepted "
-                    f"are {most:,}. Lower or omit --depth, or give the rule a summary (raclette docs attacks)"
+                    f"are {states_max:,}. Lower or omit --depth, or give the rule a summary (raclette docs attacks)"
                 ) from None
             done.append(self._solvers[depth].process)
         return self._solvers[done[-1].depth]
@@ -213,21 +223,22 @@ class Search:
         for _ in range(_ROUNDS_MAX):
             earned, process = solver.improve(share, revenue), solver.process
             revenue = max(revenue, earned.revenue)
+            # Columns 0 and 1 are the lengths of both branches.
             may_go_on = process.is_cut & (process.states[:, :2].max(axis=1) < DEPTHS[-1])
-            often = solver.approaches(share, earned.frequencies) * may_go_on
-            chosen = np.flatnonzero(often > max(often.max() / 100, _RARE)).tolist()
+            frequencies = solver.approaches(share, earned.frequencies) * may_go_on
+            chosen = np.flatnonzero(frequencies > max(frequencies.max() / 100, _RARE)).tolist()
             if not chosen or len(states) >= most:
                 break
-            states.lengthen(sorted(chosen, key=lambda state: -often[state]), most)
+            states.lengthen(sorted(chosen, key=lambda state: -frequencies[state]), most)
             solver = Solver(states.process(), solver)
         return solver
 
-    def _enumerate(self, depth: int, most: int) -> Enumeration:
+    def _enumerate(self, depth: int, states_max: int) -> Enumeration:
         return Enumeration(
             self._races,
             depth,
-            most,
-            lambda count: self._progress(f"depth {depth}: {count:,} states of at most {most:,}"),
+            states_max,
+            lambda count: self._progress(f"depth {depth}: {count:,} states of at most {states_max:,}"),
         )
 
     def _retrying(self, work: Callable[[], T]) -> T:
@@ -247,20 +258,22 @@ class Search:
                 self._solvers.clear()
 
     def _check_keys(self) -> None:
+        """Record more blocks below the fork until races with equal keys have equal futures. Raises RuleError."""
         self._progress("testing short races")
-        while found := counterexample(self._races):
+        while example := counterexample(self._races):
             races, name = self._races, type(self._races.rule).__name__
             start = races.start()
             if decisions.summary(races.rule, Race(start.base, start.ours, start.theirs)) is not None:
-                raise RuleError(f"{name}.summary is equal for two races with different futures: {found}")
+                raise RuleError(f"{name}.summary is equal for two races with different futures: {example}")
             if races.detail.history == _HISTORY_MAX:
                 raise RuleError(
                     f"{name} depends on more than a race and the {_HISTORY_MAX} blocks below it; expected a `summary` "
-                    f"that includes the rest. Two races with different futures: {found}"
+                    f"that includes the rest. Two races with different futures: {example}"
                 )
             races.detail = replace(races.detail, history=races.detail.history + 1)
 
     def _notes(self, depth: int = 0, is_partial: bool = False) -> tuple[str, ...]:
+        """Return the caveats of the model that apply to this rule."""
         races = self._races
         tested = _HISTORY_MAX + (races.rule.reference_depth if races.rule.references_max else 0)
         notes = {
@@ -312,13 +325,14 @@ def _predict(done: list[Process], depth: int) -> float:
 def _states(solver: Solver, policy: Array, earned: Earnings) -> tuple[State, ...]:
     """Return the states that the policy reaches, in the order in which races reach them."""
     process, reached = solver.process, solver.reached(policy)
-    place = {state: number for number, state in enumerate(reached)}
+    index_of = {state: number for number, state in enumerate(reached)}
     states = []
     for state in reached:
         ours, theirs, is_fresh, is_split, _ = process.states[state].tolist()
         _, show, adopt, stand = process.moves[policy[state]].tolist()
+        # A stand is the position after the move. `weights[2]` is the share of honest miners on the attacker's branch.
         weights, following = process.weights[:, stand].tolist(), process.following[:, stand].tolist()
-        has_won = process.move_paid[policy[state], 2] > 0
+        has_won = process.move_paid[policy[state], 2] > 0  # the move adds blocks to the common chain
         action = "adopt" if adopt else "override" if has_won else "match" if weights[2] else "publish"
         states.append(
             State(
@@ -328,7 +342,7 @@ def _states(solver: Solver, policy: Array, earned: Earnings) -> tuple[State, ...
                 split=bool(is_split),
                 action=action if show or adopt else "wait",  # type: ignore[arg-type]
                 publish=show,
-                next=tuple(place[other] for other, weight in zip(following, weights, strict=True) if weight),
+                next=tuple(index_of[other] for other, weight in zip(following, weights, strict=True) if weight),
                 frequency=round(float(earned.frequencies[state]), 12),
                 luck=process.luck[state],
             )

@@ -3,6 +3,13 @@
 For a revenue rho, a move earns the attacker's rewards less rho times all rewards; the best average of that is zero at
 the best revenue (Sapirshtein, Sompolinsky and Zohar 2016, section 4). Relative value iteration finds the best policy
 for rho, and its revenue becomes the next rho (Dinkelbach's method). Sums run in a fixed order and use no BLAS.
+
+The process (`process.py`) models forks (*races*) between honest miners and an attacker with the fraction `share` of the
+hash power. A move leads from a state to a *stand*, and the next block from there to a state. The *gain* is the average
+that moves earn for each block found.
+
+Columns: `states` begins with (attacker's blocks, honest blocks); `moves` is (state, blocks published, gives up, stand);
+payments begin with (attacker's rewards, all rewards).
 """
 
 from collections.abc import Callable
@@ -16,12 +23,13 @@ from raclette.lab.attack.model_blocks import Paid
 from raclette.lab.attack.process import Array, Process
 from raclette.primitives.errors import ConfigError
 
-# Precision of the gain (block rewards for each block found) at the end and on the way, and of the distribution
-# of states.
+# Precisions: of the final gain, of the gain in `improve`, and of the stationary distribution of states.
 _GAIN, _ROUGH, _WEIGHT = 1e-8, 1e-4, 1e-11
 # The part of each update that is applied; less than all, so that a periodic process converges too.
 _STEP = 0.95
+# The most values of rho that are tried, and the most passes over all states in one iteration.
 _ROUNDS_MAX, _SWEEPS_MAX = 30, 50_000
+# The further blocks for which `approaches` lets the attacker wait.
 _LOOKAHEAD = 4
 # A gain counts as profit from here on, and the search for a threshold ends at this width.
 MARGIN, WIDTH = 1e-7, 2**-15
@@ -62,7 +70,7 @@ class Solver:
         raise ConfigError(f"the search does not converge in {_ROUNDS_MAX} rounds; try a smaller --depth")
 
     def improve(self, share: float, revenue: float) -> Earnings:
-        """Return the earnings of a policy that is nearly the best if `revenue` is."""
+        """Return the earnings after one rough step from rho = `revenue`; the better that guess, the better they are."""
         return self.earnings(share, self._iterate(share, revenue, self.process.move_paid, precision=_ROUGH)[0])
 
     def approaches(self, share: float, frequencies: Array) -> Array:
@@ -84,6 +92,7 @@ class Solver:
         """
         process = self.process
         paid, stands = process.move_paid.copy(), self._stands
+        # Let each move at the depth limit pay the upper bound `_overpaid`.
         cut = process.is_cut[process.moves[:, 0]]
         paid[cut, :2] = [_overpaid(share, a, h) for a, h in process.states[process.moves[cut, 0], :2].tolist()]
         self._stands = np.where(cut, stands[0], stands)  # the first move adopts: a new race
@@ -103,6 +112,11 @@ class Solver:
         return self._iterate(share, share, self.process.move_paid, decide=True)[1] > MARGIN
 
     def _chances(self, share: float) -> Array:
+        """Return the probabilities of the next block, by outcome (row) and stand (column).
+
+        Rows come in threes: the attacker's block, an honest one on the honest branch, and an honest one on the
+        attacker's. Only the third settles blocks, and pays `stand_paid`.
+        """
         weights = self.process.weights
         chances: Array = weights * np.array([[share], [1 - share], [1 - share]] * (len(weights) // 3))
         return chances
@@ -115,40 +129,42 @@ class Solver:
         They differ by `precision` or 1 %; with `decide` it suffices that both are on one side of `MARGIN`.
         """
         process, chances, values = self.process, self._chances(share), self._values
-        of_stand = chances[2] * (process.stand_paid[:, 0] - rho * process.stand_paid[:, 1])
-        of_move = paid[:, 0] - rho * paid[:, 1] + of_stand[self._stands]
+        stand_rewards = chances[2] * (process.stand_paid[:, 0] - rho * process.stand_paid[:, 1])
+        move_rewards = paid[:, 0] - rho * paid[:, 1] + stand_rewards[self._stands]
         for _ in range(_SWEEPS_MAX):
             parts = chances * values.take(process.following)
-            worth = of_move + reduce(np.add, parts).take(self._stands)
-            best = np.maximum.reduceat(worth, process.first_move)
+            move_values = move_rewards + reduce(np.add, parts).take(self._stands)
+            best = np.maximum.reduceat(move_values, process.first_move)  # the maximum over each state's moves
             change = best - values
             low, high = float(change.min()), float(change.max())
             values += _STEP * (change - change[0])
             if high - low <= max(precision, low / 100) or (decide and not low <= MARGIN < high):
-                # Of equally good moves the first: it ends the race.
-                good = np.flatnonzero(worth >= best[process.moves[:, 0]] - _GAIN / 10)
+                # Take the first of equally good moves, since moves that end the race are listed first.
+                good = np.flatnonzero(move_values >= best[process.moves[:, 0]] - _GAIN / 10)
                 return good[np.searchsorted(good, process.first_move)], low, high
         raise ConfigError(f"the search does not converge in {_SWEEPS_MAX:,} sweeps; try a smaller --depth")
 
     def earnings(self, share: float, policy: Array, paid: Array | None = None) -> Earnings:
         """Return the long-run payments under `policy`, from the distribution of the states that it reaches."""
         process, reached = self.process, self.reached(policy)
-        place = np.zeros(len(policy), np.int64)
-        place[reached] = np.arange(len(reached))
+        index_of = np.zeros(len(policy), np.int64)
+        index_of[reached] = np.arange(len(reached))
         moves = policy[reached]
         stands = self._stands[moves]
-        chances, targets = self._chances(share)[:, stands], place[process.following[:, stands]].ravel()
+        chances, targets = self._chances(share)[:, stands], index_of[process.following[:, stands]].ravel()
         weight = np.zeros(len(reached))
         weight[0] = 1.0
-        for _ in range(_SWEEPS_MAX):
+        for _ in range(_SWEEPS_MAX):  # power iteration towards the stationary distribution
             change = np.bincount(targets, (chances * weight).ravel(), len(reached)) - weight
             weight += _STEP * change
             if np.abs(change).max() < _WEIGHT:
                 break
-        each = (process.move_paid if paid is None else paid)[moves] + chances[2][:, None] * process.stand_paid[stands]
+        paid_by_state = (process.move_paid if paid is None else paid)[moves] + chances[2][:, None] * process.stand_paid[
+            stands
+        ]
         frequencies = np.zeros(len(policy))
         frequencies[reached] = weight
-        return Earnings(Paid._make(fsum(weight * column) for column in each.T), frequencies)
+        return Earnings(Paid._make(fsum(weight * column) for column in paid_by_state.T), frequencies)
 
     def reached(self, policy: Array) -> list[int]:
         """Return the states that occur under `policy`, state 0 first."""

@@ -1,4 +1,9 @@
-"""The test of a claim that races with equal keys have the same future: on short races, then on random longer ones."""
+"""The test of a claim that races with equal keys have the same future: on short races, then on random longer ones.
+
+A *race* is a fork between a mining attacker and honest miners. The search for the best attack merges races with equal
+`Races.key` into one state. That is sound only if they have the same *future*: the same moves and next blocks, with the
+same probabilities, rewards and next keys.
+"""
 
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple, TypeAlias
@@ -9,7 +14,9 @@ from raclette.primitives.randomness import Random
 
 # Races that are taken in order of length, steps of the random walks, and the longest branch in either.
 SHORTEST, STEPS, DEPTH = 400, 600, 8
+# Steps after which a random walk starts again.
 _WALK = 24
+# The names of the three results of `Races.outcomes`.
 _FINDS = ("attacker mines", "honest mine", "honest mine on the attacker's branch")
 # The events that led to a position.
 Story: TypeAlias = tuple[str, ...]
@@ -28,37 +35,41 @@ class Counterexample(NamedTuple):
 
 def counterexample(races: Races) -> Counterexample | None:
     """Return two races that `Races.key` confuses, or None. This is a test, not a proof. Raises Needs."""
+    # By key: the story and the future of the first race that had it.
     seen: dict[Hashable, tuple[Story, dict[Story, tuple[Hashable, ...]]]] = {}
 
     def visit(position: Position, story: Story) -> tuple[Counterexample | None, list[tuple[Position, Story]]]:
+        """Compare a race with the first of its key; return any mismatch, and the races that can follow."""
         steps = list(_steps(races, position))
         future = {events: (weight, paid, races.key(after)) for events, weight, paid, after in steps}
         other, known = seen.setdefault(races.key(position), (story, dict(future)))
-        found = None if known == future else Counterexample(other, story, _difference(known, dict(future)))
-        return found, [(after, (*story, *events)) for events, _, _, after in steps]
+        mismatch = None if known == future else Counterexample(other, story, _difference(known, dict(future)))
+        return mismatch, [(after, (*story, *events)) for events, _, _, after in steps]
 
     start: tuple[Position, Story] = races.start(), (_FINDS[1],)
     queue, queued = [start], set[Hashable]()
     for done, race in enumerate(queue):
-        found, following = visit(*race)
-        if found or done == SHORTEST:
+        mismatch, following = visit(*race)
+        if mismatch or done == SHORTEST:
             break
         for position, story in following:
+            # Use a finer key than the one under test, so that races which that one merges are still visited.
             key = races.key(position, summarise=False), position.base.finder, position.shown
             if key not in queued:
                 queued.add(key)
                 queue.append((position, story))
     random, race = Random(1), start
     for step in range(STEPS):
-        if found:
+        if mismatch:
             break
-        found, following = visit(*(race if step % _WALK else start))
+        mismatch, following = visit(*(race if step % _WALK else start))
         # Moves that continue a race come last; prefer them, or few races grow long.
         race = following[max(random.below(len(following)) for _ in range(3))]
-    return found
+    return mismatch
 
 
 def _steps(races: Races, position: Position) -> Iterator[tuple[Story, float, tuple[float, float], Position]]:
+    """Yield (events, probability, (attacker's rewards, all rewards), next position) for each move and next block."""
     for option in races.options(position, is_cut=max(len(position.ours), len(position.theirs)) >= DEPTH):
         for find, outcome in zip(_FINDS, races.outcomes(option.after), strict=True):
             if outcome is not None:
@@ -70,6 +81,7 @@ def _sum(first: Paid, second: Paid) -> tuple[float, float]:
 
 
 def _told(option: Option) -> Story:
+    """Describe the attacker's move: publishing, adopting the honest branch, both, or nothing if it waits."""
     return (f"attacker publishes {option.show}",) * bool(option.show) + ("attacker adopts",) * option.adopt
 
 
