@@ -16,12 +16,13 @@ from raclette.primitives.units import SECOND
 
 POISSON = Paper("Nakamoto 2008", "section 11 (block generation as a Poisson process)")
 ROSENFELD = Paper("Rosenfeld 2014, Analysis of hashrate-based double-spending", "section 3")
+# The lowest p-value that passes the Kolmogorov-Smirnov test.
 _P_LEAST = 0.01
 _MEAN_NS = 600 * SECOND
-# The interval is large against the wires of the engines' world (half a millisecond), so that forks do not blur it.
+# The interval is large against the simulated network's delay (half a millisecond), so that forks do not blur it.
 _INTERVAL_S = 600
-_STREAM = 1_100
-# Fewer intervals than this are no sample.
+_STREAM = 1_100  # selects this experiment's random numbers
+# The engines run only for more blocks than this; fewer give no useful sample.
 _SAMPLE_MIN = 10
 
 
@@ -45,7 +46,7 @@ def mined(seed: int, nodes: int, blocks: int) -> list[float]:
         parameters={"difficulty_rule": "fixed", "block_interval_s": _INTERVAL_S, "time_refresh_ms": 3_600_000},
         deadline=20 * blocks * _INTERVAL_S * SECOND,
     )
-    times = [decision.made for decision in report.decisions]
+    times = [decision.made for decision in report.decisions]  # when each block was built, in ns
     return [(later - earlier) / (_INTERVAL_S * SECOND) for earlier, later in itertools.pairwise(times)]
 
 
@@ -66,19 +67,20 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
     count = len(sample)
     ordered = sorted(sample)
     mean, error = mean_and_error(sample)
-    figures = (
+    # Rows of (quantity, measured value, value in theory, standard error times the square root of the sample size).
+    statistics = (
         ("mean", mean, 1.0, 1.0),
         ("deviation over mean", error * sqrt(count) / mean, 1.0, 1.0),
         ("median", ordered[count // 2], log(2), 1.0),
         ("90th percentile", ordered[count * 9 // 10], log(10), 3.0),
     )
     rows = []
-    for quantity, value, theory, spread in figures:
+    for quantity, value, theory, spread in statistics:
         sigma = spread / sqrt(count)
         rows.append(
             compare(
                 f"{quantity}, {name}",
-                {},
+                {},  # the row has no grid parameters
                 value,
                 around(value, sigma),
                 published=theory,
@@ -90,13 +92,13 @@ def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
                 source=str(POISSON),
             )
         )
-    _, chance = kolmogorov_smirnov(sample, lambda x: 1 - exp(-x))
+    _, p_value = kolmogorov_smirnov(sample, lambda x: 1 - exp(-x))
     rows.append(
         bound(
             f"Kolmogorov-Smirnov p, {name}",
             {},
-            chance,
-            (chance, chance),
+            p_value,
+            (p_value, p_value),
             at_least=_P_LEAST,
             tolerance=0.0,
             grounds="a sample of the distribution is below it once in a hundred",

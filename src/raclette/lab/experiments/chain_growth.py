@@ -14,8 +14,8 @@ from raclette.lab.figures import Axis, Figure, Line
 
 GROWTH = Paper("Sompolinsky and Zohar 2015, Secure high-rate transaction processing in Bitcoin", "section 4")
 FORKS = Paper("Decker and Wattenhofer 2013, Information propagation in the Bitcoin network", "section V")
-_STREAM = 900
-# Blocks by which the two ends of a run may differ from its middle.
+_STREAM = 900  # selects this experiment's random numbers
+# Extra tolerance, in blocks, since a run's start and end are not in the steady state.
 _END_BLOCKS = 2
 
 
@@ -40,17 +40,18 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _point(settings: Settings, load: float) -> list[Row]:
-    blocks, seed, at = settings.whole("blocks"), settings.seed, {"load": load}
+    """Mine at one load, and compare growth, stale rate and fork rate with their formulas."""
+    blocks, seed, point = settings.whole("blocks"), settings.seed, {"load": load}
     grown = grow(point_seed(seed, load), _STREAM, load, blocks, ghost=False)
     share, theory, error = grown.height / blocks, growth(load), growth_error(load, blocks)
-    shared = 1 - exp(-load)
+    fork_rate = 1 - exp(-load)
     rows = []
     for quantity, value, reference in (("growth", share, theory), ("stale", 1 - share, 1 - theory)):
         low, high = around(value, error)
         rows.append(
             compare(
                 quantity,
-                at,
+                point,
                 value,
                 (max(0.0, low), min(1.0, high)),
                 published=reference,
@@ -65,12 +66,12 @@ def _point(settings: Settings, load: float) -> list[Row]:
     rows.append(
         compare(
             "next block within D",
-            at,
-            grown.soon / (blocks - 1),
+            point,
+            grown.soon / (blocks - 1),  # `soon` counts the blocks found within D of the previous one
             wilson(grown.soon, blocks - 1),
-            published=shared,
-            closed_form=shared,
-            tolerance=binomial_tolerance(shared, blocks - 1),
+            published=fork_rate,
+            closed_form=fork_rate,
+            tolerance=binomial_tolerance(fork_rate, blocks - 1),
             grounds="4 sigma of the blocks",
             trials=blocks - 1,
             seed=seed,

@@ -4,6 +4,9 @@ Garay, Kiayias and Leonardos 2015: at least 1 - alpha / (1 - alpha) of a long st
 attacker that hears every honest block at once, keeps its own until one appears, and has its block heard first
 everywhere: each of its blocks then costs one honest block. The attack is run on compiled draws, and block by block on
 an honest miner's block tree with the engine's fork choice; SM1 with gamma = 1 does it less harm.
+
+Alpha is the attacker's share of the hash power. SM1 is Eyal and Sirer's selfish mining, and gamma = 1 means that it
+wins every tie. A *find* is a mined block, whether or not it ends up in the chain.
 """
 
 from collections.abc import Mapping
@@ -27,6 +30,7 @@ from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.randomness import Random
 
 BACKBONE = Paper("Garay, Kiayias and Leonardos 2015, The Bitcoin backbone protocol", "theorem 3 (chain quality)")
+# The first random stream of each simulation; each batch of a run takes the next one.
 _STREAM_WORST, _STREAM_TREE, _STREAM_SELFISH = 600, 700, 800
 
 
@@ -46,22 +50,22 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _point(settings: Settings, alpha: float) -> list[Row]:
-    blocks, real, seed = settings.whole("blocks"), settings.whole("engine_blocks"), settings.seed
-    at = {"alpha": alpha}
-    part, error = worst_attack(seed, alpha, blocks)
-    rows = [_row("worst attack", at, part, error, blocks, seed)]
-    if real:
-        part, error = attack_on_trees(seed, alpha, real)
-        rows.append(_row("worst attack on the engine's tree", at, part, error, real, seed))
+    blocks, tree_blocks, seed = settings.whole("blocks"), settings.whole("engine_blocks"), settings.seed
+    point = {"alpha": alpha}
+    honest_share, error = worst_attack(seed, alpha, blocks)
+    rows = [_row("worst attack", point, honest_share, error, blocks, seed)]
+    if tree_blocks:
+        honest_share, error = attack_on_trees(seed, alpha, tree_blocks)
+        rows.append(_row("worst attack on the engine's tree", point, honest_share, error, tree_blocks, seed))
     share, error, _, _ = selfish_mining(seed, _STREAM_SELFISH, alpha, 1.0, blocks)
     rows.append(
         bound(
             "SM1, gamma = 1",
-            at,
+            point,
             1 - share,
             around_share(1 - share, error, blocks),
             at_least=worst(alpha),
-            tolerance=allowed(error),
+            tolerance=allowed(error),  # the deviation that chance can explain
             grounds=why_allowed(error, f"{BATCHES} batches"),
             trials=blocks,
             seed=seed,
@@ -76,9 +80,11 @@ def worst_attack(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.races import displaced
 
-    seed, each = point_seed(seed, alpha), blocks // BATCHES
-    runs = [displaced(stream_key(seed, _STREAM_WORST + i), threshold(alpha), each) for i in range(BATCHES)]
-    return ratio_and_error([length - taken for length, taken in runs], [length for length, _ in runs])
+    seed, batch_size = point_seed(seed, alpha), blocks // BATCHES
+    runs = [displaced(stream_key(seed, _STREAM_WORST + i), threshold(alpha), batch_size) for i in range(BATCHES)]
+    return ratio_and_error(
+        [length - attacker_blocks for length, attacker_blocks in runs], [length for length, _ in runs]
+    )
 
 
 def attack_on_trees(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
@@ -92,36 +98,36 @@ def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]
     """Return the chain's honest and total blocks after `finds`, once all withheld blocks are published."""
     blocks = Blocks()
     tree = blocks.tree()
-    power = int(alpha * 2**53) << 11
-    kept, mine = 0, set()
-    found = 0
-    while found < finds or kept:
-        found += 1
+    power = int(alpha * 2**53) << 11  # alpha as a fraction of 2**64
+    withheld, attacker_hashes = 0, set()
+    mined = 0
+    while mined < finds or withheld:
+        mined += 1
         if random.next64() < power:
-            kept += 1
+            withheld += 1
             continue
         honest = blocks.on(tree.head)
-        if kept:
-            kept -= 1
+        if withheld:
+            withheld -= 1
             rival = blocks.on(tree.head)
-            mine.add(rival.hash)
-            tree.add(rival)
+            attacker_hashes.add(rival.hash)
+            tree.add(rival)  # first, since the tree keeps the first of two equal branches
         tree.add(honest)
     length = blocks.known[tree.head].number
-    cursor, taken = blocks.known[tree.head], 0
+    cursor, attacker_blocks = blocks.known[tree.head], 0
     while cursor.number:
-        taken += cursor.hash in mine
+        attacker_blocks += cursor.hash in attacker_hashes
         cursor = blocks.known[cursor.parent_hash]
-    return length - taken, length
+    return length - attacker_blocks, length
 
 
-def _row(quantity: str, at: Mapping[str, Number], part: float, error: float, blocks: int, seed: int) -> Row:
+def _row(quantity: str, at: Mapping[str, Number], honest_share: float, error: float, blocks: int, seed: int) -> Row:
     theory = worst(at["alpha"])
     return compare(
         quantity,
         at,
-        part,
-        around_share(part, error, blocks),
+        honest_share,
+        around_share(honest_share, error, blocks),
         published=theory,
         closed_form=theory,
         tolerance=max(allowed(error), binomial_tolerance(theory, blocks)),

@@ -2,6 +2,8 @@
 
 The number of bad members is binomial, or hypergeometric in a finite population. Exact rational sums are compared with
 sampled committees; events too rare to sample are recounted seat by seat.
+
+`p` is the adversary's share of the population and `n` the committee's size. A `population` of 0 is infinite.
 """
 
 from fractions import Fraction
@@ -18,8 +20,9 @@ RAPIDCHAIN = Paper(
     "Zamani, Movahedi and Raykova 2018, RapidChain", "section 5 (cumulative hypergeometric distribution)"
 )
 OMNILEDGER = Paper("Kokoris-Kogias et al. 2018, OmniLedger", "section 6 (binomial distribution of shard failure)")
-_STREAM = 400
-# Events with fewer expected hits than this are counted, not drawn; in larger committees than this that takes too long.
+_STREAM = 400  # selects this experiment's random numbers
+# An event with fewer expected hits than `_HITS_MIN` is computed by `counted` instead of being sampled, unless the
+# committee has more than `_COUNTED_MAX` members, for which that takes too long.
 _HITS_MIN, _COUNTED_MAX = 10, 300
 SHARES = {"P(at least 1/3)": Fraction(1, 3), "P(at least 2/3)": Fraction(2, 3)}
 
@@ -54,15 +57,16 @@ def counted(p: float, members: int, bad: int, population: int = 0) -> Fraction:
     """Compute `at_least` independently, by dynamic programming over the seats."""
     share = Fraction(p)
     adversaries = bad_of(p, population)
+    # `ways[k]` counts the ways to fill the seats so far with k bad members, out of `total` ways.
     ways, total = [1], 1
     for seat in range(members):
-        fresh = [0] * (len(ways) + 1)
-        for have, count in enumerate(ways):
-            evil = max(adversaries - have, 0) if population else share.numerator
+        next_ways = [0] * (len(ways) + 1)
+        for bad_so_far, count in enumerate(ways):
+            bad_choices = max(adversaries - bad_so_far, 0) if population else share.numerator
             pool = population - seat if population else share.denominator
-            fresh[have + 1] += count * evil
-            fresh[have] += count * max(pool - evil, 0)
-        ways = fresh
+            next_ways[bad_so_far + 1] += count * bad_choices
+            next_ways[bad_so_far] += count * max(pool - bad_choices, 0)
+        ways = next_ways
         total *= population - seat if population else share.denominator
     return Fraction(sum(ways[bad:]), total)
 
@@ -89,6 +93,7 @@ def _point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
     trials = settings.whole("trials")
     needed = np.array([seats(share, n) for share in SHARES.values()], dtype=np.int64)
     key, adversaries = stream_key(point_seed(settings.seed, p, n), _STREAM), bad_of(p, population)
+    # `threshold` scales a probability to 64 bits. `hits` counts the committees that reach each of `needed`.
     hits = committees(key, threshold(p), adversaries, population, n, needed, trials)
     at = {"p": p, "n": n} | ({"population": population} if population else {})
     return [
@@ -100,6 +105,7 @@ def _point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
 def _row(
     settings: Settings, quantity: str, at: dict[str, float], hits: int, exact: Fraction, bad: int, population: int
 ) -> Row:
+    """Compare the sampled or recounted probability of `bad` or more bad members with `exact`, at the point `at`."""
     trials, theory = settings.whole("trials"), float(exact)
     drawn = theory * trials >= _HITS_MIN or at["n"] > _COUNTED_MAX
     value = hits / trials if drawn else float(counted(at["p"], int(at["n"]), bad, population))
@@ -126,6 +132,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         for dashed, (quantity, share) in enumerate(SHARES.items()):
             exact = [float(at_least(p, n, seats(share, n), population)) for n in sizes]
             layers.append(Line(f"{quantity}, p = {p:g}", sizes, exact, dashed=bool(dashed), series=series))
+        # A log axis cannot show 0.
         drawn = [row for row in rows if row.parameters["p"] == p and row.trials and row.low > 0]
         layers.append(points(f"drawn, p = {p:g}", drawn, "n", series=series))
     return Figure(

@@ -19,7 +19,7 @@ Value: TypeAlias = Number | tuple[Number, ...]
 Progress: TypeAlias = Callable[[float, str], None]
 
 PASS, FAIL, UNJUDGED = "pass", "fail", "unjudged"
-# Values that one `--set` may list; larger grids need a sweep.
+# The most values that one `--set` option may list; larger grids need `raclette lab sweep`.
 LIST_MAX = 200
 
 
@@ -40,7 +40,7 @@ class Paper:
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """A number, or a list of numbers, that a person may set. `low` and `high` are accepted too.
+    """A number, or a list of numbers, that the user may set, from `low` to `high` inclusive.
 
     `quick` replaces the default in quick runs. A list is a grid: there is a row for each of its points.
     """
@@ -51,7 +51,7 @@ class Parameter:
     low: Number
     high: Number
     quick: Value | None = None
-    whole: bool = False
+    whole: bool = False  # only integers are accepted
 
     @property
     def many(self) -> bool:
@@ -124,12 +124,12 @@ Origin: TypeAlias = Literal["", "formula", "printed", "measured", "bound", "own"
 class Row:
     """One comparison.
 
-    `quantity` says what; `simulated` with its interval `low` to `high` is ours, `published` is the source's, and
+    `quantity` names the value; `simulated` with its interval `low` to `high` is ours, `published` is the source's, and
     `origin` tells how the source gives it: by a formula, printed in a table or text, measured, or as a bound;
     "own" marks a reference that we computed with another program or search, and "unchecked" one whose source we
     could not open.
     `closed_form` is our own evaluation of theory where there is one. `tolerance` is the largest accepted distance
-    between `simulated` and `reference`, and `grounds` why. `trials` counts what was drawn (blocks, races, runs).
+    between `simulated` and each of those two, and `grounds` is its reason. `trials` counts the blocks, races or runs.
     `relation` is "at least" or "at most" if `published` bounds the value from one side.
     """
 
@@ -143,7 +143,7 @@ class Row:
     closed_form: float | None
     tolerance: float
     grounds: str
-    verdict: str
+    verdict: str  # PASS, FAIL, or UNJUDGED if there is no reference
     trials: int
     seed: int
     source: str = ""
@@ -190,7 +190,7 @@ class Experiment:
     """A claim that can be run. `run` gets checked settings and may call `progress` as often as it likes.
 
     An experiment in a protocol's folder is listed after the one with the id `follows`, or else last. `departures`
-    names the parameters in which its runs of a protocol differ from a new network's.
+    names the parameters in which its runs of a protocol differ from the defaults of a new network.
     """
 
     id: str
@@ -204,12 +204,12 @@ class Experiment:
 
     def result(self, settings: Settings, progress: Progress) -> Result:
         """Do `run`, and name the departures in the notes and under each figure."""
-        found = self.run(settings, progress)
+        result = self.run(settings, progress)
         if not self.departures:
-            return found
+            return result
         note = f"Unlike a new network, these runs have {self.departures}."
-        figures = tuple(replace(figure, footnotes=(*figure.footnotes, note)) for figure in found.figures)
-        return Result(found.rows, figures, (*found.notes, note))
+        figures = tuple(replace(figure, footnotes=(*figure.footnotes, note)) for figure in result.figures)
+        return Result(result.rows, figures, (*result.notes, note))
 
     def settings(self, chosen: Mapping[str, str | Value], *, seed: int = 1, quick: bool = False) -> Settings:
         """Return the defaults overridden by `chosen`. Raises ConfigError."""

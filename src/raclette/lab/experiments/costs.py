@@ -1,6 +1,8 @@
 """The published costs of a decision, which a protocol states as `COSTS` in its module `lab.costs`.
 
 The experiment `uplinks` measures every protocol that has such a module, `hops` those that also state `Hops`.
+
+A *decision* is the agreement on one block. `Values` maps a protocol's parameter names to their values.
 """
 
 from collections.abc import Callable

@@ -4,6 +4,9 @@ The attacker starts one block ahead and publishes its private branch when that i
 blocks during the wait as Poisson; Rosenfeld's negative binomial is exact. The race runs on compiled draws, on the
 engine's fork choice and among whole engines; Nakamoto's approximation is simulated too.
 Deviation: the attacker gives up when its chance falls below 1e-9, which is added to the tolerance.
+
+*Compiled draws* is a bare loop over random numbers, and *whole engines* are the real consensus state machines in a
+simulated network. A *threshold* is a probability times 2**64, for comparison with 64-bit random numbers.
 """
 
 from collections.abc import Mapping
@@ -20,11 +23,12 @@ from raclette.lab.figures import Axis, Figure, Layer, Line
 
 _GIVE_UP_CHANCE = 1e-9
 _POISSON_TERMS = 2_000
-# Whole engines make two or three thousand blocks a second, and races against a larger attacker take hundreds each.
+# The largest q that runs among whole engines. They make only two or three thousand blocks a second, and a race against
+# a larger attacker takes hundreds of blocks.
 _WORLD_SHARE_MAX = 0.35
-# Blocks that the engine's trees are given for a point (20 us each): long races are run less often.
+# The budget of blocks (20 us each) for races on the engine's fork choice, per (q, z). Long races get fewer trials.
 _TREE_BLOCKS_MAX = 200_000
-# With fewer races than this nothing can be told.
+# The fewest finished races among whole engines that give a row.
 _ATTEMPTS_MIN = 50
 _STREAM_RACE, _STREAM_ESTIMATE, _STREAM_ENGINE = 0, 1, 2
 NAKAMOTO = Paper("Nakamoto 2008", "section 11")
@@ -97,25 +101,26 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _point(settings: Settings, q: float, z: int) -> list[Row]:
+    """Return the rows of all simulations for one q and z."""
     import numpy as np
 
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.races import catch_ups, double_spends
     from raclette.lab.experiments.tree_race import overtakes
 
-    trials, real, seed = settings.whole("trials"), settings.whole("engine_trials"), settings.seed
+    trials, tree_trials, seed = settings.whole("trials"), settings.whole("engine_trials"), settings.seed
     give_up, share, at = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
-    own = point_seed(seed, q, z)
+    seed_of_point = point_seed(seed, q, z)
     exact, estimate = rosenfeld(q, z), nakamoto(q, z)
-    won = int(double_spends(stream_key(own, _STREAM_RACE), share, z, give_up, trials))
+    won = int(double_spends(stream_key(seed_of_point, _STREAM_RACE), share, z, give_up, trials))
     rows = [_row("race", at, won, trials, exact, seed, str(ROSENFELD))]
-    real = min(real, _TREE_BLOCKS_MAX // race_length(q, z))
-    if real:
-        won = overtakes(own, _STREAM_ENGINE, q, z, give_up, real)
-        rows.append(_row("race in the engine's tree", at, won, real, exact, seed, str(ROSENFELD)))
+    tree_trials = min(tree_trials, _TREE_BLOCKS_MAX // race_length(q, z))
+    if tree_trials:
+        won = overtakes(seed_of_point, _STREAM_ENGINE, q, z, give_up, tree_trials)
+        rows.append(_row("race in the engine's tree", at, won, tree_trials, exact, seed, str(ROSENFELD)))
     rows += _whole_engines(settings, q, z, exact)
     table = np.array(poisson_thresholds(q, z), dtype=np.uint64)
-    won = int(catch_ups(stream_key(own, _STREAM_ESTIMATE), share, table, z, give_up, trials))
+    won = int(catch_ups(stream_key(seed_of_point, _STREAM_ESTIMATE), share, table, z, give_up, trials))
     rows.append(_row("Nakamoto's estimate", at, won, trials, estimate, seed, str(NAKAMOTO), printed=True))
     return rows
 
@@ -127,8 +132,9 @@ def _whole_engines(settings: Settings, q: float, z: int, exact: float) -> list[R
     blocks = settings.whole("world_blocks")
     if not blocks or q > _WORLD_SHARE_MAX or z != min((wait for wait in settings.wholes("z") if wait), default=0):
         return []
-    game = PrivateChain(z, deficit_to_give_up(q), premined=True)
-    report = run_attack(game, q, 0.5, blocks, point_seed(settings.seed, q, z), kernel="reference")
+    strategy = PrivateChain(z, deficit_to_give_up(q), premined=True)
+    # Gamma is 0.5. The kernel "reference" runs the engines instead of a compiled model.
+    report = run_attack(strategy, q, 0.5, blocks, point_seed(settings.seed, q, z), kernel="reference")
     ended = report.successes + report.failures
     if ended < _ATTEMPTS_MIN:
         return []
@@ -147,6 +153,7 @@ def _row(
     *,
     printed: bool = False,
 ) -> Row:
+    """Compare the rate of won races with `theory`; with `printed`, also with the white paper's table."""
     return compare(
         quantity,
         at,
@@ -169,7 +176,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         layers.append(Line(f"Rosenfeld, q = {q:g}", steps, [rosenfeld(q, z) for z in steps], series=series))
         estimates = [nakamoto(q, z) for z in steps]
         layers.append(Line(f"Nakamoto, q = {q:g}", steps, estimates, dashed=True, series=series))
-        seen = [row for row in having(rows, "race", q=q) if row.low > 0]
+        seen = [row for row in having(rows, "race", q=q) if row.low > 0]  # a log axis cannot show 0
         layers.append(points(f"simulated, q = {q:g}", seen, "z", series=series))
     return Figure(
         "double-spend",

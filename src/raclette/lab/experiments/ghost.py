@@ -10,6 +10,9 @@ the first blocks, among which the honest were not yet settled, count for neither
 With one delay for all, honest miners share one view and both rules give the same chain; so growth is also measured
 among whole engines in a network of several hops, where views differ. There D is the longest delay of any block to any
 node, and the formulas are lower bounds.
+
+Lambda is the block rate (lambda_h that of the honest miners), D the network's delay, and the *load* their product. An
+*engine* is a node's real consensus state machine.
 """
 
 from dataclasses import replace
@@ -43,11 +46,12 @@ from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.units import MILLISECOND
 
 SECURITY = Paper("Sompolinsky and Zohar 2015, Secure high-rate transaction processing in Bitcoin", "sections 4 and 5")
-_STREAM = 1_000
-# Nothing may be forgotten during a race that starts at genesis.
+_STREAM = 1_000  # the first run's random stream
+# The depth of the block tree that stays in memory: unlimited in effect, since the private branch starts at genesis.
 _WINDOW = 1 << 30
-# One way between neighbours in the network of engines, and an interval (in hops) at which blocks do not meet.
+# The one-way delay between neighbours in the network of engines.
 _HOP_MS = 1_000
+# A block interval, in hops, so long that blocks propagate one at a time.
 _ALONE = 10_000
 
 
@@ -76,25 +80,27 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> tuple[list[float], list[float]]:
     """Return each run's main chain growth, and the hash power that a private branch needs."""
-    heights, shares = [], []
+    growths, shares = [], []
     seed = point_seed(seed, load, ghost)
     for run_number in range(runs):
+        # Both trees use the same draws, so `short` is the first half of `long`; their difference omits the start.
         short, long = (
             grow(seed, _STREAM + run_number, load, found, ghost=ghost, window=_WINDOW)
             for found in (blocks // 2, blocks)
         )
-        heights.append((long.height - short.height) / (long.found - short.found))
+        growths.append((long.height - short.height) / (long.found - short.found))
+        # `attacker_needs` is the length at which a private branch from genesis wins.
         needed, honest = long.attacker_needs() - short.attacker_needs(), long.found - short.found
         shares.append(needed / (needed + honest))
-    return heights, shares
+    return growths, shares
 
 
 def _point(settings: Settings, load: float, ghost: bool) -> list[Row]:
     blocks, runs, seed = settings.whole("blocks"), settings.whole("runs"), settings.seed
-    heights, shares = measure(seed, load, blocks, runs, ghost=ghost)
+    growths, shares = measure(seed, load, blocks, runs, ghost=ghost)
     at, rule = {"load": load}, "GHOST" if ghost else "longest chain"
-    slack = 2 / (blocks // 2)  # what lies on one side of the cut between the two lengths or on the other
-    grown, grown_error = mean_and_error(heights)
+    slack = 2 / (blocks // 2)  # two blocks, for the edges of the measured half
+    grown, grown_error = mean_and_error(growths)
     share, share_error = mean_and_error(shares)
     if ghost:
         rows = [
@@ -134,16 +140,16 @@ def _network(settings: Settings, load: float) -> list[Row]:
     """Measure growth among whole engines that are several hops apart."""
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("network_blocks"), settings.seed
     rows = []
-    for rule, least in (("heaviest", growth), ("ghost", ghost_growth_bound)):
-        share, carried = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
+    for rule, lower_bound in (("heaviest", growth), ("ghost", ghost_growth_bound)):
+        share, actual_load = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
         rows.append(
             bound(
                 f"growth among engines, {rule}",
-                {"load": carried},
+                {"load": actual_load},
                 share,
                 wilson(round(share * blocks), blocks),
-                at_least=least(carried),
-                tolerance=SIGMAS * growth_error(carried, blocks) + 2 / blocks,
+                at_least=lower_bound(actual_load),
+                tolerance=SIGMAS * growth_error(actual_load, blocks) + 2 / blocks,
                 grounds="4 standard errors of the blocks",
                 trials=blocks,
                 seed=seed,
@@ -159,11 +165,12 @@ def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -
 
     wiring = make_wiring(nodes, seed=seed, topology="regular", degree=min(4, nodes - 1), delay_ms=_HOP_MS)
     parameters = {"fork_choice": rule}
-    alone = run_pow(wiring=wiring, interval_ms=_ALONE * _HOP_MS, blocks=10, seed=seed, parameters=parameters)
-    longest = max(alone.delays(block)[-1] for block in range(1, alone.blocks + 1)) / MILLISECOND
-    interval_ms = max(1, round(longest / load))
-    crowd = run_pow(wiring=wiring, interval_ms=interval_ms, blocks=blocks, seed=seed, parameters=parameters)
-    return crowd.heights[crowd.head] / blocks, longest / interval_ms
+    # Measure D in an idle network first, then choose the block interval that gives the wanted load.
+    calibration = run_pow(wiring=wiring, interval_ms=_ALONE * _HOP_MS, blocks=10, seed=seed, parameters=parameters)
+    longest_ms = max(calibration.delays(block)[-1] for block in range(1, calibration.blocks + 1)) / MILLISECOND
+    interval_ms = max(1, round(longest_ms / load))
+    loaded = run_pow(wiring=wiring, interval_ms=interval_ms, blocks=blocks, seed=seed, parameters=parameters)
+    return loaded.heights[loaded.head] / blocks, longest_ms / interval_ms
 
 
 def _compared(

@@ -14,6 +14,7 @@ from raclette.lab.figures import Axis, Figure, Line
 
 PITTEL = Paper("Pittel 1987, On spreading a rumor", "theorem 1")
 DOERR = Paper("Doerr and Kuennemann 2014, Tight analysis of randomized rumor spreading", "theorem 1")
+# The first random stream of each simulation; each run takes the next one.
 _STREAM_PUSH, _STREAM_FLOOD = 500, 5_000
 # Rounds and hops by which the mean may differ from the leading terms.
 PUSH_TOLERANCE = 2.0
@@ -41,6 +42,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _point(settings: Settings, n: int, runs: int) -> list[Row]:
+    """Return the rows for n nodes. Only floods that reach all nodes count."""
     from raclette.lab.experiments.jit.counting import flood_depth, push_rounds
     from raclette.lab.experiments.jit.draws import stream_key
 

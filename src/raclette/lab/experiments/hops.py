@@ -2,6 +2,10 @@
 
 Engines run with a fixed delay and one decision at a time. If all replicas of a protocol propose, its messages and
 signatures are counted under load instead, while every replica leads in every round.
+
+A *decision* is the agreement on one block, and an *engine* is a replica's consensus state machine. `costs.py` defines
+the published figures. Times are in *delays*, multiples of the one-way latency, from `WORK_START`, when the first
+transaction is submitted.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,8 +34,9 @@ _HOPS = {protocol: costs.hops for protocol, costs in _COSTS.items() if costs.hop
 _PACE = 100
 # The base timeout in runs with crashed leaders, in delays.
 PATIENCE = 20
-# Rounds in which all replicas propose. After the last of them three more decide nothing new; and since an account's
-# transactions are one replica's to propose, some have nothing to say.
+# The length in rounds of a run in which all replicas propose, and its relative tolerance. Its counts are inexact: three
+# more rounds follow that decide nothing new, and some replicas have nothing to propose, since each account's
+# transactions are assigned to one replica.
 _ROUNDS, _BUSY_TOLERANCE = 20, 0.25
 _BUSY = "the last rounds decide nothing new, and some replicas have no work"
 _EXACT, _EXACT_TOLERANCE = "exact, but for nanoseconds between equal messages", 0.001
@@ -51,7 +56,7 @@ class Signing:
         effects = self._engine.handle(event)
         for effect in effects:
             message = getattr(effect, "message", None)
-            claim = getattr(message, "claim", None)
+            claim = getattr(message, "claim", None)  # the signature, with its author and digest
             if message is not None and claim is not None:
                 self._signed.add((message.kind, claim))
         return effects
@@ -72,6 +77,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 def _run(
     protocol: str, n: int, delay_ms: int, seed: int, parameters: Mapping[str, Any], **more: Any
 ) -> "EnginesReport":
+    """Simulate n engines with unlimited bandwidth. Timeouts do not fire unless `parameters` shorten them."""
     from raclette.sim.engines import run_engines
     from raclette.sim.models import Lan
 
@@ -98,11 +104,11 @@ def _fault_free(settings: Settings, protocol: str, n: int) -> list[Row]:
     measure = partial(_run, protocol, n, delay, settings.seed, hops.fault_free(n), wrap=wrap)
     report = measure(blocks=count, pace=_PACE * delay * MILLISECOND)
     waits = [_delays(decision, delay) - number * _PACE for number, decision in enumerate(report.decisions)]
-    waits[0] -= hops.empty_rounds
+    waits[0] -= hops.empty_rounds  # some protocols begin with rounds that carry no transactions
     rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / count, hops.delays)]
     if costs.all_propose:
         signed.clear()
-        report = measure(blocks=_ROUNDS * n, items=8)
+        report = measure(blocks=_ROUNDS * n, items=8)  # `items` are transactions per block
         count = len(report.decisions)
     messages = sum(report.sent.get(kind, 0) for kind in costs.kinds) - hops.empty_rounds * n * (n - 1)
     signatures = sum(kind in costs.kinds for kind, _ in signed) - hops.empty_rounds * n
@@ -121,12 +127,13 @@ def _dead(settings: Settings, protocol: str, n: int, dead: int) -> Row:
     from raclette.sim.faults import Crash
 
     delay, hops = settings.whole("delay_ms"), _HOPS[protocol]
+    # `Crash(time, node)`: the leaders of the first rounds with work crash before that work arrives.
     faults = [Crash(WORK_START // 2, hops.empty_rounds + leader) for leader in range(1, dead + 1)]
     # If all propose, a single transaction may be a crashed replica's to propose.
     work = {"blocks": 1, "items": 8} if _COSTS[protocol].all_propose else {"blocks": 1}
     report = _run(protocol, n, delay, settings.seed, hops.timeouts(PATIENCE * delay), faults=faults, **work)
-    found, theory = _delays(report.decisions[0], delay) - hops.empty_rounds, hops.delays + hops.lost(dead, PATIENCE)
-    return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", found, theory)
+    measured, theory = _delays(report.decisions[0], delay) - hops.empty_rounds, hops.delays + hops.lost(dead, PATIENCE)
+    return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", measured, theory)
 
 
 def _delays(decision: "Decision", delay_ms: int) -> float:

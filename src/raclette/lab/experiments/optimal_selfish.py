@@ -11,6 +11,10 @@ threshold is computed, too.
 
 Deviation: where a race is cut off, our attacker may override, the paper's must adopt. Figures are compared within the
 distance of our two bounds and, with `top` = 95, also under the paper's truncation.
+
+Alpha is the attacker's share of the hash power, and gamma the share of honest miners that mine on its branch in a tie.
+SM1 is Eyal and Sirer's strategy. A *race* is a fork, which the attacker ends by publishing a longer branch (*override*)
+or by giving up (*adopt*). The *threshold* is the least alpha with which an attack pays.
 """
 
 from math import sqrt
@@ -39,6 +43,7 @@ if TYPE_CHECKING:
     from raclette.lab.attack.search import Search
 
 OPTIMAL = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "table 1")
+# The source of the upper bound alpha / (1 - alpha).
 ABOVE = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "section 5")
 RANDOM_TIES = "uniform-tie-breaking"
 # The depth of the paper's table.
@@ -54,11 +59,12 @@ def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardErro
     from raclette.lab.experiments.jit.draws import stream_key, threshold
 
     actions = {"adopt": race.ADOPT, "override": race.OVERRIDE, "match": race.MATCH}
+    # The action by (whether the attacker can tie or has tied, attacker's blocks, honest blocks).
     table = np.full((3, best.depth + 1, best.depth + 1), race.WAIT, np.int8)
     for state in best.policy:
         fork = race.ACTIVE if state.split else race.RELEVANT if state.last == "honest" else race.IRRELEVANT
         table[fork, state.attacker, state.honest] = actions.get(state.action, race.WAIT)
-    chances = threshold(best.share), threshold(best.gamma)
+    chances = threshold(best.share), threshold(best.gamma)  # here: probabilities scaled to 64 bits
     runs = [race.play(stream_key(seed, _STREAM_PLAY + i), *chances, table, blocks // BATCHES) for i in range(BATCHES)]
     return ratio_and_error([mine for mine, _ in runs], [total for _, total in runs])
 
@@ -87,6 +93,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: float) -> list[Row]:
+    """Check the best policy's revenue against its simulation, the paper and SM1's formula (`revenue`)."""
     from raclette.lab.attack.paper_models import SapirshteinRaces
     from raclette.lab.attack.search import Search
 
@@ -130,6 +137,7 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
         seed=seed,
         source=str(EYAL_SIRER),
     )
+    # The computed row is left out if it has no reference.
     rows = (
         [executed, computed, gain] if computed.verdict == PASS or computed.published is not None else [executed, gain]
     )
@@ -143,15 +151,16 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
     """Compare with the printed figure, or else bound by SM1's threshold."""
     from raclette.lab.attack.solver import MARGIN, WIDTH
 
-    found, random_ties = (search.threshold() or 0.5) - WIDTH / 2, search.name == RANDOM_TIES
+    # The search returns the upper end of a bisection interval of `WIDTH`, or None; take the interval's middle.
+    estimate, random_ties = (search.threshold() or 0.5) - WIDTH / 2, search.name == RANDOM_TIES
     printed = published("optimal-threshold", {"gamma": gamma, "random_ties": random_ties})
-    at, interval = {"gamma": gamma}, (found - WIDTH, found + WIDTH)
+    at, interval = {"gamma": gamma}, (estimate - WIDTH, estimate + WIDTH)
     quantity = "threshold, ties at random" if random_ties else "threshold"
     if printed is not None:
         return compare(
             quantity,
             at,
-            found,
+            estimate,
             interval,
             published=printed,
             tolerance=WIDTH,
@@ -162,10 +171,10 @@ def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
     return bound(
         quantity,
         at,
-        found,
+        estimate,
         interval,
         at_most=threshold_share(gamma),
-        tolerance=WIDTH + sqrt(MARGIN),
+        tolerance=WIDTH + sqrt(MARGIN),  # `MARGIN` is the least gain that counts as profit
         grounds="SM1's threshold; width of the bisection + root of the least profit told from none",
         trials=0,
         seed=settings.seed,
@@ -202,7 +211,9 @@ EXPERIMENT = Experiment(
         ),
         Parameter("gamma", "part of the honest who side with the attacker", (0, 0.5, 1), 0, 1, quick=(0,)),
         Parameter("top", "blocks after which a race is cut off; the paper has 95", 80, 10, 200, quick=50, whole=True),
-        Parameter("blocks", "blocks found when the policy is executed", 4_000_000, 10_000, 10**9, 200_000, whole=True),
+        Parameter(
+            "blocks", "blocks found when the policy is executed", 4_000_000, 10_000, 10**9, quick=200_000, whole=True
+        ),
     ),
     run=run,
 )

@@ -8,10 +8,10 @@ from raclette.lab.figures import Points
 
 def points(name: str, rows: Sequence[Row], x: str | Callable[[Row], float], *, series: int = -1) -> Points:
     """Return the simulated values and intervals over `x`, a parameter's name or a function of the row."""
-    place = x if callable(x) else lambda row: float(row.parameters[x])
+    x_of = x if callable(x) else lambda row: float(row.parameters[x])
     return Points(
         name,
-        tuple(place(row) for row in rows),
+        tuple(x_of(row) for row in rows),
         tuple(row.simulated for row in rows),
         tuple(row.low for row in rows),
         tuple(row.high for row in rows),

@@ -15,13 +15,13 @@ from raclette.sim.pow import PowRun, run_pow
 
 @dataclass(frozen=True)
 class Spread:
-    """One run. Delays in ms: `delays` of every node and block, in order, and their mean by hash power."""
+    """The propagation delays of one run, in ms."""
 
     run: PowRun
-    delays: Sequence[float]
+    delays: Sequence[float]  # of every block to every node, ascending
     mean_ms: float
-    weighted_mean_ms: float
-    conflicts: int
+    weighted_mean_ms: float  # weighted by the receivers' hash power
+    conflicts: int  # blocks during whose propagation a competing one was found
     expected_conflicts: float
 
     @property
@@ -47,16 +47,16 @@ def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wa
     )
     power = np.array(draw_power(nodes, seed), dtype=np.float64)
     power /= power.sum()
-    everything, means = [], []
+    all_delays, means = [], []
     conflicts = 0
     for block in range(1, run.blocks + 1):
-        arrivals = np.array(run.arrivals(block), dtype=np.int64)
-        delays = (arrivals - run.sealed_at[block]) / MILLISECOND
-        everything.append(delays)
+        arrivals = np.array(run.arrivals(block), dtype=np.int64)  # ns, by node
+        delays = (arrivals - run.sealed_at[block]) / MILLISECOND  # since the block was mined
+        all_delays.append(delays)
         means.append(float((delays * power).sum()))
         conflicts += _conflicts(run, block, arrivals.tolist())
-    pooled = np.sort(np.concatenate(everything))
-    rate = MILLISECOND / (interval_s * SECOND)
+    pooled = np.sort(np.concatenate(all_delays))
+    rate = MILLISECOND / (interval_s * SECOND)  # blocks per ms
     return Spread(
         run=run,
         delays=pooled.tolist(),

@@ -3,6 +3,10 @@
 The references are the paper's figure for a share of 0.48 and the solutions of the authors' own decision process. They
 are compared with the search under that process's two simplifications (`ZhangPreneelRaces`). Without them the search
 finds a better attack, which has rows of its own and runs among engines.
+
+Under this rule, blocks that are published late have no weight, unless their branch leads by k blocks. Alpha is the
+attacker's share of the hash power. The *search* (`lab.attack`) computes the best policy for forks of up to `depth`
+blocks. *Among engines* means in a simulation of the real consensus code.
 """
 
 from functools import partial
@@ -32,24 +36,27 @@ def run(settings: Settings, progress: Progress) -> Result:
 
     depth, blocks, seed = settings.whole("depth"), settings.whole("blocks"), settings.seed
     grid, rows = list(product(settings.wholes("k"), settings.numbers("alpha"))), list[Row]()
-    searches = {k: Search(RULE, 0.0, {"k": k}) for k in settings.wholes("k")}
-    simplified = {k: Search(RULE, 0.0, {"k": k}, model=ZhangPreneelRaces) for k in searches}
-    random_ties = Search(RANDOM_TIES, 0.0)
+    searches = {k: Search(RULE, gamma=0.0, parameters={"k": k}) for k in settings.wholes("k")}
+    simplified = {k: Search(RULE, gamma=0.0, parameters={"k": k}, model=ZhangPreneelRaces) for k in searches}
+    random_ties = Search(RANDOM_TIES, gamma=0.0)
     for done, (k, alpha) in enumerate(grid):
         progress(done / len(grid), f"k = {k}, alpha = {alpha:g}")
         at = {"alpha": alpha, "k": k, "depth": depth}
         best = searches[k].attack(alpha, depth, threshold=False)
-        theirs = simplified[k].attack(alpha, depth, threshold=False).revenue
+        authors_revenue = simplified[k].attack(alpha, depth, threshold=False).revenue
         solved = published("publish-or-perish-revenue", at)
-        rows.append(computed_row(_AUTHORS, at, theirs, solved, seed))
+        rows.append(computed_row(_AUTHORS, at, authors_revenue, solved, seed))
         if printed := published("publish-or-perish-printed", at):
-            rows.append(computed_row(f"{_AUTHORS}, as printed", at, theirs, printed, seed))
+            rows.append(computed_row(f"{_AUTHORS}, as printed", at, authors_revenue, printed, seed))
+        # `limit` makes a row that checks a one-sided bound. `span` brackets the revenue of the optimal attack.
         limit = partial(bound, tolerance=1e-6, grounds="the precision of the solver", trials=0, seed=seed, origin="own")
         span = best.revenue, best.bound
-        rows.append(limit(BEST, at, best.revenue, span, at_least=theirs, source="the search in the authors' model"))
+        rows.append(
+            limit(BEST, at, best.revenue, span, at_least=authors_revenue, source="the search in the authors' model")
+        )
         if k > 1:
-            usual = random_ties.attack(alpha, depth, threshold=False).revenue
-            rows.append(limit(_GAIN, at, best.revenue, span, at_most=usual))
+            tie_revenue = random_ties.attack(alpha, depth, threshold=False).revenue
+            rows.append(limit(_GAIN, at, best.revenue, span, at_most=tie_revenue))
         if done == len(grid) - 1:
             rows.append(executed_row(best, {"k": k}, at, blocks, point_seed(seed, alpha, k)))
     series = {f"k = {k}": having(rows, BEST, k=k) for k in searches}

@@ -12,9 +12,10 @@ from raclette.lab.experiments.contract import Number, Origin
 
 @dataclass(frozen=True, slots=True)
 class Printed:
-    """A figure, half a unit of its last printed digit, and where it stands.
+    """A reference value from `source`; `rounding` is half a unit of its last printed digit.
 
-    `tolerance` is the distance that was allowed before the first run, and `grounds` its reason.
+    `origin` is the kind of reference, such as "printed" or "measured". `tolerance` is the accepted deviation, which was
+    fixed before the experiment first ran, and `grounds` is its reason.
     """
 
     value: float
@@ -27,16 +28,17 @@ class Printed:
 
 @lru_cache(maxsize=1)
 def _figures() -> dict[tuple[str, tuple[tuple[str, float], ...]], Printed]:
+    """Load all reference values, by (quantity, sorted pairs of parameter name and value)."""
     raw = json.loads((files("raclette.lab.experiments") / "data" / "published.json").read_text("utf-8"))
-    found: dict[tuple[str, tuple[tuple[str, float], ...]], Printed] = {}
+    figures: dict[tuple[str, tuple[tuple[str, float], ...]], Printed] = {}
     for table in raw["tables"]:
         names = table["parameters"]
         for *point, value in table["rows"]:
             key = table["quantity"], tuple(sorted(zip(names, map(float, point), strict=True)))
             origin = cast(Origin, table["origin"])
             allowed = table.get("tolerance", 0.0), table.get("grounds", "")
-            found[key] = Printed(value, table["unit_of_last_digit"] / 2, origin, table["source"], *allowed)
-    return found
+            figures[key] = Printed(value, table["unit_of_last_digit"] / 2, origin, table["source"], *allowed)
+    return figures
 
 
 def published(quantity: str, parameters: Mapping[str, Number]) -> Printed | None:
@@ -46,7 +48,7 @@ def published(quantity: str, parameters: Mapping[str, Number]) -> Printed | None
 
 def require(quantity: str, parameters: Mapping[str, Number]) -> Printed:
     """Return the reference figure for this point. Raises LookupError."""
-    found = published(quantity, parameters)
-    if found is None:
+    figure = published(quantity, parameters)
+    if figure is None:
         raise LookupError(f"no published figure of {quantity} at {dict(parameters)}")
-    return found
+    return figure

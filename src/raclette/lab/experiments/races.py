@@ -1,4 +1,9 @@
-"""Measurements and rows that the experiments on mining attacks share."""
+"""Measurements and rows that the experiments on mining attacks share.
+
+Alpha is the attacker's share of the hash power, gamma the share of honest miners that receive its blocks first, and
+*revenue* its share of all rewards. A *row* compares one value with its reference, at the parameters `at`. *Engines* are
+the real consensus state machines, and the *search* (`lab.attack`) computes the best attack.
+"""
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
@@ -23,7 +28,7 @@ if TYPE_CHECKING:
     from raclette.lab.attack import Attack
     from raclette.sim.attacks import Strategy
 
-# How the engines of `InstantWorld` differ from those of a new network.
+# How the parameters of `InstantWorld`, the simulation of attacks among engines, differ from the defaults.
 RACE_DEPARTURES = "a fixed difficulty and block_interval_s = 600 wherever engines run"
 
 
@@ -35,6 +40,7 @@ def compiled_revenue(
 
     from raclette.sim.attacks.compiled_race import race
 
+    # The second result of `race` says for each block of the main chain whether it is the attacker's.
     parts = np.array_split(race(strategy, alpha, gamma, blocks, seed)[1], BATCHES)
     return ratio_and_error([int(np.count_nonzero(part)) for part in parts], [len(part) for part in parts])
 
@@ -46,13 +52,14 @@ def engines_revenue(
     from raclette.sim.attacks import InstantWorld
 
     world = InstantWorld(strategy, alpha, gamma, seed, parameters=parameters, protocol=rule)
+    # The cumulative (attacker's rewards, all rewards) after each batch. The attacker is miner 0.
     paid = [(0.0, 0.0)]
     for _ in range(BATCHES):
         world.run(blocks // BATCHES)
         rewards = world.ledger.rewards_of_branch(world.head.hash)
         paid.append((float(rewards.get(0, 0)), float(sum(rewards.values()))))
-    mine, total = ([after[side] - before[side] for before, after in pairwise(paid)] for side in (0, 1))
-    return ratio_and_error(mine, total)
+    attacker, total = ([after[side] - before[side] for before, after in pairwise(paid)] for side in (0, 1))
+    return ratio_and_error(attacker, total)
 
 
 def measured_row(

@@ -47,7 +47,7 @@ every row and figure into `build/experiments/`. A cell counts the rows that pass
 """
 
 
-# Experiments whose rows appear on the page.
+# Experiments whose rows all appear on the page, beside their papers' figures.
 _BESIDE = ("hops", "uplinks")
 _BESIDE_HEAD = """
 ## HotStuff-2 and Mysticeti beside their papers
@@ -111,13 +111,14 @@ def beside(results: Sequence[tuple[Experiment, Result]]) -> str:
     rows = [row for experiment, result in results if experiment.id in _BESIDE for row in result.rows]
     groups: dict[str, list[Row]] = {}
     for row in rows:
-        dead = row.parameters.get("dead")
+        dead = row.parameters.get("dead")  # the number of crashed leaders
         groups.setdefault(f"{row.quantity}{f', {dead} dead' if dead else ''}", []).append(row)
     head = _BESIDE_HEAD.format(patience=PATIENCE)
     return head + "".join(map(_beside, groups, groups.values())) if rows else ""
 
 
 def _beside(name: str, rows: Sequence[Row]) -> str:
+    """Return one table line for a quantity, with the distinct values of its rows in each cell."""
     limit = rows[0].relation and f"{rows[0].relation} "
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
     paper, here, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
@@ -141,13 +142,14 @@ def sources(experiment: Experiment) -> str:
 
 
 def verdict(rows: Sequence[Row]) -> str:
-    """Return "passed of judged" for the rows."""
+    """Return a text such as "7 of 8": the rows that pass, of those that have a reference."""
     judged = [row.verdict for row in rows if row.verdict in (PASS, FAIL)]
     return f"{judged.count(PASS)} of {len(judged)}"
 
 
 def _verdicts(rows: Sequence[Row]) -> str:
     """Return the cells for published values, theory and own references."""
+    # The values of `Row.origin` that count in each of the three cells.
     kinds = ("printed", "measured"), ("formula", "bound"), ("own", "")
     cells = (verdict([row for row in rows if row.origin in origins]) for origins in kinds)
     return " | ".join("-" if cell == "0 of 0" else cell for cell in cells)

@@ -40,9 +40,10 @@ MODULES = (
 def experiments() -> tuple[Experiment, ...]:
     """Return all experiments, in the order in which they are shown."""
     shared = [import_module(f"raclette.lab.experiments.{name}").EXPERIMENT for name in MODULES]
-    own = list(_of_protocols())
-    ids = {experiment.id for experiment in (*shared, *own)}
-    return tuple(_with_followers([*shared, *(last for last in own if last.follows not in ids)], own))
+    of_protocols = list(_of_protocols())
+    ids = {experiment.id for experiment in (*shared, *of_protocols)}
+    # A protocol's experiment is shown after the one that its `follows` names, or at the end if there is none.
+    return tuple(_with_followers([*shared, *(each for each in of_protocols if each.follows not in ids)], of_protocols))
 
 
 def _of_protocols() -> Iterator[Experiment]:
@@ -54,6 +55,7 @@ def _of_protocols() -> Iterator[Experiment]:
 
 
 def _with_followers(listed: Sequence[Experiment], own: Sequence[Experiment]) -> Iterator[Experiment]:
+    """Yield each listed experiment and then, recursively, the protocols' `own` experiments that follow it."""
     for experiment in listed:
         yield experiment
         yield from _with_followers([other for other in own if other.follows == experiment.id], own)

@@ -1,7 +1,11 @@
 """Experiment: revenue and profitability threshold of selfish mining (Eyal and Sirer 2014).
 
-SM1 runs on compiled draws, on the engine's block trees and among whole engines. In a tie, the share gamma of the honest
-power mines on the attacker's branch. To reduce variance, profit is measured against the attacker's own finds.
+Their strategy SM1 runs at three levels of detail: as a compiled loop, on the real fork choice (the engine's block
+trees), and among whole consensus engines. The attacker has the share alpha of the hash power. In a tie, the share gamma
+of the honest power mines on its branch.
+
+A *find* is a mined block, whether or not it ends up in the chain. To reduce variance, *profit* is the attacker's share
+of the chain less its actual share of the finds, rather than less alpha.
 """
 
 from math import sqrt
@@ -29,10 +33,12 @@ EYAL_SIRER = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 8")
 THRESHOLD = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 9 and observation 1")
 # The bisection ends at this width.
 _WIDTH = 1 / 4096
-# Whole engines make two or three thousand blocks a second: they play the largest share up to this one, where races are
-# short, so that the end of the run counts for little.
+# Whole engines make only two or three thousand blocks a second, so they run for one alpha: the largest up to this
+# limit. Forks are short there, so one that is undecided at the run's end hardly changes the result.
 _ALPHA_OF_SHORT_RACES = 0.4
+# The first random stream of each simulation; each batch of a run takes the next one.
 _STREAM_SM1, _STREAM_THRESHOLD, _STREAM_TREES = 16, 80, 144
+# (revenue, its error, profit, its error)
 _Earned: TypeAlias = tuple[float, StandardError, float, StandardError]
 
 
@@ -60,8 +66,10 @@ def _play(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _E
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.selfish import sm1
 
-    each = blocks // BATCHES
-    runs = [sm1(stream_key(seed, stream + i), threshold(alpha), threshold(gamma), each) for i in range(BATCHES)]
+    batch_size = blocks // BATCHES
+    # Each run is (attacker's blocks in the chain, all blocks in it, attacker's finds, all finds). `threshold` scales a
+    # probability to 64 bits.
+    runs = [sm1(stream_key(seed, stream + i), threshold(alpha), threshold(gamma), batch_size) for i in range(BATCHES)]
     share, error = ratio_and_error([run[0] for run in runs], [run[1] for run in runs])
     profits = [run[0] / run[1] - run[2] / run[3] for run in runs]
     return share, error, *mean_and_error(profits)
@@ -102,17 +110,18 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
     from raclette.sim.attacks import Selfish, run_attack
 
     theory, at, seed = revenue(alpha, gamma), {"alpha": alpha, "gamma": gamma}, settings.seed
-    blocks, real = settings.whole("blocks"), settings.whole("engine_blocks")
-    share, unit, _, _ = simulate(seed, _STREAM_SM1, alpha, gamma, blocks)
-    rows = [_row("revenue", at, share, unit, theory, blocks, seed)]
-    if real:
-        share, error = selfish_share(point_seed(seed, alpha, gamma), _STREAM_TREES, alpha, gamma, real)
-        rows.append(_row("revenue in the engine's trees", at, share, error, theory, real, seed))
+    blocks, tree_blocks = settings.whole("blocks"), settings.whole("engine_blocks")
+    share, model_error, _, _ = simulate(seed, _STREAM_SM1, alpha, gamma, blocks)
+    rows = [_row("revenue", at, share, model_error, theory, blocks, seed)]
+    if tree_blocks:
+        share, error = selfish_share(point_seed(seed, alpha, gamma), _STREAM_TREES, alpha, gamma, tree_blocks)
+        rows.append(_row("revenue in the engine's trees", at, share, error, theory, tree_blocks, seed))
     whole = settings.whole("world_blocks")
     if whole and alpha == max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0):
+        # The kernel "reference" runs the engines. One run gives no error, so the compiled model's is scaled to it.
         share = run_attack(Selfish(), alpha, gamma, whole, point_seed(seed, alpha, gamma), kernel="reference").revenue
         rows.append(
-            _row("revenue among whole engines", at, share, unit.times(sqrt(blocks / whole)), theory, whole, seed)
+            _row("revenue among whole engines", at, share, model_error.times(sqrt(blocks / whole)), theory, whole, seed)
         )
     return rows
 
@@ -136,15 +145,15 @@ def _row(quantity: str, at: dict[str, float], share: float, error: float, theory
 def _threshold_row(settings: Settings, gamma: float) -> Row:
     """Compare the simulated threshold; its error is the profit's, divided by the profit's slope."""
     blocks, theory = settings.whole("blocks"), threshold_share(gamma)
-    found = profitable_from(settings.seed, gamma, blocks)
-    error = _play(point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(found, _WIDTH), gamma, blocks)[3]
+    estimate = profitable_from(settings.seed, gamma, blocks)
+    error = _play(point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(estimate, _WIDTH), gamma, blocks)[3]
     tolerance = _WIDTH + _share_error(theory, gamma, allowed(error))
-    half = _WIDTH / 2 + _share_error(theory, gamma, around(0.0, error)[1])
+    half_width = _WIDTH / 2 + _share_error(theory, gamma, around(0.0, error)[1])
     return compare(
         "threshold",
         {"gamma": gamma},
-        found,
-        (max(0.0, found - half), found + half),
+        estimate,
+        (max(0.0, estimate - half_width), estimate + half_width),
         published=theory,
         closed_form=theory,
         tolerance=tolerance,
@@ -190,7 +199,9 @@ EXPERIMENT = Experiment(
     papers=(EYAL_SIRER, THRESHOLD),
     parameters=(
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45), 0.01, 0.495, quick=(0.2, 0.35)),
-        Parameter("gamma", "part of the honest who side with the attacker", (0, 0.25, 0.5, 0.75, 1), 0, 1, (0.5,)),
+        Parameter(
+            "gamma", "part of the honest who side with the attacker", (0, 0.25, 0.5, 0.75, 1), 0, 1, quick=(0.5,)
+        ),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 1_000_000_000, quick=200_000, whole=True),
         Parameter(
             "engine_blocks", "blocks found around the engine's block trees", 20_000, 0, 10_000_000, 2_000, whole=True

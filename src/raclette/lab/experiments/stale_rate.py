@@ -3,6 +3,9 @@
 The stale rate is m / (T + m) with equal delays, and by convexity at most that otherwise. The fork rate is 1 - exp(-m/T)
 (Decker and Wattenhofer 2013). Both are compared with a simulated network of 2019, as are SimBlock's rates. The paper's
 own figures are checked too: T = 633.68 s, m = 11.37 s, 1.78 % expected and 1.69 % observed.
+
+A block is *stale* if it ends up outside the main chain. The *fork rate* is the share of blocks during whose propagation
+a competing block is found (a *conflict*). SimBlock is another simulator.
 """
 
 from math import exp, sqrt
@@ -20,10 +23,10 @@ from raclette.lab.report.statistics import batched_share
 DECKER = Paper("Decker and Wattenhofer 2013, Information propagation in the Bitcoin network", "section V")
 SIMBLOCK = Paper("Aoki et al. 2019, SimBlock", "section IV")
 BITCOIN_2012 = {"interval_s": 633.68, "delay_s": 11.37}
-_STREAM = 1_200
+_STREAM = 1_200  # selects this experiment's random numbers
 # Distance from the observed rate: 169 forks in 10,000 blocks have a standard error of 0.13 points, taken 2.3 times.
 _OBSERVED_TOLERANCE = 0.003
-# Up to this load (mean delay over interval) the rate for equal delays holds within two points for unequal ones.
+# Up to the load (m / T) `_LOAD_SMALL`, the stale rate for equal delays holds within `_UNEQUAL` for unequal ones.
 _LOAD_SMALL, _UNEQUAL = 0.5, 0.02
 
 
@@ -41,24 +44,25 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 def _point(settings: Settings, interval: float) -> list[Row]:
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("blocks"), settings.seed
-    found = spread(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
+    # With `stop_and_wait`, an uplink waits until its previous block has arrived, as SimBlock's does.
+    measured = spread(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
     at = {"nodes": nodes, "interval_s": interval}
-    load = found.weighted_mean_ms / (interval * 1000)
+    load = measured.weighted_mean_ms / (interval * 1000)
     error = growth_error(load, blocks)
-    rows = [_stale_row(at, found, blocks, seed, load), _conflicts_row(at, found, blocks, seed)]
+    rows = [_stale_row(at, measured, blocks, seed, load), _conflicts_row(at, measured, blocks, seed)]
     reference = published("simblock-stale", at)
     if reference is not None:
-        others = require("simblock-blocks", at).value
-        spread_of_both = sqrt(error**2 + reference.value * (1 - reference.value) / others)
+        simblock_blocks = require("simblock-blocks", at).value
+        combined_error = sqrt(error**2 + reference.value * (1 - reference.value) / simblock_blocks)
         rows.append(
             compare(
                 "stale, as SimBlock",
                 at,
-                found.stale,
-                _stale_interval(found),
+                measured.stale,
+                _stale_interval(measured),
                 published=reference,
-                tolerance=SIGMAS * spread_of_both,
-                grounds=f"4 standard errors of our blocks and SimBlock's {others:.0f}",
+                tolerance=SIGMAS * combined_error,
+                grounds=f"4 standard errors of our blocks and SimBlock's {simblock_blocks:.0f}",
                 trials=blocks,
                 seed=seed,
             )
@@ -66,25 +70,25 @@ def _point(settings: Settings, interval: float) -> list[Row]:
     return rows
 
 
-def _stale_interval(found: Spread) -> tuple[float, float]:
+def _stale_interval(measured: Spread) -> tuple[float, float]:
     """Return the 95 % interval of the stale rate by batches, because the blocks of a lost branch are stale together."""
-    stale = set(found.run.stale)
-    return ends(batched_share([[block in stale for block in range(1, found.run.blocks + 1)]]))
+    stale = set(measured.run.stale)
+    return ends(batched_share([[block in stale for block in range(1, measured.run.blocks + 1)]]))
 
 
-def _stale_row(at: dict[str, float], found: Spread, blocks: int, seed: int, load: float) -> Row:
+def _stale_row(at: dict[str, float], measured: Spread, blocks: int, seed: int, load: float) -> Row:
     """Compare with m / (T + m): on both sides at low load, as an upper bound at high load."""
-    theory, chance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
-    source = f"m / (T + m) with the measured mean delay m = {found.weighted_mean_ms:.0f} ms"
-    interval = _stale_interval(found)
+    theory, sampling_tolerance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
+    source = f"m / (T + m) with the measured mean delay m = {measured.weighted_mean_ms:.0f} ms"
+    interval = _stale_interval(measured)
     if load > _LOAD_SMALL:
         return bound(
             "stale",
             at,
-            found.stale,
+            measured.stale,
             interval,
             at_most=theory,
-            tolerance=chance,
+            tolerance=sampling_tolerance,
             grounds="an upper bound at this load; 4 standard errors of the blocks",
             trials=blocks,
             seed=seed,
@@ -93,11 +97,11 @@ def _stale_row(at: dict[str, float], found: Spread, blocks: int, seed: int, load
     return compare(
         "stale",
         at,
-        found.stale,
+        measured.stale,
         interval,
         published=theory,
         closed_form=theory,
-        tolerance=chance + _UNEQUAL,
+        tolerance=sampling_tolerance + _UNEQUAL,
         grounds="4 standard errors of the blocks + 2 points for unequal delays",
         trials=blocks,
         seed=seed,
@@ -105,13 +109,13 @@ def _stale_row(at: dict[str, float], found: Spread, blocks: int, seed: int, load
     )
 
 
-def _conflicts_row(at: dict[str, float], found: Spread, blocks: int, seed: int) -> Row:
-    expected = found.expected_conflicts / blocks
+def _conflicts_row(at: dict[str, float], measured: Spread, blocks: int, seed: int) -> Row:
+    expected = measured.expected_conflicts / blocks
     return compare(
         "fork rate",
         at,
-        found.conflicts / blocks,
-        wilson(found.conflicts, blocks),
+        measured.conflicts / blocks,
+        wilson(measured.conflicts, blocks),
         published=expected,
         closed_form=expected,
         tolerance=binomial_tolerance(expected, blocks),
@@ -123,10 +127,11 @@ def _conflicts_row(at: dict[str, float], found: Spread, blocks: int, seed: int) 
 
 
 def _bitcoin_2012(settings: Settings) -> list[Row]:
+    """Simulate the paper's T and m with equal delays; compare with its predicted and its observed fork rate."""
     blocks, at = settings.whole("model_blocks"), BITCOIN_2012
     load = at["delay_s"] / at["interval_s"]
-    soon = grow(settings.seed, _STREAM, load, blocks, ghost=False).soon
-    rate, model = soon / (blocks - 1), 1 - exp(-load)
+    forks = grow(settings.seed, _STREAM, load, blocks, ghost=False).soon  # blocks within m of the previous one
+    rate, model = forks / (blocks - 1), 1 - exp(-load)
     chance = binomial_tolerance(model, blocks - 1)
     rows = []
     for quantity, reference, closed_form, tolerance, grounds in (
@@ -144,7 +149,7 @@ def _bitcoin_2012(settings: Settings) -> list[Row]:
                 quantity,
                 at,
                 rate,
-                wilson(soon, blocks - 1),
+                wilson(forks, blocks - 1),
                 published=reference,
                 closed_form=closed_form,
                 tolerance=tolerance,
@@ -184,7 +189,7 @@ EXPERIMENT = Experiment(
         Parameter("nodes", "nodes in six regions", 1_000, 10, 20_000, quick=100, whole=True),
         Parameter("interval_s", "seconds between blocks", (600, 120, 60, 30, 20, 10), 1, 100_000, quick=(60, 10)),
         Parameter("blocks", "blocks of a run", 2_000, 20, 100_000, quick=100, whole=True),
-        Parameter("model_blocks", "blocks of the model of 2012", 100_000, 1_000, 10_000_000, 20_000, whole=True),
+        Parameter("model_blocks", "blocks of the model of 2012", 100_000, 1_000, 10_000_000, quick=20_000, whole=True),
     ),
     run=run,
     departures="a fixed difficulty, for a block every interval_s",

@@ -4,6 +4,9 @@ Every tolerance is stated before the comparison, and chance exceeds it once in 1
 errors where theory gives the variance, and Student's quantile where runs or batches estimate it: 4.4 standard errors
 for 50 batches, 8.5 for 8 runs, 33 for 4. What the source rounded away is added. The intervals come from
 `raclette.lab.report.statistics`.
+
+A *point* is one combination of an experiment's parameters. A `Row` compares a simulated value with its reference, and
+its `grounds` are the reason for its tolerance.
 """
 
 import struct
@@ -80,6 +83,7 @@ def point_seed(seed: int, *point: float) -> int:
     Different points get independent draws, and a point gets the same draws in any grid.
     """
     for coordinate in point:
+        # Mix in the coordinate's bits. Adding 0.0 turns -0.0 into 0.0.
         seed = draw64(seed, len(point), int.from_bytes(struct.pack(">d", coordinate + 0.0), "big"))
     return seed >> 32
 

@@ -2,6 +2,10 @@
 
 Twelve strategies run at each point, on the same draws: with or without lead and equal-fork stubbornness, and a trail of
 0, 1 or 2 blocks. Small grids, and points with reference figures, have a row for each strategy.
+
+A *lead*-stubborn attacker only ties where a selfish miner would publish a longer branch. An *equal-fork*-stubborn one
+withholds the block that would win a tie. A *trail* is how far it may fall behind before it gives up. Alpha is its share
+of the hash power, and gamma the share of honest miners on its branch in a tie.
 """
 
 from itertools import product
@@ -23,12 +27,14 @@ from raclette.lab.experiments.statistics import (
 from raclette.lab.figures import Axis, Figure, Heatmap, Points
 
 NAYAK = Paper("Nayak, Kumar, Miller and Shi 2016, Stubborn mining", "dominant strategies")
-# By the paper's name: lead, equal fork, trail.
+# (lead, equal fork, trail) by the paper's name for the strategy, such as "LFT1".
 STRATEGIES = {
     "L" * lead + "F" * fork + f"T{trail}" * bool(trail) or "selfish": (lead, fork, trail)
     for trail, fork, lead in product(range(3), (0, 1), (0, 1))
 }
+# The most points of a grid that counts as small.
 _DETAILED_POINTS = 6
+# (revenue, standard error) by strategy.
 _Measured = dict[str, tuple[float, StandardError]]
 
 
@@ -38,6 +44,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
     grid, blocks = list(product(settings.numbers("alpha"), settings.numbers("gamma"))), settings.whole("blocks")
     rows: list[Row] = []
+    # By (alpha, gamma): the best strategy, and its gain over both honest and selfish mining in percent of alpha.
     best: dict[tuple[float, float], tuple[str, float]] = {}
     for done, (alpha, gamma) in enumerate(grid):
         progress(done / len(grid), f"alpha = {alpha:g}, gamma = {gamma:g}")
@@ -57,9 +64,11 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _rows(settings: Settings, at: dict[str, float], measured: _Measured, best: str, is_detailed: bool) -> list[Row]:
+    """Return the rows of the point `at`: single strategies, published gains, and bounds on the best revenue."""
     blocks, seed, rows = settings.whole("blocks"), settings.seed, []
     alpha, gamma = at.values()
     for name, (lead, fork, trail) in STRATEGIES.items():
+        # The reference value from a separately written simulation loop, if there is one for this point.
         loop = published("stubborn-revenue", at | {"lead": lead, "fork": fork, "trail": trail})
         formula, source = (revenue(alpha, gamma), str(EYAL_SIRER)) if name == "selfish" else (None, "")
         if is_detailed or (loop and formula is not None):
@@ -133,12 +142,19 @@ EXPERIMENT = Experiment(
     papers=(NAYAK, EYAL_SIRER),
     parameters=(
         Parameter(
-            "alpha", "attacker's share", (0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.42, 0.45, 0.48), 0.01, 0.49, (0.4,)
+            "alpha",
+            "attacker's share",
+            (0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.42, 0.45, 0.48),
+            0.01,
+            0.49,
+            quick=(0.4,),
         ),
         Parameter(
             "gamma", "part of the honest who side with the attacker", tuple(i / 10 for i in range(10)), 0, 1, (0.1, 0.9)
         ),
-        Parameter("blocks", "blocks found for each strategy and point", 300_000, 10_000, 10**8, 100_000, whole=True),
+        Parameter(
+            "blocks", "blocks found for each strategy and point", 300_000, 10_000, 10**8, quick=100_000, whole=True
+        ),
     ),
     run=run,
 )

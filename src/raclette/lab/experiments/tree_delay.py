@@ -15,14 +15,14 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.forkchoice import WINDOW, BlockTree
 from raclette.sim import fixed_point
 
-DELAY_NS = SECOND
+DELAY_NS = SECOND  # the delay D
 
 
 @dataclass(frozen=True)
 class Grown:
     """A tree of `found` honest blocks; `soon` of them were found within D of the previous one."""
 
-    blocks: Blocks
+    blocks: Blocks  # creates headers (`on` a parent) and indexes them by hash (`known`)
     tree: BlockTree
     found: int
     soon: int
@@ -43,14 +43,17 @@ class Grown:
 
 
 def grow(seed: int, stream: int, load: float, found: int, *, ghost: bool, window: int = WINDOW) -> Grown:
-    """Mine `found` blocks; `load` is lambda times D."""
+    """Mine `found` blocks; `load` is the block rate times D.
+
+    `seed` and `stream` select the random numbers. The fork choice is GHOST if `ghost` is set, else the longest chain.
+    """
     blocks = Blocks()
     tree = blocks.tree(ghost=ghost, window=window)
-    mean = round(DELAY_NS / load)
-    under_way: deque[tuple[int, Header]] = deque()
+    mean_interval_ns = round(DELAY_NS / load)
+    under_way: deque[tuple[int, Header]] = deque()  # (time of arrival, block)
     now = soon = 0
     for number in range(found):
-        wait = fixed_point.exponential(mean, draw64(seed, stream, number))
+        wait = fixed_point.exponential(mean_interval_ns, draw64(seed, stream, number))
         soon += number > 0 and wait < DELAY_NS
         now += wait
         while under_way and under_way[0][0] <= now:

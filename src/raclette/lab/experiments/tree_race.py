@@ -17,7 +17,7 @@ class Blocks:
     def on(self, parent: bytes) -> Header:
         """Create a block on `parent`."""
         header = Header(parent_hash=parent, number=self.known[parent].number + 1, timestamp=0)
-        header.__dict__["hash"] = len(self.known).to_bytes(32, "big")
+        header.__dict__["hash"] = len(self.known).to_bytes(32, "big")  # preset the cached hash
         self.known[header.hash] = header
         return header
 
@@ -26,7 +26,7 @@ class Blocks:
         return BlockTree(
             self.genesis,
             ghost=ghost,
-            weight=lambda header: header.difficulty,
+            weight=lambda header: header.difficulty,  # 1 by default
             lookup=self.known.get,
             lowest=lambda: 0,
             window=window,
@@ -37,9 +37,12 @@ def overtakes(seed: int, stream: int, q: float, confirmations: int, give_up: int
     """Count the trials in which the observer's tree switches to the private branch.
 
     The attacker starts one block ahead, and publishes once the payment is confirmed and the branch can win.
+
+    It has the share `q` of the hash power, and abandons a race when it is `give_up` blocks behind after the
+    confirmations. `seed` and `stream` select the random numbers.
     """
     random = Random(seed, stream)
-    bound = int(q * 2**53) << 11
+    bound = int(q * 2**53) << 11  # q as a fraction of 2**64
     return sum(_overtakes(lambda: random.next64() < bound, confirmations, give_up) for _ in range(trials))
 
 

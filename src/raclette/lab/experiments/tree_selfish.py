@@ -4,6 +4,9 @@ Two honest groups stand for many miners. Both hear honest blocks at once. When t
 one of its own, the first group hears the attacker's block first and the second the honest one; gamma is the power of
 the first group. Which branch each group mines on is its tree's own decision (first seen of equals), and the revenue is
 read off the chain that both agree on.
+
+SM1 is the selfish mining of Eyal and Sirer 2014, and alpha the attacker's share of the hash power. A *race* lasts from
+the attacker's first withheld block until all miners agree again.
 """
 
 from raclette.chain.header import Header
@@ -23,7 +26,7 @@ class SelfishWorld:
         self._fork = self._blocks.genesis  # the last common block
         self._branch: list[Header] = []  # the attacker's blocks above it
         self._published = 0  # how many of them are public
-        self._mine: set[bytes] = set()
+        self._mine: set[bytes] = set()  # the hashes of the attacker's blocks
         self.gained = 0  # the attacker's blocks up to the fork
         self.length = 0  # all blocks up to the fork
 
@@ -48,12 +51,14 @@ class SelfishWorld:
         public, private = block.number - self._fork.number, len(self._branch)
         tied = 0 < self._published == private
         if private and not tied:
-            # Eyal and Sirer 2014, algorithm 1: a lead of one or two is cashed in, a longer one is revealed slowly.
+            # Eyal and Sirer 2014, algorithm 1: if the lead was one or two, publish the whole branch; with a longer
+            # lead, publish only up to the honest height.
             wanted = private if private - public <= 1 else public
             self._publish(wanted, before=block)
         else:
             self._near.add(block)
             self._far.add(block)
+        # The race ends if this block broke a tie, met no private branch, or lost to the published branch.
         if tied or private == 0 or private - public == 1:
             self._settle()
 
@@ -85,7 +90,7 @@ class SelfishWorld:
 def selfish_share(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> tuple[float, float]:
     """Return the revenue and its standard error after `blocks` finds, from independent batches of whole races."""
     gained, lengths = [], []
-    power, near = int(alpha * 2**53) << 11, int(gamma * 2**53) << 11
+    power, near = int(alpha * 2**53) << 11, int(gamma * 2**53) << 11  # as fractions of 2**64
     for batch in range(BATCHES):
         random = Random(seed, stream + batch)
         world = SelfishWorld()

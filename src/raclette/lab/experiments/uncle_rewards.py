@@ -6,6 +6,9 @@ that is derived from the rule.
 
 Deviation: a block references at most five uncles, the paper's any number. Only the threshold 0.163 was found in a
 source; the other thresholds have no reference.
+
+Alpha is the attacker's share of the hash power, and gamma the share of honest miners on its branch in a tie. *Among
+engines* means in a simulation of the real consensus code.
 """
 
 from itertools import product
@@ -28,8 +31,9 @@ _SHARE = 0.25
 
 def absolute_revenue(chain: "Solver", alpha: float, uncles_count: int) -> float:
     """Return the attacker's rewards for each block that the difficulty rule counts."""
+    # `chain` is the Markov chain. Each of its states has only one move, so `first_move` is the whole policy.
     paid = chain.earnings(alpha, chain.process.first_move).paid
-    return paid.attacker / (paid.blocks + uncles_count * paid.references)
+    return paid.attacker / (paid.blocks + uncles_count * paid.references)  # references are uncles
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -67,6 +71,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _threshold(chain: "Solver", uncles_count: int) -> float:
+    """Return the least share with which selfish mining pays, or 0.5 if none below that does."""
     from raclette.lab.attack.solver import least_share
 
     return least_share(lambda alpha: absolute_revenue(chain, alpha, uncles_count) > alpha) or 0.5
@@ -79,8 +84,8 @@ EXPERIMENT = Experiment(
     papers=(NIU_FENG,),
     parameters=(
         Parameter("gamma", "part of the honest who side with the attacker", (0.5,), 0, 1),
-        Parameter("flat_eighths", "an uncle's reward in eighths; 0: Ethereum's", (0, 4), 0, 8, (4,), whole=True),
-        Parameter("uncles_count", "1: the difficulty rule counts uncles too", (0, 1), 0, 1, (0,), whole=True),
+        Parameter("flat_eighths", "an uncle's reward in eighths; 0: Ethereum's", (0, 4), 0, 8, quick=(4,), whole=True),
+        Parameter("uncles_count", "1: the difficulty rule counts uncles too", (0, 1), 0, 1, quick=(0,), whole=True),
         Parameter("depth", "blocks after which a race is cut off", 40, 4, 80, quick=12, whole=True),
         Parameter("blocks", "blocks found among engines", 10_000, 1_000, 1_000_000, quick=1_000, whole=True),
     ),

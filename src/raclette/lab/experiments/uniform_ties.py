@@ -1,7 +1,11 @@
 """Experiment: the rule `uniform-tie-breaking` (Eyal and Sirer 2014; Sapirshtein, Sompolinsky and Zohar 2016).
 
-Selfish mining earns what equation 8 gives for gamma = 1/2, whatever the network's gamma is. The best attack also
-matches after its own blocks, and therefore pays from a smaller share.
+Under this rule, miners choose at random between equally long branches. Alpha is the attacker's share of the hash power,
+and gamma the share of honest miners that receive its block first. Selfish mining earns what Eyal and Sirer's equation 8
+(`revenue`) gives for gamma = 1/2, whatever the network's gamma is. The best attack also starts ties after its own
+blocks, and therefore pays from a smaller share (its *threshold*).
+
+Both attacks run *among engines*: in a simulation of the real consensus code, with the rule's default parameters.
 """
 
 from itertools import product
@@ -31,7 +35,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         rows.append(
             measured_row(_SELFISH, at, measured, blocks, seed, published=revenue(alpha, 0.5), source=str(EYAL_SIRER))
         )
-    search = Search(RANDOM_TIES, 0.5)
+    search = Search(RANDOM_TIES, gamma=0.5)
     for alpha in alphas:
         progress(len(rows) / steps, f"best attack, alpha = {alpha:g}")
         best = search.attack(alpha, settings.whole("depth"), threshold=False)
@@ -39,7 +43,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     series = {f"selfish, gamma = {gamma:g}": having(rows, _SELFISH, gamma=gamma) for gamma in settings.numbers("gamma")}
     series["best attack"] = rows[len(grid) :]
     figure = revenue_figure("uniform-tie-breaking", "Revenue if ties are broken at random", series, "95 % intervals.")
-    return Result((*rows, threshold_row(settings, search, 0.5)), (figure,))
+    return Result((*rows, threshold_row(settings, search, gamma=0.5)), (figure,))
 
 
 EXPERIMENT = Experiment(

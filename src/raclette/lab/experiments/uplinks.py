@@ -17,9 +17,9 @@ from raclette.protocols import declaration_of
 
 DANEZIS = Paper("Danezis et al. 2022, Narwhal and Tusk", "section 1")
 BABEL = Paper("Babel et al. 2024, Mysticeti", "section 6")
-ITEM_BYTES = 250
+ITEM_BYTES = 250  # the size of a transaction, which the simulator calls an item
 _COSTS = declared_costs()
-# Of the log-log slope of throughput over n - 1. It allows for delays, which do not depend on n.
+# The tolerance of the log-log slope of throughput over n - 1. It allows for delays, which do not depend on n.
 TOLERANCE = 0.2
 
 
@@ -29,45 +29,47 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, protocol in enumerate(_COSTS):
         progress(number / len(_COSTS), protocol)
-        found = [_point(settings, protocol, n) for n in sizes]
-        rows += found
+        measured = [_point(settings, protocol, n) for n in sizes]
+        rows += measured
         if len(sizes) > 1:
-            steep = slope([log(n - 1) for n in sizes], [log(row.simulated) for row in found])
-            rows.append(_slope(settings, protocol, steep))
+            log_slope = slope([log(n - 1) for n in sizes], [log(row.simulated) for row in measured])
+            rows.append(_slope(settings, protocol, log_slope))
     return Result(tuple(rows), (_figure(rows),))
 
 
 def _point(settings: Settings, protocol: str, n: int) -> Row:
+    """Measure transactions per second among n replicas; the row passes if the uplinks can carry that many."""
     from raclette.sim.engines import run_engines
     from raclette.sim.engines.run import WORK_START
     from raclette.sim.models import Lan
 
-    bits = settings.whole("mbit_s") * 1_000_000
+    bits_per_s = settings.whole("mbit_s") * 1_000_000
     proposers = n if _COSTS[protocol].all_propose else 1
     report = run_engines(
         protocol=protocol,
         nodes=n,
-        # The same load per proposer, so that start and end weigh the same.
+        # Give each proposer the same load, so that a run's start and end distort all protocols alike.
         blocks=settings.whole("blocks") * proposers,
         items=settings.whole("items"),
         item_bytes=ITEM_BYTES,
-        network=Lan(latency=settings.whole("delay_ms") * MILLISECOND, bits_per_s=bits),
+        network=Lan(latency=settings.whole("delay_ms") * MILLISECOND, bits_per_s=bits_per_s),
         parameters=declaration_of(protocol).no_timeouts,
         seed=settings.seed,
         deadline=600 * SECOND,
     )
     if not report.complete:
         raise InvariantBroken(f"{n} replicas of {protocol} did not finish")
+    # The run lasts from the submission at `WORK_START` until the last replica has finalised the last block.
     ended = max(decision.settled[-1] for decision in report.decisions)
-    speed = sum(decision.items for decision in report.decisions) * SECOND / (ended - WORK_START)
-    # Alone: what one uplink carries to n - 1 others; together: n times as much.
-    most = bits / 8 / ITEM_BYTES / (n - 1) * proposers
+    throughput = sum(decision.items for decision in report.decisions) * SECOND / (ended - WORK_START)
+    # Each proposer's uplink must carry each of its transactions to n - 1 others.
+    capacity = bits_per_s / 8 / ITEM_BYTES / (n - 1) * proposers
     return bound(
         f"transactions a second, {protocol}",
         {"n": n},
-        speed,
-        (speed, speed),
-        at_most=most,
+        throughput,
+        (throughput, throughput),
+        at_most=capacity,
         tolerance=0.0,
         grounds="what the uplinks carry",
         trials=len(report.decisions),
@@ -76,13 +78,13 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     )
 
 
-def _slope(settings: Settings, protocol: str, found: float) -> Row:
+def _slope(settings: Settings, protocol: str, measured: float) -> Row:
     expected, source = (0.0, BABEL) if _COSTS[protocol].all_propose else (-1.0, DANEZIS)
     return bound(
         f"slope over n - 1, {protocol}",
         {},
-        found,
-        (found, found),
+        measured,
+        (measured, measured),
         at_least=expected,
         at_most=expected,
         tolerance=TOLERANCE,

@@ -1,4 +1,8 @@
-"""Compiled sampling of committees, push gossip and floods."""
+"""Compiled sampling of committees, push gossip and floods.
+
+`draw(key, counter)` is a uniform 64-bit number of the random stream `key`, and `below` scales it to a range. A
+*threshold* is a probability times 2**64. The plain functions allocate the arrays that the `@compiled` ones fill.
+"""
 
 import numpy as np
 
@@ -63,14 +67,14 @@ def _push(key: np.uint64, knows: np.ndarray, order: np.ndarray) -> int:
     others = np.uint64(nodes - 1)
     while count < nodes:
         rounds += 1
-        for teller in range(count):
+        for sender_index in range(count):
             counter += _ONE
-            told = below(draw(key, counter), others)
-            if told >= order[teller]:
-                told += 1
-            if not knows[told]:
-                knows[told] = True
-                order[count] = told
+            receiver = below(draw(key, counter), others)
+            if receiver >= order[sender_index]:  # skip the sender itself
+                receiver += 1
+            if not knows[receiver]:
+                knows[receiver] = True
+                order[count] = receiver
                 count += 1
     return rounds
 
@@ -78,16 +82,16 @@ def _push(key: np.uint64, knows: np.ndarray, order: np.ndarray) -> int:
 def flood_depth(key: np.uint64, nodes: int, degree: int) -> tuple[int, int]:
     """Return the hops and nodes of a flood from node 0, if each node opens `degree` random bidirectional links."""
     ends = np.zeros((nodes * degree, 2), dtype=np.int64)
-    place = np.zeros(nodes + 1, dtype=np.int64)
-    _link(key, degree, ends, place)
+    offsets = np.zeros(nodes + 1, dtype=np.int64)
+    _link(key, degree, ends, offsets)
     peers = np.zeros(2 * nodes * degree, dtype=np.int64)
-    return _flood(ends, place, place[:-1].copy(), peers, np.full(nodes, -1, dtype=np.int64), np.zeros_like(place))
+    return _flood(ends, offsets, offsets[:-1].copy(), peers, np.full(nodes, -1, dtype=np.int64), np.zeros_like(offsets))
 
 
 @compiled
-def _link(key: np.uint64, degree: int, ends: np.ndarray, place: np.ndarray) -> None:
-    """Draw the links; `place[node]` is where the node's peers begin in a list of all."""
-    nodes = len(place) - 1
+def _link(key: np.uint64, degree: int, ends: np.ndarray, offsets: np.ndarray) -> None:
+    """Draw each link's two `ends`; set `offsets[node]` to where the node's peers begin in the adjacency list."""
+    nodes = len(offsets) - 1
     counter = np.uint64(0)
     for node in range(nodes):
         for link in range(degree):
@@ -97,29 +101,37 @@ def _link(key: np.uint64, degree: int, ends: np.ndarray, place: np.ndarray) -> N
                 peer += 1
             ends[node * degree + link, 0] = node
             ends[node * degree + link, 1] = peer
-            place[node + 1] += 1
-            place[peer + 1] += 1
+            offsets[node + 1] += 1
+            offsets[peer + 1] += 1
     for node in range(nodes):
-        place[node + 1] += place[node]
+        offsets[node + 1] += offsets[node]
 
 
 @compiled
 def _flood(
-    ends: np.ndarray, place: np.ndarray, row: np.ndarray, peers: np.ndarray, depth: np.ndarray, queue: np.ndarray
+    ends: np.ndarray,
+    offsets: np.ndarray,
+    next_free: np.ndarray,
+    peers: np.ndarray,
+    depth: np.ndarray,
+    queue: np.ndarray,
 ) -> tuple[int, int]:
-    """Fill the list of peers from `row` on, then go from node to node."""
+    """Build the adjacency list `peers`, then search breadth-first from node 0; return (hops, nodes reached).
+
+    `next_free[node]` is where the node's next peer is written. `depth` is -1 for a node that is not reached yet.
+    """
     for edge in range(len(ends)):
         a, b = ends[edge, 0], ends[edge, 1]
-        peers[row[a]] = b
-        row[a] += 1
-        peers[row[b]] = a
-        row[b] += 1
+        peers[next_free[a]] = b
+        next_free[a] += 1
+        peers[next_free[b]] = a
+        next_free[b] += 1
     depth[0] = 0
     head, tail = 0, 1
     while head < tail:
         node = queue[head]
         head += 1
-        for index in range(place[node], place[node + 1]):
+        for index in range(offsets[node], offsets[node + 1]):
             peer = peers[index]
             if depth[peer] < 0:
                 depth[peer] = depth[node] + 1

@@ -12,6 +12,7 @@ import numpy as np
 from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.randomness import draw64
 
+# The constants of SplitMix64. The shifts are typed too, so that all arithmetic stays unsigned.
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 _MIX1 = np.uint64(0xBF58476D1CE4E5B9)
 _MIX2 = np.uint64(0x94D049BB133111EB)
@@ -31,6 +32,7 @@ def draw(key: np.uint64, counter: np.uint64) -> np.uint64:
 @compiled
 def below(value: np.uint64, bound: np.uint64) -> np.int64:
     """Scale a uniform 64-bit value to [0, bound); `bound` must be below 2**32."""
+    # Compute (value * bound) >> 64 from two halves, since the product does not fit into 64 bits.
     high = (value >> _S32) * bound
     low = (value & _LOW) * bound
     return np.int64((high + (low >> _S32)) >> _S32)

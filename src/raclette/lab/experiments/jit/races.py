@@ -1,4 +1,8 @@
-"""Races of two branches, block by block: every block is the attacker's with probability q, else honest."""
+"""Races of two branches, block by block: every block is the attacker's with probability q, else honest.
+
+`draw(key, counter)` is a uniform 64-bit number of the random stream `key`. A *threshold* is a probability times 2**64,
+and `share` is the threshold of q. A *find* is a mined block, whether or not it ends up in the chain.
+"""
 
 import numpy as np
 
@@ -45,10 +49,10 @@ def catch_ups(
     for _ in range(trials):
         counter += _ONE
         value = draw(key, counter)
-        found = 0
-        while found < len(table) and value >= table[found]:
-            found += 1
-        behind = confirmations - found
+        attacker_blocks = 0
+        while attacker_blocks < len(table) and value >= table[attacker_blocks]:
+            attacker_blocks += 1
+        behind = confirmations - attacker_blocks
         while 0 < behind < give_up:
             counter += _ONE
             if draw(key, counter) < share:
@@ -67,16 +71,16 @@ def displaced(key: np.uint64, share: np.uint64, blocks: int) -> tuple[int, int]:
     The attacker answers each honest block with a withheld one, which always wins. Ends when none is withheld.
     """
     counter = np.uint64(0)
-    kept = length = taken = 0
-    found = 0
-    while found < blocks or kept:
-        found += 1
+    withheld = length = attacker_blocks = 0
+    finds = 0
+    while finds < blocks or withheld:
+        finds += 1
         counter += _ONE
         if draw(key, counter) < share:
-            kept += 1
+            withheld += 1
         else:
             length += 1
-            if kept:
-                kept -= 1
-                taken += 1
-    return length, taken
+            if withheld:
+                withheld -= 1
+                attacker_blocks += 1
+    return length, attacker_blocks

@@ -10,15 +10,19 @@ _ONE = np.uint64(1)
 
 @compiled
 def owners(key: np.uint64, share: np.uint64, chain: np.ndarray) -> None:
-    """Fill `chain` (8-bit integers) with 1 for attacker's and 0 for honest blocks, attacking as `races.displaced`."""
+    """Fill `chain` (8-bit integers) with 1 for the attacker's blocks and 0 for honest ones.
+
+    The attacker withholds its blocks, and displaces each honest block with one while it has any. `share` is its
+    fraction of the hash power times 2**64, and `key` selects the stream of 64-bit random numbers.
+    """
     counter = np.uint64(0)
-    kept = length = 0
+    withheld = length = 0
     while length < len(chain):
         counter += _ONE
         if draw(key, counter) < share:
-            kept += 1
+            withheld += 1
             continue
-        chain[length] = 1 if kept else 0
+        chain[length] = 1 if withheld else 0
         length += 1
-        if kept:
-            kept -= 1
+        if withheld:
+            withheld -= 1

@@ -1,4 +1,9 @@
-"""Selfish mining as a race of two branches: the strategy SM1, and any policy given as a table."""
+"""Selfish mining as a race of two branches: the strategy SM1, and any policy given as a table.
+
+`alpha` is the attacker's fraction of the hash power, and `gamma` the fraction of honest miners on its branch in a tie.
+Both are scaled by 2**64, for comparison with the random numbers `draw(key, counter)`. A *find* is a mined block,
+whether or not it ends up in the chain.
+"""
 
 import numpy as np
 
@@ -7,8 +12,10 @@ from raclette.lab.experiments.jit.draws import draw
 
 _ONE = np.uint64(1)
 # Actions of a policy, as in Sapirshtein, Sompolinsky and Zohar 2016, section 3.
+# The attacker abandons its branch, publishes a longer branch, publishes an equally long one, or mines on.
 ADOPT, OVERRIDE, MATCH, WAIT = 0, 1, 2, 3
-# May the attacker match? Its own block came last; an honest one came last; it has matched and miners are split.
+# The values of `fork`, in order: the attacker's block came last, so it cannot match; an honest block came last, so it
+# can; it has matched, and the honest miners are split.
 IRRELEVANT, RELEVANT, ACTIVE = 0, 1, 2
 
 
@@ -19,17 +26,17 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
     Returns the attacker's and all blocks in the chain, then the attacker's and all finds.
     """
     counter = np.uint64(0)
-    mine = total = found = finds = 0
+    attacker_blocks = total = attacker_finds = finds = 0
     private = public = 0
     tied = False
     while finds < blocks or private or public:
         finds += 1
         counter += _ONE
         if draw(key, counter) < alpha:
-            found += 1
+            attacker_finds += 1
             private += 1
             if tied:  # its branch wins the tie
-                mine += private
+                attacker_blocks += private
                 total += private
                 private = public = 0
                 tied = False
@@ -37,7 +44,7 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
         if tied:
             counter += _ONE
             if draw(key, counter) < gamma:  # an honest block on the attacker's branch
-                mine += private
+                attacker_blocks += private
                 total += private + 1
             else:
                 total += public + 1
@@ -49,20 +56,20 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
             public += 1
             tied = True
         elif private - public == 2:  # the lead was two: publish everything and win
-            mine += private
+            attacker_blocks += private
             total += private
             private = public = 0
         else:  # a long lead: reveal block by block, which changes nothing that counts
             public += 1
-    return mine, total, found, finds
+    return attacker_blocks, total, attacker_finds, finds
 
 
 @compiled
 def play(key: np.uint64, alpha: np.uint64, gamma: np.uint64, policy: np.ndarray, blocks: int) -> tuple[int, int]:
     """Run `policy[fork, a, h]` until the first decided race after `blocks`; return the attacker's and all blocks."""
     counter = np.uint64(0)
-    mine = total = finds = 0
-    a = h = 0
+    attacker_blocks = total = finds = 0
+    a = h = 0  # the lengths of the attacker's and the honest branch
     fork = IRRELEVANT
     while True:
         action = policy[fork, a, h]
@@ -71,7 +78,7 @@ def play(key: np.uint64, alpha: np.uint64, gamma: np.uint64, policy: np.ndarray,
             a = h = 0
             fork = IRRELEVANT
         elif action == OVERRIDE:
-            mine += h + 1
+            attacker_blocks += h + 1
             total += h + 1
             a -= h + 1
             h = 0
@@ -79,7 +86,7 @@ def play(key: np.uint64, alpha: np.uint64, gamma: np.uint64, policy: np.ndarray,
         elif action == MATCH:
             fork = ACTIVE
         if finds >= blocks and a == 0 and h == 0:
-            return mine, total
+            return attacker_blocks, total
         finds += 1
         counter += _ONE
         if draw(key, counter) < alpha:
@@ -90,7 +97,7 @@ def play(key: np.uint64, alpha: np.uint64, gamma: np.uint64, policy: np.ndarray,
         if fork == ACTIVE:
             counter += _ONE
             if draw(key, counter) < gamma:  # on the published part of the attacker's branch, which so wins
-                mine += h
+                attacker_blocks += h
                 total += h
                 a -= h
                 h = 0
