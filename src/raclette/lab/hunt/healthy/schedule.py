@@ -127,6 +127,7 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
     episodes = [_draw_episode(random, nodes) for _ in range(random.between(2, 4))]
     if not is_costly and random.chance(1, 6):
         episodes.insert(random.below(len(episodes)), _draw_burst(random, nodes, ledger))
+    observer_links = random.choice((0, 2)) if observers else 0
     return HealthySchedule(
         protocol,
         seed,
@@ -134,7 +135,8 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
         tuple(episodes),
         ledger,
         observers,
-        observer_links=random.choice((0, 2)) if observers else 0,
+        # Without voters, the sparse topology would not link the miners with each other.
+        observer_links=0 if entry.declared.final_by_work else observer_links,
         latency_ms=random.choice((1, 1, 1, 20)),
     )
 
