@@ -18,7 +18,7 @@ from raclette.chain.presets import sample_key
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
-# The number of sample accounts (well-known test keys) in a case. The last one never has anything in genesis.
+# The number of sample accounts (well-known test keys) in a case. The last one usually has nothing in genesis.
 ACCOUNTS = 5
 # Results of `Model.take`: the block lacks the gas for the order, or the order is invalid at this position.
 FULL = "full"
