@@ -31,7 +31,8 @@ def prepare_streams() -> None:
 @contextmanager
 def only_json_on_output() -> Iterator[None]:
     """Send everything to standard error that is not written to `result_stream`, such as the prints of users' code."""
-    if _reserved:  # a command within `raclette console --json`
+    # A command within `raclette console --json` shares that stream, unless its caller has set another standard output.
+    if _reserved and sys.stdout in (sys.__stdout__, sys.stderr):
         yield
         return
     with reserved_output() as stream:
@@ -44,7 +45,7 @@ def only_json_on_output() -> Iterator[None]:
 
 def result_stream() -> TextIO:
     """Return the command's standard output, which under `--json` is not `sys.stdout`."""
-    return _reserved[0] if _reserved else sys.stdout
+    return _reserved[-1] if _reserved else sys.stdout
 
 
 def _spell_out(error: UnicodeError) -> tuple[str, int]:
