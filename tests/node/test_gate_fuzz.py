@@ -321,7 +321,8 @@ def wrong_indexes(scene: Scene) -> bool:
 
 def questions_about_nothing(scene: Scene) -> bool:
     for name in scene.invented(50):
-        assert not scene.say(wire.encode_get_block_transactions(wire.GetBlockTransactions(name, ())))
+        (refusal,) = scene.say(wire.encode_get_block_transactions(wire.GetBlockTransactions(name, ())))
+        assert refusal.frame == wire.encode_gone(Topic.BLOCKS, [name])
         scene.say(wire.encode_get_headers(GetHeaders(1, (name,), 512, name)))
         scene.say(wire.encode_get_bodies(GetBodies(2**64 - 1, (name,) * 32)))
     return False
