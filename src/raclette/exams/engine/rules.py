@@ -95,7 +95,7 @@ def answer_to(
 
 
 def _check_refusal(engine: Engine, header: Header, mutated: Header, field_name: str, *, is_taken: bool) -> None:
-    """Fail if the engine accepted a change of a field that a proposer must not be free to choose."""
+    """Fail if the engine accepted another number or parent hash, or a difficulty that changes the block's weight."""
     if is_taken and field_name in ("number", "parent_hash"):
         fail(f"a header with another {field_name} does not follow its parent")
     if is_taken and field_name == "difficulty" and engine.weight(mutated) != engine.weight(header):

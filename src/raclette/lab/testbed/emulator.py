@@ -57,6 +57,7 @@ class Emulator:
         self._held = 0  # packets in the heap and in the ports
         self._period = delay_period(model)  # ns for which a link keeps one random delay; 0: one for each packet
         # By link (sender, receiver): when its latest packet begins to arrive. `_last_arrival` has when that one is due.
+        # Neither counts packets that a fault reorders, or the copies that it makes.
         self._last_begin: dict[tuple[int, int], int] = {}
         self._sequence = 0
         self._free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets

@@ -31,8 +31,8 @@ SUCCESSES, FAILURES = 1, 2
 MOVE_KIND, MOVE_BEYOND, MOVE_COUNTS = range(3)
 UNKNOWN, ADOPT, WAIT, SHOW_ALL, SHOW = range(5)  # the kinds; UNKNOWN marks a row that is not filled yet
 MOVE = 5  # the length of a row
-# Moves in the table for each pair of lengths, by three bits: the last block is honest (1), the pool has published as
-# many blocks as the public branch has (2), and the pool is paying (4).
+# Moves in the table for each pair of lengths, by three bits: the last block is honest (1), the public branch is not
+# empty and the pool has published at least as many blocks (2), and the pool is paying (4).
 CASES = 8
 
 

@@ -9,6 +9,7 @@ to that block are dropped, so that a flawed protocol finalises another. At the e
 - The schedule counts rounds from 1; the protocol's rounds are `story.rounds_before` higher.
 
 A message passes three hooks of `EngineWorld`: `say` when sent, `deliver` for each receiver, and `receive` on arrival.
+The liar's echoes and lies skip `say`.
 """
 
 from collections import Counter
@@ -256,7 +257,7 @@ class ForkWorld(EngineWorld):
     # Receiving
 
     def receive(self, sender: Replica, receiver: Replica, message: Message, peer: bytes, sent: int) -> None:
-        """Drop an arriving message that reveals the decision, hold one that a delay covers, and pass on the rest."""
+        """Until healing, drop a message that crosses a cut or reveals the decision; hold one that a delay covers."""
         if not self.is_healed:
             words = [message] if isinstance(message, Word) else []
             # The words inside a liar's message are not examined, so that its proposals can use withheld quorums.
