@@ -67,6 +67,7 @@ def status(context: Context) -> dict[str, Any]:
     `highest` is the chain's height, and else equals `head`. `doubt` says why it cannot tell, or cannot catch up.
     `note` words both for users, and is null if the node lacks nothing of the present.
     `halted` is true if the node finds no quorum and has no such note; with a note, it may be cut off instead.
+    Under `nakamoto` and `ballot` a node cannot tell these apart, so only the state `no-stake` counts as a halt.
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
     `contracts`, `treasury`, and the format `accounts` (Ethereum's transactions) or `outputs`.
     """
