@@ -40,7 +40,7 @@ export function lossBanners() {
     import("./lost-list.js")
       .then(
         module => () => [module.lostBanner(), module.earlierChainBanner()],
-        () => () => [banner("bad", NOT_LOADED)],
+        () => () => [banner("bad", [t("Lost transactions"), ": ", NOT_LOADED])],
       )
       .then(draw => {
         drawLosses = draw;
