@@ -20,7 +20,10 @@ LANGUAGES = [
 ]
 TRUSTEE, ADDRESS = "<b>{name}</b>", "0x" + "12" * 20
 OPENED = "Drafts opened: {count} of {total}."
-LOADED = "performance.getEntries().map(entry => [entry.name, entry.transferSize ?? 0])"
+# The page's files. Polls are left out, since their number depends on time.
+LOADED = """performance.getEntries()
+    .filter(entry => entry.initiatorType !== "fetch" || entry.name.endsWith(".json"))
+    .map(entry => [entry.name, entry.transferSize ?? 0])"""
 
 
 class VotingReader(Reader, Elector):
