@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from raclette.chain.header import Header
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
-from raclette.lab.hunt.healthy.schedule import ACCOUNTS, Episode
+from raclette.lab.hunt.healthy.schedule import ACCOUNTS, Episode, has_outputs
 from raclette.ledgers.coins.samples import genesis_coin, sign_split
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Coin, Output
@@ -96,7 +96,7 @@ class Clients:
         """Return a payment with about `size` extra bytes, and on `coins` its change."""
         genesis, key, to = self._simulation.genesis, sample_key(sender), sample_key(receiver).address
         chain_id, nonce = genesis.chain_id, self._nonces[sender]
-        if genesis.ledger != "coins":
+        if not has_outputs(genesis.ledger):
             fee = 10 * genesis.base_fee  # full blocks raise the base fee
             return sign_transfer(key, chain_id=chain_id, nonce=nonce, to=to, value=wei, data=bytes(size), fee=fee), None
         coin = self._coins.get(sender) or genesis_coin(key.address, genesis.alloc)

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from raclette.lab.hunt.healthy.clients import Clients, Payment
-from raclette.lab.hunt.healthy.schedule import ACCOUNTS, Episode, HealthySchedule
+from raclette.lab.hunt.healthy.schedule import ACCOUNTS, Episode, HealthySchedule, has_outputs
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
@@ -86,7 +86,7 @@ def wait_bound(schedule: HealthySchedule, episode: Episode, payments: Collection
     positions = [site.position_ms for site in schedule.sites]
     hop = (max(positions) - min(positions) + schedule.latency_ms) * MILLISECOND
     blocks = 1 + len(payments) // PAYMENTS_PER_BLOCK
-    if schedule.ledger == "coins" and not episode.passes_on:
+    if has_outputs(schedule.ledger) and not episode.passes_on:
         blocks += (len(payments) - 1) // episode.senders  # change can be spent only in a later block
     bits = 8 * sum(payment.size for payment in payments) * (schedule.places - 1)
     transfer = bits * SECOND // (min(site.mbit_per_s for site in schedule.sites) * 10**6)

@@ -5,6 +5,8 @@ from dataclasses import dataclass, replace
 
 from raclette.chain.mempool import MempoolLimits
 from raclette.lab.hunt.tactic import Schedule
+from raclette.ledgers import BUILT_IN, traits_of
+from raclette.ledgers.traits import OUTPUTS, PAYMENTS
 from raclette.node.peers.pulls import ITEM_BYTES_MIN, LARGE_BYTES, WINDOW_BYTES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -19,6 +21,11 @@ _BURST_LIMITS = (_POOL.gap_max, WINDOW_BYTES // ITEM_BYTES_MIN, _POOL.sender_cou
 # The most transactions of a burst times the nodes, which bounds a run's CPU time.
 _COPIES_MAX = 50_000
 _SIZES = ((0,), (0, 0, LARGE_BYTES // 2, LARGE_BYTES), (4_000, 0), (4_000, 0), (4_000,), (24_000, 0, 0))
+
+
+def has_outputs(ledger: str) -> bool:
+    """Return whether the ledger's payments spend outputs, as on `coins`, instead of using an account's nonce."""
+    return OUTPUTS in traits_of(ledger).capabilities
 
 
 @dataclass(frozen=True)
@@ -95,8 +102,9 @@ class HealthySchedule(Schedule):
             if not values or not least <= min(values) <= max(values) <= most:
                 raise ConfigError(f"{path}.{key}: {list(values)}; accepted are {least:,} to {most:,}")
 
-        if self.ledger not in LEDGERS:
-            raise ConfigError(f"{path}.ledger: {self.ledger!r} is unknown; accepted are {', '.join(LEDGERS)}")
+        paying = [name for name in BUILT_IN if PAYMENTS in traits_of(name).capabilities]
+        if self.ledger not in paying:
+            raise ConfigError(f"{path}.ledger: {self.ledger!r}; accepted are {', '.join(paying)}")
         within("sites", 1, 32, self.places)
         within("sites.position_ms", 0, 1_000, *(site.position_ms for site in self.sites))
         within("sites.mbit_per_s", 1, 100_000, *(site.mbit_per_s for site in self.sites))
@@ -117,7 +125,8 @@ class HealthySchedule(Schedule):
 def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
     """Draw the schedule of this seed."""
     random, entry = Random(seed, _STREAM), find_protocol(protocol)
-    # A protocol that both mines and enrolls floods its votes and has small blocks, so large runs would take minutes.
+    # Where blocks are both mined and elected by stake (`ballot`), votes are flooded and blocks are small. Large runs
+    # would take minutes there.
     is_costly = entry.seals and entry.enrolls
     validators = 4 if is_costly else random.choice((4, 4, 4, 4, 5, 7, 10))
     observers = random.choice((0, 0, 1, 2))
@@ -160,8 +169,8 @@ def _draw_episode(random: Random, nodes: int) -> Episode:
 
 def _draw_burst(random: Random, nodes: int, ledger: str) -> Episode:
     """Draw a burst within a fifth of a limit. It lasts long enough for a slow link to become busy."""
-    limit = _POOL.held_max if ledger == "coins" else random.choice(_BURST_LIMITS)
-    is_payroll = ledger != "coins" and limit <= _POOL.sender_count_max and random.chance(1, 2)
+    limit = _POOL.held_max if has_outputs(ledger) else random.choice(_BURST_LIMITS)
+    is_payroll = not has_outputs(ledger) and limit <= _POOL.sender_count_max and random.chance(1, 2)
     return Episode(
         count=min(limit * random.between(80, 120) // 100, _COPIES_MAX // nodes),
         interval_us=random.choice((5, 30, 30)),
