@@ -17,6 +17,7 @@ from typing import Any
 
 from raclette.lab.hunt.healthy.run_schedule import play_healthy
 from raclette.lab.hunt.healthy.schedule import HealthySchedule, draw_healthy
+from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
@@ -94,7 +95,7 @@ def has_bursts(protocol: str) -> bool:
 
 def draw_schedule(protocol: str, seed: int) -> Schedule:
     """Draw a healthy run, or for a third of the seeds of a protocol with certificates, a burst over slow uplinks."""
-    has_slow_uplinks = has_bursts(protocol) and Random(seed, _STREAM_KIND).chance(1, 3)
+    has_slow_uplinks = has_bursts(protocol) and not ledger_of_seed(seed) and Random(seed, _STREAM_KIND).chance(1, 3)
     return draw_burst(protocol, seed) if has_slow_uplinks else draw_healthy(protocol, seed)
 
 

@@ -30,6 +30,7 @@ from raclette.lab.hunt.forks.schedule import ForkSchedule
 from raclette.lab.hunt.forks.stored import stored_attacks
 from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
+from raclette.lab.hunt.healthy.schedule import can_pay_on
 from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, ledger_of_seed
 from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long_chain, play_long_chain
 from raclette.lab.hunt.nodes.changes import draw_changes
@@ -186,6 +187,9 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
     if has_forks(protocol) and seed < len(stored_attacks(protocol)):
         return TACTICS["forks"]
     if ledger := ledger_of_seed(seed):
+        # As in an ordinary hunt, `bursts` takes about one turn in each cycle.
+        if seed % SEEDS_PER_LEDGER % len(LEDGER_TURNS) == 63 and protocol in PROTOCOLS and can_pay_on(ledger):
+            return TACTICS["bursts"]
         fitting = [name for name in SHARES if TACTICS[name].applies(protocol) and _can_run(name, ledger)]
         ledger_turns = [name for name in LEDGER_TURNS if name in fitting]
         return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]

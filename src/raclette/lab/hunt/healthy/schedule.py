@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from raclette.chain.mempool import MempoolLimits
+from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.tactic import Schedule
 from raclette.ledgers import BUILT_IN, traits_of
 from raclette.ledgers.traits import OUTPUTS, PAYMENTS
@@ -21,6 +22,11 @@ _BURST_LIMITS = (_POOL.gap_max, WINDOW_BYTES // ITEM_BYTES_MIN, _POOL.sender_cou
 # The most transactions of a burst times the nodes, which bounds a run's CPU time.
 _COPIES_MAX = 50_000
 _SIZES = ((0,), (0, 0, LARGE_BYTES // 2, LARGE_BYTES), (4_000, 0), (4_000, 0), (4_000,), (24_000, 0, 0))
+
+
+def can_pay_on(ledger: str) -> bool:
+    """Return whether the ledger has the payments that a healthy run needs."""
+    return PAYMENTS in traits_of(ledger).capabilities
 
 
 def has_outputs(ledger: str) -> bool:
@@ -102,7 +108,7 @@ class HealthySchedule(Schedule):
             if not values or not least <= min(values) <= max(values) <= most:
                 raise ConfigError(f"{path}.{key}: {list(values)}; accepted are {least:,} to {most:,}")
 
-        paying = [name for name in BUILT_IN if PAYMENTS in traits_of(name).capabilities]
+        paying = [name for name in BUILT_IN if can_pay_on(name)]
         if self.ledger not in paying:
             raise ConfigError(f"{path}.ledger: {self.ledger!r}; accepted are {', '.join(paying)}")
         within("sites", 1, 32, self.places)
@@ -131,6 +137,8 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
     validators = 4 if is_costly else random.choice((4, 4, 4, 4, 5, 7, 10))
     observers = random.choice((0, 0, 1, 2))
     nodes, ledger = validators + observers, random.choice(LEDGERS)
+    if (own_ledger := ledger_of_seed(seed)) and can_pay_on(own_ledger):
+        ledger = own_ledger
     rates = random.choice(((100,), (100,), (20,), (1_000, 100, 20), (100, 100, 5)))
     sites = tuple(Site(position, random.choice(rates)) for position in _draw_positions(random, nodes))
     episodes = [_draw_episode(random, nodes) for _ in range(random.between(2, 4))]
