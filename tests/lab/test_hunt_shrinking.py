@@ -186,3 +186,11 @@ def test_heading_of_a_transcript_names_the_breach_of_the_shrunk_run(tmp_path: Pa
     assert str(finding.breach) not in shown, "choose a seed whose breach changes when it is shrunk"
     heading = (Path(finding.folder) / TRANSCRIPT).read_text().splitlines()[0]
     assert heading.partition(f"seed {finding.seed}: ")[2] in shown
+
+
+@pytest.mark.parametrize("fifth_instance", [{"observers": 1}, {"liars": (0,), "twins": (0,)}])
+def test_shrinker_keeps_an_instance_that_a_remaining_step_names(fifth_instance) -> None:
+    """Otherwise the replay file of the finding could not be read."""
+    schedule = EngineSchedule("pbft", 7, 4, 100, steps=(Crash(20, 30, 4),), **fifth_instance)
+    shrunk = Shrinker(lambda candidate: bool(candidate.steps), lambda: True).shrink(schedule).schedule
+    assert EngineSchedule.from_json("pbft", shrunk.to_json(), "schedule") == shrunk

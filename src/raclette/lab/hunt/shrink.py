@@ -12,6 +12,7 @@ from itertools import compress
 from typing import Any
 
 from raclette.lab.hunt.tactic import Schedule
+from raclette.primitives.errors import ConfigError
 
 Fails = Callable[[Schedule], bool]
 
@@ -51,6 +52,10 @@ class Shrinker:
         """Run the candidate; if it still fails, make it the `best` and return True."""
         if not self._time_left():
             raise _OutOfTime
+        try:
+            candidate.check("schedule")
+        except ConfigError:
+            return False  # its replay file could not be read, for example because a step names a removed node
         self.tries += 1
         if not self._fails(candidate):
             return False
