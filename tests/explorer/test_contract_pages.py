@@ -143,3 +143,10 @@ def test_sources_are_added_later_together_with_their_artifact(world):
     upload(world, address, artifact, source)
     world._client.cookies.clear()
     assert "seven, always" in words(world.visit(f"/address/{address}"))
+
+
+@pytest.mark.parametrize("malformed", [[], {}, 7, None])
+def test_metadata_with_a_malformed_hash_still_proves_its_other_sources(malformed):
+    metadata = json.dumps({"sources": json.loads(NOTES)["sources"] | {"Other.sol": {"keccak256": malformed}}})
+    code = RUNTIME.replace(digest_of_file(NOTES.encode()), digest_of_file(metadata.encode()))
+    assert proven_sources(code, metadata, {"a": SOURCE}) == {"contracts/Seven.sol": SOURCE}

@@ -50,7 +50,7 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
     by_digest = {"0x" + keccak256(text.encode()).hex(): text for text in sources.values()}
     try:
         listed = orjson.loads(metadata)["sources"]
-        digest_by_name = {name: entry.get("keccak256") for name, entry in listed.items()}
+        digest_by_name = {name: str(entry.get("keccak256")) for name, entry in listed.items()}
     except (ValueError, KeyError, AttributeError, TypeError):
         return {}
     return {name: by_digest[digest] for name, digest in digest_by_name.items() if digest in by_digest}
