@@ -311,3 +311,12 @@ def test_a_sparse_network_decides_in_the_same_time_at_both_fidelities(protocol: 
         assert not outcome.violations
         assert outcome.metrics["height"] == 2
     assert 0 < whole.metrics["finality-p50"] - engines.metrics["finality-p50"] < 0.5
+
+
+@pytest.mark.slow
+def test_engine_fidelity_cuts_a_link_in_either_order_of_its_nodes() -> None:
+    whole = 'fidelity = "engine"\nnodes = 3\nprotocol.name = "nakamoto"\nnetwork.model = "constant"\nstop.blocks = 10\n'
+    cut = whole + '[[faults]]\nkind = "cut-link"\nat = "0s"\nfor = "60min"\na = {}\nb = {}\n'
+    assert (
+        run(cut.format(1, 0)).report["digest"] == run(cut.format(0, 1)).report["digest"] != run(whole).report["digest"]
+    )

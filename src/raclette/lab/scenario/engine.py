@@ -221,7 +221,7 @@ def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
     for plan in resolved.faults:
         fault, end = plan.fault, plan.at + plan.lasting
         if isinstance(fault, CutLink | Partition) and not getattr(fault, "one_way", False):
-            pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b)]
+            pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
             cuts += [Cut(a, b, plan.at, end) for a, b in pairs if a < b and b in graph[a]]
         elif isinstance(fault, Impair) and not (fault.at or fault.involved or fault.reorder_ppm) and not options:
             # Only one impairment is supported: from time 0, on all links (no nodes named), and without reordering.
