@@ -192,3 +192,7 @@ def test_hybrid_spec_command_prints_documented_output() -> None:
 
 def test_at_least_no_block_is_certain():
     assert poisson_tail(2.0, 0) == 1
+
+
+def test_private_branch_without_a_minimum_length_agrees_with_a_reorganisation_of_no_blocks() -> None:
+    assert by_private_branch(0.2, lambda _: 1) == by_reorganisation(0.2, 0) == 1

@@ -79,7 +79,7 @@ def by_private_branch(
     work of an honest one, since its timestamps set its difficulty. And for the first `unheard` block intervals the
     honest miners are partitioned, so their blocks count for both branches.
     """
-    if share >= 1 / 2:
+    if share >= 1 / 2 or max(own, replaced) <= 0:
         return 1.0
     ratio, cutoff = share / (1 - share), max(own, replaced)
     # The race is computed block by block for this many blocks; `_race` estimates the rest.
