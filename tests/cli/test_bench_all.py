@@ -43,7 +43,7 @@ def test_bench_all_compares_with_goals_and_runs_each_command_once(
 
     shown = shell("bench", "all", "--only", "mine").out
     assert "26,000,000 /s" in shown
-    assert "18.2 times" in shown
+    assert "18 times" in shown
 
 
 def test_speed_page_fills_both_tables_from_one_run_and_keeps_the_rest(
@@ -65,12 +65,12 @@ def test_speed_page_fills_both_tables_from_one_run_and_keeps_the_rest(
     page.write_text(before, "utf-8")
     renew(page, found)
     after = page.read_text("utf-8")
-    assert "| 0.6 (5,432 transfers/s) |" in after
-    assert "| writes a second, with 1,000 in flight | 5,432 | 21,728 | 4.0 times |" in after
-    assert "4 idle validators | 9 ms |" in after
+    assert "| 0.60 (5,400 transfers/s) |" in after
+    assert "| writes a second, with 1,000 in flight | 5,400 | 22,000 | 4.0 times |" in after
+    assert "4 idle validators | 9.0 ms |" in after
     assert "| latency of a single write (median) | 9.0 ms | 1.5 ms | 6.0 times |\n\n" in after
-    assert "keep 0.5 of their\nthroughput, and give 280 answers a second.\n\n<!-- /etcd" in after
-    assert "| 26,000,000 /s (18.2 times as fast as hashlib) | `raclette lab bench mine` |\n\n<!-- /bench" in after
+    assert "keep 0.50 of their\nthroughput, and give 280 answers a second.\n\n<!-- /etcd" in after
+    assert "| 26,000,000 /s (18 times as fast as hashlib) | `raclette lab bench mine` |\n\n<!-- /bench" in after
     assert f"Python {platform.python_version()} ({platform.python_compiler().strip()}, " in after
     blocks = re.compile(r"(?s)<!-- (bench|etcd) -->.*<!-- /\1 -->")
     assert blocks.sub("", after) == blocks.sub("", before)
@@ -89,3 +89,16 @@ def test_bench_all_runs_a_real_benchmark_and_rejects_unknown_rows(shell: Shell) 
     (row,) = outcome.json["rows"]
     assert row["figure"] > 0
     assert "'fast' is not a row; accepted are live," in shell.refusal(2, "bench", "all", "--only", "fast")
+
+
+def test_bench_all_gives_the_medians_of_three_live_runs(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    outputs = [
+        {"share_of_limit": share, "single_p50_ms": latency, "protocol": "pbft", "etcd": {"committed_per_s": puts}}
+        for share, latency, puts in ((0.9, 20, 100), (0.5, 90, 900), (0.1, 10, 300))
+    ]
+    monkeypatch.setattr(bench_all, "_run_once", lambda words: outputs.pop())
+    live, single = shell("bench", "all", "--only", "live", "--only", "single", "--json").json["rows"]
+    assert (live["figure"], single["figure"], live["output"]["etcd"]) == (0.5, 20, {"committed_per_s": 300})
+
+    outputs += [live["output"], {"error": "disk full"}, live["output"]]
+    assert shell("bench", "all", "--only", "live", "--json").json["rows"][0]["error"] == "disk full"

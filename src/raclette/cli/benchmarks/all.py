@@ -8,8 +8,10 @@ import sys
 import sysconfig
 import tempfile
 from collections.abc import Callable
+from decimal import Decimal
 from functools import cache
 from pathlib import Path
+from statistics import median_low
 from typing import Annotated, Any, NamedTuple
 
 import typer
@@ -44,6 +46,8 @@ CPU_S, FRESH = "cpu seconds", "fresh:"
 # Short commands run this often and the minimum counts, since the machine is shared. AGAIN marks commands that report
 # their own CPU time.
 STARTS, AGAIN = 3, "again:"
+# Benchmarks of live nodes run this often and the median counts, since their wall time can double between runs.
+LIVE_RUNS = 3
 ROWS = {
     "live": Row("throughput of 4 live validators, as a share of the signature limit", LIVE, "share_of_limit", "", 0.55),
     "single": Row("latency of one transfer, 4 idle validators", LIVE, "single_p50_ms", "ms", 5, at_most=True),
@@ -93,9 +97,10 @@ Only = Annotated[
 @examples("raclette lab bench all --json", "raclette lab bench all --only mine --only trie")
 @one_line_errors
 def everything(only: Only = None, json: bool = Json) -> None:
-    """Run all benchmarks and compare each with its goal; takes ten minutes on an idle machine.
+    """Run all benchmarks and compare each with its goal; takes 20 minutes on an idle machine.
 
-    A ratio is the speed relative to a reference measured in the same run. Exit code 1 if a command failed.
+    A ratio is the speed relative to a reference measured in the same run. A figure of live nodes is the median of
+    three runs. Exit code 1 if a command failed.
     """
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
@@ -161,6 +166,25 @@ def run(words: str) -> dict[str, Any]:
     """Run a Raclette command; return its JSON output or its CPU time, or `error` if it failed."""
     if words.startswith(AGAIN):
         return min((run(words.removeprefix(AGAIN)) for _ in range(STARTS)), key=lambda said: said.get("cpu_s", 0.0))
+    if words.startswith("lab bench live"):
+        outputs = [_run_once(words) for _ in range(LIVE_RUNS)]
+        return next((output for output in outputs if "error" in output), None) or medians(outputs)
+    return _run_once(words)
+
+
+def medians(outputs: list[dict[str, Any]]) -> dict[str, Any]:
+    """Merge the JSON outputs of several runs: each number is the median, and any other value is the first run's."""
+    merged = dict(outputs[0])
+    for key in merged:
+        values: list[Any] = [output.get(key) for output in outputs]
+        if all(isinstance(value, dict) for value in values):
+            merged[key] = medians(values)
+        elif all(isinstance(value, int | float) for value in values):
+            merged[key] = median_low(values)
+    return merged
+
+
+def _run_once(words: str) -> dict[str, Any]:
     errors.print(f"measuring: raclette {words.removeprefix(FRESH)}", highlight=False)
     if "bench" not in words:
         return {CPU_S: min(_cpu_seconds(words) for _ in range(STARTS))}
@@ -184,14 +208,19 @@ def _call(words: str, place: dict[str, str]) -> subprocess.CompletedProcess[str]
     return subprocess.run(command, env=os.environ | place, capture_output=True, text=True, check=False)
 
 
+def two_digits(value: float) -> str:
+    """Format a measurement with two significant digits, such as "5,400" or "0.60"; further digits would be noise."""
+    return f"{Decimal(f'{value:.1e}'):,f}"
+
+
 def shown(row: dict[str, Any]) -> tuple[str, ...]:
     """Format a row: workload, figure, goal, whether it is reached, and the reference."""
     if "error" in row:
         return row["work"], "-", "-", "no", row["error"]
-    figure, goal = (f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in (row["figure"], row["goal"]))
+    figure, goal = two_digits(row["figure"]), f"{row['goal']:,.10g}"
     bound = f"{'at most ' if row['at_most'] else ''}{goal} {row['unit']}".rstrip()
     is_timed = row["unit"] != "MiB"  # the ratio compares times
-    ratio = f"{row['ratio']:.3g} times as fast as {row['reference']}" if is_timed and "ratio" in row else ""
+    ratio = f"{two_digits(row['ratio'])} times as fast as {row['reference']}" if is_timed and "ratio" in row else ""
     if "committed_per_s" in row:
-        ratio = f"{row['committed_per_s']:,.0f} transfers/s"
+        ratio = f"{two_digits(row['committed_per_s'])} transfers/s"
     return row["work"], f"{figure} {row['unit']}".rstrip(), bound, "yes" if row["reached"] else "no", ratio

@@ -9,16 +9,16 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from raclette.cli.benchmarks.all import shown
+from raclette.cli.benchmarks.all import shown, two_digits
 from raclette.lab.compare.docs_page import replace_block
 from raclette.primitives.errors import ConfigError
 
-# Rows of the comparison with etcd: title, key in the output of `lab bench live`, and format.
+# Rows of the comparison with etcd: title, key in the output of `lab bench live`, and unit.
 _COMPARED = (
-    ("writes a second, with {outstanding:,} in flight", "committed_per_s", "{:,.0f}"),
-    ("CPU time of each of these writes", "cpu_us_per_transaction", "{:,.0f} µs"),
-    ("latency of a single write (median)", "single_p50_ms", "{:.1f} ms"),
-    ("CPU time of a single write", "single_cpu_ms", "{:.1f} ms"),
+    ("writes a second, with {outstanding:,} in flight", "committed_per_s", ""),
+    ("CPU time of each of these writes", "cpu_us_per_transaction", " µs"),
+    ("latency of a single write (median)", "single_p50_ms", " ms"),
+    ("CPU time of a single write", "single_cpu_ms", " ms"),
 )
 
 
@@ -46,22 +46,23 @@ def comparison(document: dict[str, Any]) -> str:
             "the run has no figures of etcd; expected etcd on the PATH, so that one run fills both tables"
         )
     lines = [
-        "These figures are from the same run as the four validators above.",
+        "These figures are from the same runs as the four validators above. A ratio is the median of the runs' ratios.",
         "",
         "| | four `pbft` validators | etcd | etcd is better by |",
         "|---|---:|---:|---:|",
     ]
-    for title, key, form in _COMPARED:
+    for title, key, unit in _COMPARED:
         if ratio := own["ratio_to_etcd"][key]:  # None on a system that reports no CPU times
             better = 1 / ratio if key == "committed_per_s" else ratio
-            cells = (title.format_map(own), form.format(own[key]), form.format(own["etcd"][key]), f"{better:.1f} times")
+            figures = (two_digits(output[key]) + unit for output in (own, own["etcd"]))
+            cells = (title.format_map(own), *figures, f"{two_digits(better)} times")
             lines.append(f"| {' | '.join(cells)} |")
     readers = own["with_rpc_load"]
     lines += [
         "",
         f"With {readers['readers']} clients that read full blocks, receipts, fee history and the pool, the validators "
-        f"keep {readers['committed_per_s'] / own['committed_per_s']:.1f} of their",
-        f"throughput, and give {readers['rpc_calls_per_s']:,.0f} answers a second.",
+        f"keep {two_digits(readers['committed_per_s'] / own['committed_per_s'])} of their",
+        f"throughput, and give {two_digits(readers['rpc_calls_per_s'])} answers a second.",
     ]
     return "\n".join(lines)
 
