@@ -276,8 +276,8 @@ def test_past_of_removed_validators_fails_against_known_terms_and_trusted_blocks
     at_border, recent = (TrustedBlock(number, source.hash(number)) for number in (BORDER_AT, FINAL - 1))
     for known, said in (
         (Known(source.first_terms.extended(source.border), source.border.header), "does not continue"),
-        (new._replace(resets=(), trusted=at_border), "cannot be tied"),
-        (new._replace(resets=(), trusted=recent), "cannot be tied"),
+        (new._replace(resets=(), trusted=at_border), "cannot be checked against"),
+        (new._replace(resets=(), trusted=recent), "cannot be checked against"),
     ):
         with pytest.raises(PeerFault, match=said):
             verified(false, known)

@@ -171,7 +171,7 @@ def test_conditions_appear_as_metrics_and_in_the_readiness_endpoint() -> None:
                 for sample in family.samples
             }
             ready, live, head = await client.get("/ready"), await client.get("/live"), await client.head("/ready?x=1")
-        assert (ready.status_code, ready.text) == (503, "isolated: no link to any of 2 peers\n")
+        assert (ready.status_code, ready.text) == (503, "isolated: this node has no link to any of 2 peers\n")
         assert (live.status_code, head.status_code, head.content) == (200, 503, b"")
         held = {key[1] for key, value in samples.items() if key[0] == "raclette_condition" and value}
         assert held == {"isolated", "disk-low", "joining"}

@@ -215,7 +215,7 @@ def database_without_its_first_file(home: Home) -> None:
         (wallet_page_without_accounts, USAGE, "wallet_page.listen: data has neither"),
         (faucet_without_accounts, USAGE, "has no accounts to fund"),
         (faucet_key_that_others_can_read, USAGE, "faucet.key: mode 0644"),
-        (trusted_block_without_terms, USAGE, "a trusted block is accepted only where"),
+        (trusted_block_without_terms, USAGE, "does not support a trusted block"),
         (trusted_block_of_another_chain, STORE, "the genesis file is of another chain"),
         (too_few_blocks_kept, USAGE, "keep_blocks is 5"),
         (unreadable_reset, USAGE, "term-1.json is no reset file"),

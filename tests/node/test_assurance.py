@@ -83,7 +83,10 @@ def test_remembered_block_causes_a_doubt_until_it_is_reached_or_refuted(ending):
     watch = LagWatch()
     assert watch.look(at(10, head=0, known=25), (), awaits_peers=False).is_behind
     beside_lagging_peer = watch.look(at(20, head=3, age_ms=15_000), (), awaits_peers=False)
-    assert (beside_lagging_peer.is_behind, beside_lagging_peer.doubt) == (False, "it has had evidence of block 25")
+    assert (beside_lagging_peer.is_behind, beside_lagging_peer.doubt) == (
+        False,
+        "it knows of block 25, but has not received it",
+    )
     assert watch.look(ending, (), awaits_peers=False).note == ""
 
 

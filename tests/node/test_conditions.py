@@ -60,7 +60,7 @@ def test_node_is_isolated_until_a_peer_connects() -> None:
     assert life.word == "level"
     life.wait(10, refusals=("refused-banned",))
     assert life.word == "isolated"
-    assert life.conditions.standing[0].detail == "no link to any of 3 peers: refused-banned"
+    assert life.conditions.standing[0].detail == "this node has no link to any of 3 peers: refused-banned"
     assert not life.conditions.is_ready
     life.wait(1, peers=1)
     assert (life.word, life.said) == ("level", ["+isolated", "-isolated"])
@@ -72,7 +72,7 @@ def test_node_that_expects_no_peers_is_not_isolated() -> None:
 
 def test_behind_reports_the_gap_until_the_node_has_caught_up() -> None:
     life = Life().wait(5, highest=855)
-    assert life.conditions.standing[0].detail == "755 blocks behind: at 100 of 855"
+    assert life.conditions.standing[0].detail == "this node is 755 blocks behind: at block 100 of 855"
     assert not life.conditions.is_ready
     life.wait(60, height=850)
     assert life.word == "behind"
@@ -107,7 +107,7 @@ def test_initial_sync_is_joining_and_later_lag_is_behind() -> None:
     life = Life(replace(HEALTHY, height=0, highest=0, heard=False))
     assert (life.word, life.conditions.is_ready) == ("joining", False)
     life.wait(5, heard=True, highest=5_000)
-    assert life.conditions.standing[0].detail == "5,000 blocks behind: at 0 of 5,000"
+    assert life.conditions.standing[0].detail == "this node is 5,000 blocks behind: at block 0 of 5,000"
     life.wait(1, height=4_999)
     assert (life.word, life.conditions.is_ready) == ("level", True)
     life.wait(5, highest=6_000)
@@ -132,10 +132,10 @@ def test_incompatible_node_reports_the_mismatch_instead_of_isolated(refusal: str
 def test_one_validator_less_is_a_missing_link_and_two_are_no_quorum() -> None:
     life = Life(VOTER).wait(15, peers=2, reach=3, unlinked=IDS[3:], names={IDS[3]: "node-3"})
     assert (life.word, life.conditions.is_ready) == ("missing-links", True)
-    assert life.conditions.standing[0].detail == "no link to 1 of 3 others that vote: node-3"
+    assert life.conditions.standing[0].detail == "this node has no link to 1 of 3 other validators: node-3"
     life.wait(6, peers=1, reach=2, unlinked=IDS[2:])
     assert (life.word, life.conditions.is_ready) == ("no-quorum", True)
-    detail = "2 of 3 votes needed are within reach; missing: 0303030303030303, node-3"
+    detail = "a block needs 3 votes, but this node can reach only 2; missing: 0303030303030303, node-3"
     assert life.conditions.standing[0].detail == detail
     life.wait(1, peers=3, reach=4, unlinked=())
     assert life.said == ["+missing-links", "+no-quorum", "-no-quorum", "-missing-links"]
@@ -163,7 +163,7 @@ def test_node_that_is_behind_does_not_report_no_quorum() -> None:
 def test_a_node_set_to_vote_without_a_vote_is_told_so() -> None:
     life = Life(replace(VOTER, has_vote=False, reach=0, quorum=0)).wait(5)
     assert (life.word, life.conditions.is_ready) == ("not-voting", True)
-    assert "none of the 4 that have a vote" in life.conditions.standing[0].detail
+    assert "not among the 4 that may vote" in life.conditions.standing[0].detail
     life.wait(1, has_vote=True)
     assert life.said == ["+not-voting", "-not-voting"]
 
@@ -185,7 +185,7 @@ def test_validator_alone_in_a_view_change_is_not_voting_after_an_hour() -> None:
     for minute in range(70):
         life.wait(60, final=101 + minute)
         assert life.word == ("level" if minute < 60 else "not-voting")
-    assert life.conditions.standing[0].detail.endswith("and votes again when they change theirs")
+    assert life.conditions.standing[0].detail.endswith("and votes again when they change leaders")
 
 
 def test_blocks_that_were_fetched_need_no_vote() -> None:
@@ -219,7 +219,7 @@ def test_a_new_key_without_consequence_is_told_for_a_while() -> None:
 def test_a_database_that_is_shorter_than_it_was_says_so_until_it_has_caught_up() -> None:
     life = Life(replace(HEALTHY, height=0, height_before=100))
     assert life.word == "lost-blocks"
-    assert life.conditions.standing[0].detail == "its database ends at block 0, and had block 100 before"
+    assert life.conditions.standing[0].detail == "the database has lost blocks: it ends at block 0, but had block 100"
     life.wait(1, height=100)
     assert "-lost-blocks" in life.said
 
@@ -253,7 +253,7 @@ def test_duplicate_key_is_reported_until_a_minute_after_it_was_last_seen() -> No
 def test_no_tracker_has_the_lowest_severity() -> None:
     life = Life(VOTER).wait(40, tracker="connection refused").wait(15, unlinked=IDS[3:], reach=3)
     assert [condition.name for condition in life.conditions.standing] == ["missing-links", "no-tracker"]
-    assert life.conditions.standing[1].detail == "not a member: connection refused"
+    assert life.conditions.standing[1].detail == "this node is not registered with the tracker: connection refused"
     life.wait(1, tracker=None, unlinked=(), reach=4)
     assert life.said == ["+no-tracker", "+missing-links", "-missing-links", "-no-tracker"]
 
@@ -261,7 +261,7 @@ def test_no_tracker_has_the_lowest_severity() -> None:
 def test_a_disk_is_low_before_it_is_full() -> None:
     life = Life().wait(1, disk_free=900 * MEBIBYTE)
     assert (life.word, life.conditions.is_ready) == ("disk-low", True)
-    assert life.conditions.standing[0].detail == "900 MiB free"
+    assert life.conditions.standing[0].detail == "the disk has only 900 MiB free"
     life.wait(1, disk_free=1_030 * MEBIBYTE)
     assert life.word == "disk-low"
     life.wait(1, disk_free=2 * GIBIBYTE)
@@ -277,9 +277,9 @@ def test_a_small_disk_is_not_low_because_it_is_small() -> None:
 def test_stalled_event_loop_is_slow_until_the_stall_leaves_the_window() -> None:
     life = Life().wait(1, stood_still=16 * SECOND)
     assert life.word == "slow"
-    assert life.conditions.standing[0].detail == "stood still for 16 of the last 30 s"
+    assert life.conditions.standing[0].detail == "this node was unresponsive for 16 of the last 30 s"
     life.wait(1, stood_still=60 * SECOND)
-    assert life.conditions.standing[0].detail == "stood still for 30 of the last 30 s"
+    assert life.conditions.standing[0].detail == "this node was unresponsive for 30 of the last 30 s"
     life.wait(40)
     assert (life.word, life.said) == ("level", ["+slow", "-slow"])
 
@@ -319,12 +319,16 @@ def test_contradicted_node_is_forked_also_without_links() -> None:
 def test_node_names_a_forked_peer_and_stays_ready() -> None:
     life = Life().wait(20, fork=Fork(2, (b"\xab" * 32,), prevails=False))
     assert (life.word, life.conditions.is_ready) == ("forked-peer", True)
-    assert life.conditions.standing[0].detail.endswith("from block 2 on, is held by abababababababab")
+    assert life.conditions.standing[0].detail.endswith(
+        "from block 2 on, these peers have different final blocks: abababababababab"
+    )
 
 
 def test_not_voting_advises_to_enroll_where_stake_votes() -> None:
     life = Life(replace(VOTER, has_vote=False, reach=0, quorum=0, draws=True)).wait(5)
-    assert life.conditions.standing[0].helps.startswith("Let an account vote through it: `raclette node enroll")
+    assert life.conditions.standing[0].helps.startswith(
+        "To let this node vote with an account's stake, run `raclette node enroll"
+    )
 
 
 FOLLOWER = replace(HEALTHY, voters=IDS, linked=frozenset())

@@ -67,7 +67,7 @@ def test_node_doubts_when_its_peers_leave():
     assert watched.look().is_behind
     for other in range(3):
         cluster.crash(other)
-    assert watched.look() == Horizon(0, 0, 0, "it has had evidence of block 2")
+    assert watched.look() == Horizon(0, 0, 0, "it knows of block 2, but has not received it")
 
 
 @pytest.mark.slow
@@ -119,7 +119,7 @@ def test_claim_of_the_only_peer_counts_until_an_answer_refutes_it(names_its_head
         cluster.inject(4, 0, encode_status(Status(INVENTED, height, height, 0)))
         assert not watched.look().is_behind
         cluster.run(100)
-    assert watched.look().doubt == f"its peers claim block {FAR + 2:,}, and have not shown it"
+    assert watched.look().doubt == f"its peers claim block {FAR + 2:,}, but have not sent it"
 
 
 def test_silent_liar_gives_a_miner_that_was_level_only_a_doubt():
@@ -127,7 +127,7 @@ def test_silent_liar_gives_a_miner_that_was_level_only_a_doubt():
     watched = Watched(miner.node)
     assert watched.look(awaits_peers=False).note == ""
     miner.hear(1, 1_000)
-    assert watched.look() == Horizon(0, 0, 0, "its peers claim block 1,000, and have not shown it")
+    assert watched.look() == Horizon(0, 0, 0, "its peers claim block 1,000, but have not sent it")
 
 
 def test_starting_miner_believes_its_peers_unless_one_contradicts():

@@ -95,7 +95,7 @@ def test_validator_without_its_record_reports_the_validators_that_it_cannot_reac
     watched.run(7)
     _, no_quorum = watched.conditions.standing
     missing = f"this node (does not sign), {cluster.signers[0].public_key.hex()[:16]}"
-    assert no_quorum.detail == f"2 of 3 votes needed are within reach; missing: {missing}"
+    assert no_quorum.detail == f"a block needs 3 votes, but this node can reach only 2; missing: {missing}"
     assert watched.conditions.is_ready
 
 

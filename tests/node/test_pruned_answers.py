@@ -252,7 +252,7 @@ def test_waiting_wallet_does_not_call_a_pruned_payment_dropped(pair: Pair) -> No
 
 @pytest.mark.parametrize(
     ("settings", "said"),
-    [({"keep_blocks": 2047}, "at least 2048"), ({"keep_blocks": 5000, "history": "all"}, "history of at most")],
+    [({"keep_blocks": 2047}, "at least 2048"), ({"keep_blocks": 5000, "history": "all"}, "history to at most 5000")],
 )
 def test_settings_refuse_too_few_blocks(settings: dict[str, Any], said: str) -> None:
     with pytest.raises(ValueError, match=said):

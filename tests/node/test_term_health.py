@@ -64,7 +64,7 @@ def test_node_that_advances_lacks_no_reset():
 def test_newcomer_and_removed_validator_are_healthy_and_know_their_roles(protocol):
     cluster = TermCluster(protocol, 4, 5).start().run(100)
     # A founder that has lost its key differs from a newcomer in this setting only.
-    assert "none of the 4 that have a vote" in conditions_after(5, cluster.node(4).view.facts())["not-voting"].detail
+    assert "not among the 4 that may vote" in conditions_after(5, cluster.node(4).view.facts())["not-voting"].detail
     cluster.node(4).config = replace(cluster.node(4).config, joined=True)
     monitors = [Conditions(RULES) for _ in range(5)]
 
@@ -144,8 +144,8 @@ def test_validator_below_its_reset_names_it_until_the_term_has_a_block():
     for index in range(3):
         cluster.crash(index, keep=1 << 30)
     (condition,) = conditions_after(45, cluster.start(3, resets=(reset,)).node(3).view.facts()).values()
-    assert condition.detail == "it lacks block 1 of its reset"
-    assert "It signs nothing" in condition.helps
+    assert condition.detail == "this node lacks block 1, at which the validators were reset"
+    assert "This node signs nothing" in condition.helps
     cluster.start(0, 1, 2, resets=(reset,)).settle()
     assert cluster.node(3).view.facts().reset is None
 
@@ -156,7 +156,7 @@ def test_validator_that_has_passed_an_abandoned_reset_names_the_file_to_delete()
     abandoned = Border(replace(cluster.node(0).view.finalized, number=1), cluster.record(range(4)))
     cluster.start(3, resets=(abandoned,)).settle()
     condition = conditions_after(45, cluster.node(3).view.facts())["behind"]
-    assert condition.detail.startswith("it cannot follow its reset: the reset is at block 1;")
+    assert condition.detail.startswith("this node cannot apply the reset of the validators: the reset is at block 1;")
     assert "data/resets/term-1.json, delete that file" in condition.helps
 
 

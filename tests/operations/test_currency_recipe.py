@@ -85,4 +85,4 @@ def test_founders_are_warned_and_a_node_refuses_block_rewards(tmp_path):
     (NODE / "genesis.json").write_text(json.dumps(genesis))
     on_free_ports()
     refused = shell("node", "--config", str(NODE / "node.toml"), "--check")
-    assert "accepted with config.ledger.treasury: 0" in refused.out + refused.err
+    assert "must be 0 if config.ledger.treasury is set" in refused.out + refused.err

@@ -28,7 +28,7 @@ def test_firewalled_laptops_report_isolation_until_a_peer_runs_beside_the_tracke
     start_tracker(server)
     terminals = [join(ann), join(ben)]
     for terminal in terminals:
-        terminal.shows("warning: isolated: no link to any of 1 peer").shows(REMEDY)
+        terminal.shows("warning: isolated: this node has no link to any of 1 peer").shows(REMEDY)
         assert "component=" not in terminal.text
     status = " ".join(ann.run("raclette status", may_fail=True).split())
     assert "the tracker lists ben at 192.168.1.2:7045" in status

@@ -65,7 +65,7 @@ class Moment:
         numbers = range(chain.finalized.number, max(chain.oldest_state, chain.first, 1) - 1, -1)
         header = next((one for one in map(chain.canonical, numbers) if one and chain.certificate(one.hash)), None)
         if header is None:
-            raise StoreRefused("the chain has no recent block with a certificate yet, so there is nothing to prove")
+            raise StoreRefused("the chain has no recent block with a certificate yet; try again after the next block")
         # `kept` has the numbers of the lowest unpruned block and header. `retention` has the snapshot's size limits.
         self.header, self._kept, self._windows = header, chain.kept, chain.retention
         self.borders = [border for border in terms.borders if border.header.number <= header.number]
@@ -266,8 +266,8 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
     if trusted.number not in bases and not lowest - 1 <= terms.at(trusted.number).base.number < trusted.number <= top:
         raise PeerFault(
             "not-trusted",
-            f"it cannot be tied to the trusted block {trusted.number}; accepted: a block after which a term began, "
-            "as `raclette validators` prints it for a long chain",
+            f"it cannot be checked against the trusted block {trusted.number}; trust a block at which the validators "
+            "changed, such as the one that `raclette validators` prints for a long chain",
         )
 
 

@@ -53,7 +53,7 @@ class TrustedBlock(NamedTuple):
         match = re.fullmatch("([0-9]{1,18}):(?:0x)?([0-9a-f]{64})", text.strip().lower())
         if match is None:
             raise ConfigError(
-                f"{text!r:.100} is no trusted block; accepted: NUMBER:HASH, as `raclette validators` prints it"
+                f"{text!r:.100} is not a trusted block; write NUMBER:HASH, as `raclette validators` prints it"
             )
         return cls(int(match[1]), bytes.fromhex(match[2]))
 
@@ -83,8 +83,8 @@ def check_applies(protocol: str) -> None:
     """Raise ConfigError for a protocol without terms."""
     if not has_terms(find_protocol(protocol)):
         raise ConfigError(
-            f"a trusted block is accepted only where approvals change the validators, not under {protocol}; "
-            "`raclette join --fingerprint` identifies its chain"
+            f"{protocol} does not support a trusted block, since its validators do not change by approvals; remove the "
+            "trusted block, and identify the chain with `raclette join --fingerprint`"
         )
 
 

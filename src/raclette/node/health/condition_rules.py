@@ -53,13 +53,16 @@ _OTHER_VERSION = ("wrong-version",)
 _FORK_MANUAL = "`raclette docs troubleshooting#nodes-have-different-final-blocks`"
 _RESET_MANUAL = "`raclette docs troubleshooting#a-reset-is-half-done`"
 _START_VALIDATORS = (
-    "Start the validators (or miners, where these elect) that are down, and see that they reach each other and that "
-    "their clocks agree."
+    "Start the validators that are down, and also the miners if mining elects the validators. Check that they can "
+    "reach each other and that their clocks agree."
 )
 _MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
 # Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
-_WAIT_FOR_LINKS = "Wait until the transfers end. If they never do, send less data, or give the nodes faster links."
+_WAIT_FOR_LINKS = (
+    "Blocks and transactions may arrive late. Wait until the transfers end. If they never end, send less data, or give "
+    "the nodes faster connections."
+)
 
 
 def _damaged(facts: Facts, past: FactHistory) -> str | None:
@@ -74,15 +77,15 @@ def _disk_hung(facts: Facts, past: FactHistory) -> str | None:
     if facts.sync_age < SYNC_HANGS:
         return None
     return (
-        f"the disk of {facts.data_folder or 'the database'} has not completed a sync for {facts.sync_age // SECOND:,} "
-        "s, so the node sends no vote and takes no new transaction"
+        f"the disk of {facts.data_folder or 'the database'} has not completed a write (fsync) for "
+        f"{facts.sync_age // SECOND:,} s, so the node sends no vote and takes no new transaction"
     )
 
 
 def _replaced(facts: Facts, past: FactHistory) -> str | None:
     if not facts.is_replaced:
         return None
-    return "a renewal has given its seat to another database, so it does not sign and has left the network"
+    return "the validators have given this node's vote to another copy of the node, so this one has left the network"
 
 
 def _twin(facts: Facts, past: FactHistory) -> str | None:
@@ -119,7 +122,10 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
     if facts.stopped or not is_stuck or not all(_are_credible(each, each.peers_ahead) for each in (past.then, facts)):
         return None
     ahead = _count(len(facts.peers_ahead), "peer")
-    return f"{ahead} appear to be past term {facts.term}, and have shown no border: the validators were probably reset"
+    return (
+        f"{ahead} seem to use a newer validator set than this node (term {facts.term}), but have sent no proof of the "
+        "change: the operators have probably reset the validators"
+    )
 
 
 def _help_reset(facts: Facts) -> str | None:
@@ -127,20 +133,21 @@ def _help_reset(facts: Facts) -> str | None:
     if (reset := facts.reset) is None:
         return None
     if reset.lacks_earlier:
-        return f"Stop it, and apply the earlier reset with `raclette validators reset --file`: {_RESET_MANUAL}."
+        return f"Stop this node, and apply the earlier reset with `raclette validators reset --file`: {_RESET_MANUAL}."
     if reset.refusal:
         return (
-            f"It signs nothing, and will not start again. If the other nodes lack data/resets/term-{reset.term}.json, "
-            f"delete that file here and restart this node; otherwise see {_RESET_MANUAL}."
+            "This node signs nothing, and its next start would fail. If the other nodes lack "
+            f"data/resets/term-{reset.term}.json, delete that file here and restart this node; otherwise see "
+            f"{_RESET_MANUAL}."
         )
     if reset.is_reached:
         return (
-            f"Term {reset.term} began with a reset, and has no block here yet. If that lasts, compare the term on all "
-            f"nodes, since each needs the reset's file: {_RESET_MANUAL}."
+            f"Term {reset.term} began with a reset of the validators, and this node has had no block since. Every node "
+            f"needs the reset's file, so check that `raclette status` shows the same term on all. See {_RESET_MANUAL}."
         )
     return (
-        f"It signs nothing until it has fetched block {reset.block:,} of its reset to term {reset.term}. See that a "
-        f"node with that block runs; if none has it, see {_RESET_MANUAL}."
+        f"This node signs nothing until it has fetched block {reset.block:,}, where the reset to term {reset.term} "
+        f"takes effect. Start a node that has this block. If no node has it, see {_RESET_MANUAL}."
     )
 
 
@@ -177,7 +184,7 @@ def _cut_off(facts: Facts, past: FactHistory) -> str | None:
         return None
     if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _untrusted)):
         return None
-    return f"no link to a validator, and block {facts.height + 1:,} is overdue by {past.overdue // SECOND} s"
+    return f"this node has no link to a validator, and block {facts.height + 1:,} is {past.overdue // SECOND} s late"
 
 
 def _isolated(facts: Facts, past: FactHistory) -> str | None:
@@ -185,7 +192,7 @@ def _isolated(facts: Facts, past: FactHistory) -> str | None:
         return _cut_off(facts, past)
     if _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
         return None
-    return _no_link(facts)
+    return f"this node has {_no_link(facts)}"
 
 
 def _no_link(facts: Facts) -> str:
@@ -200,12 +207,14 @@ def _no_link(facts: Facts) -> str:
 def _help_link(facts: Facts) -> str | None:
     """Return the advice for a node that lacks a permission, or that reaches its tracker but none of the peers."""
     if any("not-permitted" in refusal for refusal in facts.refusals):
-        return "Ask for the permission that the reason names (raclette docs permissions); the node keeps dialling."
+        return (
+            "Ask an administrator for the permission (`raclette docs permissions`). The node then connects by itself."
+        )
     if (unreached := facts.unreached) is None or any("banned" in refusal for refusal in facts.refusals):
         return None
     advice = (
-        "If they still run, firewalls or NAT block both directions. Start a peer on the tracker's machine, or let TCP "
-        f"port {unreached.port} through this machine's firewall."
+        "If those peers still run, firewalls or NAT block connections in both directions. Start a peer on the "
+        f"tracker's machine, or let TCP port {unreached.port} through this machine's firewall."
     )
     if not unreached.announced:
         return advice
@@ -221,33 +230,36 @@ def explain_isolation(facts: Facts) -> str:
 
 
 def _lost_record(facts: Facts, past: FactHistory) -> str | None:
-    return "its database lacks the votes that its key may have cast, so it does not sign" if facts.code else None
+    return (
+        "this node has lost the record of its votes, so it does not sign: it could vote twice" if facts.code else None
+    )
 
 
 def _help_renew(facts: Facts) -> str | None:
     """Return the advice for a lost voting record where the seat needs a renewal or a reset."""
     if facts.role == "newcomer":
         return (
-            f"Its key has no seat in term {facts.term}, and votes of earlier terms no longer count. If the validators "
-            "are in that term too, and no other machine runs this key, stop it, run `raclette db sign-again data`, "
-            "and start it."
+            f"This node has no seat in term {facts.term} (the present validator set), so its lost votes no longer "
+            "count. Check that the validators are in that term too, and that no other machine uses this key. Then stop "
+            "this node, run `raclette db sign-again data`, and start it."
         )
     if facts.can_renew:
         return (
-            f"A quorum of the validators runs `raclette validators renew {facts.code} --config node.toml`. "
-            "If no quorum has kept its database, see `raclette docs backup-and-upgrade#restore-all-nodes`."
+            f"To let it vote again, have a quorum of validators run `raclette validators renew {facts.code} --config "
+            "node.toml`. If too few still have their databases, see `raclette docs "
+            "backup-and-upgrade#restore-all-nodes`."
         )
     if facts.term is None or len(facts.voters) == 1 or facts.reset is not None:
         return None
     return (
-        "Too few validators sign for a renewal. Let it catch up, stop all nodes, give them one reset (`raclette "
-        "validators reset`), and run `raclette db sign-again data` here: "
-        f"`raclette docs backup-and-upgrade#give-a-validator-its-vote-back`. {_MOVED}"
+        "Too few validators still sign to give this node its vote back. Let it catch up, stop all nodes, apply the "
+        "same reset on each (`raclette validators reset`), and run `raclette db sign-again data` here. See `raclette "
+        f"docs backup-and-upgrade#give-a-validator-its-vote-back`. {_MOVED}"
     )
 
 
 def _no_stake(facts: Facts, past: FactHistory) -> str | None:
-    return "a block has left no enrolled account with a stake, so no node can vote" if facts.lacks_stake else None
+    return "no account that is enrolled to vote has any stake left, so no node can vote" if facts.lacks_stake else None
 
 
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
@@ -258,7 +270,7 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         itself = "this node (does not sign)" if facts.has_seat and not facts.has_vote else ""
         missing = ", ".join(filter(None, (itself, _named(facts, facts.silent + facts.unlinked))))
-        return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {missing}"
+        return f"a block needs {facts.quorum} votes, but this node can reach only {facts.reach}; missing: {missing}"
     return _stalled(facts, past)
 
 
@@ -284,7 +296,7 @@ def _disk_low(facts: Facts, past: FactHistory) -> str | None:
     bound = min(DISK_LOW_BYTES, facts.disk_size // DISK_LOW_PART)
     if past.stands:
         bound += bound // 10
-    return f"{facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
+    return f"the disk has only {facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
 
 
 def _is_head_in_future(facts: Facts) -> bool:
@@ -297,8 +309,9 @@ def _help_clock(facts: Facts) -> str | None:
     if not _is_head_in_future(facts):
         return None
     return (
-        "If this machine's clock is right, the chain's time stands still until then, which breaks invitations and "
-        "deadlines. Wait, or restore an earlier backup: see `raclette docs troubleshooting#the-head-is-in-the-future`."
+        "Check this machine's clock. If it is right, the chain's time stands still until that block's date: payments "
+        "work, but invitations and deadlines do not. Wait until that date, or restore an earlier backup: see `raclette "
+        "docs troubleshooting#the-head-is-in-the-future`."
     )
 
 
@@ -315,24 +328,26 @@ def _clock_off(facts: Facts, past: FactHistory) -> str | None:
 def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
     if facts.height >= facts.height_before:
         return None
-    return f"its database ends at block {facts.height:,}, and had block {facts.height_before:,} before"
+    return f"the database has lost blocks: it ends at block {facts.height:,}, but had block {facts.height_before:,}"
 
 
 def _help_quorum(facts: Facts) -> str:
     advice, reset = _help_stall(facts) or _START_VALIDATORS, _help_reset(facts)
-    return f"{reset} {advice}" if reset else advice
+    return " ".join(filter(None, (reset, advice, "Users' transactions wait until this node gets blocks again.")))
 
 
 def _help_stall(facts: Facts) -> str | None:
     """Return the advice where starting validators does not help: some do not sign, all run, or mining is slow."""
     if facts.is_mined:
-        return "Start the miners (and voters, where these elect) that are down, or give them more processor time."
+        return (
+            "Start the miners that are down, or give them more CPU time. If the protocol has voters, start those too."
+        )
     if facts.silent or (facts.has_seat and not facts.signs and not facts.unlinked):
-        return "Run `raclette status` at the validators that do not sign, and start those that are down."
+        return "Start the validators that are down. On those that do not sign, follow the advice of `raclette status`."
     if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
         if any(peer in facts.voters for peer in facts.busy_links):
-            return f"All validators are linked, but links to them are fully used. {_WAIT_FOR_LINKS}"
-        return "All validators are linked: compare their `raclette status`, their clocks and their logs."
+            return f"All validators are linked, but links to them are overloaded. {_WAIT_FOR_LINKS}"
+        return "All validators are linked. To find the cause, compare their `raclette status`, clocks and logs."
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
     return (
@@ -344,30 +359,32 @@ def _help_stall(facts: Facts) -> str | None:
 def _forked(facts: Facts, past: FactHistory) -> str | None:
     # A fork `prevails` if its peers have enough voting weight for this node to count as the one that is wrong.
     if (fork := facts.fork) is not None and fork.prevails:
-        return f"its final block {fork.number:,} contradicts the certified chain of {_named(facts, fork.peers)}"
+        return f"this node's final block {fork.number:,} differs from the final block of {_named(facts, fork.peers)}"
     # `is_forked` applies where mining elects the committee: the mined chain contradicts a final block here.
     if not facts.is_forked:
         return None
-    return f"its final block {facts.final:,} is not in the chain of the other nodes"
+    return f"this node's final block {facts.final:,} is not in the chain of the other nodes"
 
 
 def _forked_peer(facts: Facts, past: FactHistory) -> str | None:
     if (fork := facts.fork) is None or fork.prevails:
         return None
-    return f"another certified history, from block {fork.number:,} on, is held by {_named(facts, fork.peers)}"
+    return f"from block {fork.number:,} on, these peers have different final blocks: {_named(facts, fork.peers)}"
 
 
 def _untrusted(facts: Facts, past: FactHistory) -> str | None:
     if facts.unproven is None:
         return None
-    return f"no peer has shown the headers from its block {facts.final:,} to the trusted block {facts.unproven:,}"
+    return (
+        f"no peer has proven yet that this node's block {facts.final:,} leads to the trusted block {facts.unproven:,}"
+    )
 
 
 def _too_far_behind(facts: Facts, past: FactHistory) -> str | None:
     # `offered` is the lowest block that a peer with a longer chain still has.
     if facts.offered <= facts.height + 1 or facts.highest <= facts.height:
         return None
-    return f"it needs block {facts.height + 1:,}, and its peers have pruned the blocks below {facts.offered:,}"
+    return f"this node needs block {facts.height + 1:,}, but its peers have pruned the blocks below {facts.offered:,}"
 
 
 def _lag(facts: Facts) -> int:
@@ -380,7 +397,7 @@ def _gap(facts: Facts, past: FactHistory) -> str | None:
         return None
     if _lag(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
         return _gap_at_reset(facts, past)
-    return f"{_lag(facts):,} blocks behind: at {facts.height:,} of {facts.highest:,}"
+    return f"this node is {_lag(facts):,} blocks behind: at block {facts.height:,} of {facts.highest:,}"
 
 
 def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
@@ -388,11 +405,11 @@ def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
     if (reset := facts.reset) is None:
         return None
     if reset.refusal:
-        return f"it cannot follow its reset: {reset.refusal}"
+        return f"this node cannot apply the reset of the validators: {reset.refusal}"
     if not reset.is_reached:
-        return f"it lacks block {reset.block:,} of its reset"
+        return f"this node lacks block {reset.block:,}, at which the validators were reset"
     if past.is_long and past.then.reset == reset and _lag(past.then) > 0 and _lag(facts) > 0:
-        return f"it stays at block {reset.block:,} of its reset, and its peers have block {facts.highest:,}"
+        return f"since the validators' reset, this node is stuck at block {reset.block:,} of {facts.highest:,}"
     return None
 
 
@@ -426,33 +443,39 @@ def _help_replace(facts: Facts) -> str | None:
     """Return the advice for a lost key where validators change by approvals."""
     if facts.term is None or facts.former_id not in facts.voters:
         return None
-    return "Restore the old node.key; if that is lost, the other validators run `raclette validators replace OLD NEW`."
+    return (
+        "Restore the old node.key. If it is lost, have the other validators run `raclette validators replace OLD NEW`."
+    )
 
 
 def _not_voting(facts: Facts, past: FactHistory) -> str | None:
     if not facts.wants_vote:
         return None
     if not facts.has_vote:
-        return f"its configuration says active = true, but its key is none of the {len(facts.voters)} that have a vote"
+        return (
+            f"this node is set to vote (active = true), but its key is not among the {len(facts.voters)} that may vote"
+        )
     # Where committees are drawn by lot, a working validator may cast no vote for many blocks.
     if facts.draws or past.unvoted < UNVOTED:
         return None
     if facts.stands_aside and facts.now - past.voted.now < STANDBY:
         return None
-    why = "; it abandoned a leader that the others still follow, and votes again when they change theirs"
+    why = "; this node gave up on a leader that the others still follow, and votes again when they change leaders"
     return f"{facts.final - past.voted.final:,} blocks became final without its vote{why if facts.stands_aside else ''}"
 
 
 def _help_enroll(facts: Facts) -> str | None:
     """Return the advice for a key without a vote, where validators or an account can give it one."""
     if not facts.has_vote and facts.term is not None:
-        return "Restore a validator's node.key, or let the validators add this node; if it is new, set joined = true."
+        return (
+            "If this node was a validator, restore its node.key. If it is new, have the validators add it, and set "
+            "joined = true in node.toml to end this warning meanwhile."
+        )
     if facts.has_vote or not facts.draws:
         return None
     return (
-        "Let an account vote through it: `raclette node enroll data/node.key`, typed in the node's folder, names the "
-        "block from which the vote counts. If that is done, wait for this block; if the node is only to follow, "
-        "active = false."
+        "To let this node vote with an account's stake, run `raclette node enroll data/node.key` in its folder, and "
+        "wait for the block that the command names. If the node should not vote, set active = false in node.toml."
     )
 
 
@@ -460,46 +483,53 @@ def _slow(facts: Facts, past: FactHistory) -> str | None:
     stalled = facts.stood_still - past.then.stood_still
     if stalled < (SLOW // 3 if past.stands else SLOW):
         return None
-    return f"stood still for {min(stalled, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
+    return f"this node was unresponsive for {min(stalled, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
 
 
 def _slow_links(facts: Facts, past: FactHistory) -> str | None:
     problems = []
     if facts.busy_links:
         waiting = f"{facts.queued_bytes:,} bytes wait in the send queues"
-        problems.append(f"the links to these peers are fully used: {_named(facts, facts.busy_links)}; {waiting}")
+        problems.append(f"the links to these peers are overloaded: {_named(facts, facts.busy_links)}; {waiting}")
     if cuts := facts.cut_links - past.then.cut_links:
-        problems.append(f"{_count(cuts, 'link')} cut in the last {MEMORY // SECOND} s because the peer did not read")
+        problems.append(
+            f"this node cut {_count(cuts, 'link')} within {MEMORY // SECOND} s, as the peer did not read data"
+        )
     return "; ".join(problems) or None
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
     # A sole validator needs no peer, so it is not isolated, and an unreachable peer cannot make it unready.
     if facts.unreached is not None and not _needs_peers(facts):
-        return _no_link(facts)
+        return f"this node has {_no_link(facts)}"
     # A lost quorum is reported by its own rule.
     if not facts.unlinked or (facts.reach < facts.quorum and not past.stands):
         return None
     return (
-        f"no link to {len(facts.unlinked)} of {len(facts.voters) - 1} others that vote: {_named(facts, facts.unlinked)}"
+        f"this node has no link to {len(facts.unlinked)} of {len(facts.voters) - 1} other validators: "
+        f"{_named(facts, facts.unlinked)}"
     )
 
 
 def _silent_validator(facts: Facts, past: FactHistory) -> str | None:
     if not facts.silent or not facts.has_seat:
         return None
-    return f"these linked validators count as offline: {_named(facts, facts.silent)}"
+    return f"these validators are connected but do not sign, so they count as offline: {_named(facts, facts.silent)}"
 
 
 def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
-    return None if facts.tracker is None else f"not a member{f': {facts.tracker}' if facts.tracker else ''}"
+    return (
+        None
+        if facts.tracker is None
+        else f"this node is not registered with the tracker{f': {facts.tracker}' if facts.tracker else ''}"
+    )
 
 
 def _help_refused(facts: Facts) -> str | None:
     """Return the advice for a tracker that runs but refuses the node."""
     if facts.tracker is None or facts.tracker.partition(":")[0] not in TRACKER_REFUSALS:
         return None
-    return "The tracker runs and refuses this node: see the reason. The node asks again every 30 seconds."
+    return "The tracker refuses this node, so new nodes may not find it. Fix the stated cause; it retries every 30 s."
 
 
 def _named(facts: Facts, validators: tuple[bytes, ...]) -> str:
@@ -520,57 +550,59 @@ RULES = (
     Rule(
         "disk-hung",
         _disk_hung,
-        "Check that disk, its mount and the kernel's log. Stop no other validator meanwhile: this one does not vote.",
+        "Check that disk, its mount and the kernel's log. Keep all other validators running until this one recovers.",
         is_ready=False,
         begins_after=2 * SECOND,  # the process may have been suspended during a sync
     ),
     Rule(
         "replaced",
         _replaced,
-        "Stop this node and disable its service: its successor runs the seat. If no other machine has its key, "
-        "stop it, run `raclette db mark-lost data`, and start it: its status then says how to get the vote back. "
-        "To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
+        "This node neither signs nor takes transactions. Stop it and disable its service. If no other machine has its "
+        "key, run `raclette db mark-lost data` and start it again: `raclette status` then says how to get the vote "
+        "back. To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
         is_ready=False,
     ),
     Rule(
         "twin",
         _twin,
-        "Stop one of the two processes: if both vote, the node equivocates. Each node needs its own key.",
+        "Stop one of the two processes now: they can sign conflicting votes. Each node needs its own key.",
         ends_after=MINUTE,
     ),
     Rule(
         "upgrade-needed",
         _upgrade_needed,
-        "Install the release that the other nodes run; the database stays: `raclette docs change-validators`.",
+        "This node gets no new blocks. Install the Raclette release that the other nodes run, and restart the node "
+        "with its present database. See `raclette docs change-validators`.",
         is_ready=False,
     ),
     Rule(
         "wrong-genesis",
         _wrong_genesis,
-        "Use an exact copy of its peers' genesis file: respelled accounts can make another chain. Before you start "
-        f"with that file, {GIVE_UP_DATABASE}.",
+        "This node is on a different chain than its peers. Copy a peer's genesis file, and do not edit it: even "
+        f"writing an account differently can change the chain. Before you start with that file, {GIVE_UP_DATABASE}.",
         is_ready=False,
         begins_after=RESTART,
     ),
     Rule(
         "other-version",
         _other_version,
-        "Install the version of Raclette that its peers have.",
+        "This node cannot talk to its peers, so it gets no blocks. Install the version of Raclette that they run.",
         is_ready=False,
         begins_after=RESTART,
     ),
     Rule(
         "forked",
         _forked,
-        f"Agree with the other operators on one history. At each node of the other, {GIVE_UP_DATABASE}: "
-        f"{_FORK_MANUAL}.",
+        "The chain has split into two histories, so users may lose final transactions. Agree with the other operators "
+        f"on which history to keep. On each node that has the other history, {GIVE_UP_DATABASE}. See {_FORK_MANUAL}.",
         is_ready=False,
         begins_after=RESTART,
     ),
     Rule(
         "isolated",
         _isolated,
-        "Check the network, whether its peers run, and their addresses in its configuration; bans end by themselves.",
+        "Users of this node may see old data, and their transactions may not reach the chain. Check the network, that "
+        "the peers are running, and their addresses in node.toml. If a ban is the cause, wait until it expires.",
         is_ready=False,
         begins_after=RESTART,
         advise=_help_link,
@@ -578,19 +610,21 @@ RULES = (
     Rule(
         "reset-missing",
         _reset_missing,
-        "Ask the other operators whether they have reset; if so, apply their file: `raclette validators reset --file`.",
+        "This node gets no new blocks. Ask the other operators whether they have reset the validators. If so, stop "
+        "this node, apply their file with `raclette validators reset --file FILE`, and start it.",
     ),
     Rule(
         "lost-record",
         _lost_record,
-        f"Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks. {_MOVED}",
+        "Wait until this node has caught up. Then stop it, run `raclette db sign-again data`, which explains the risk "
+        f"and asks you to confirm, and start it. {_MOVED}",
         advise=_help_renew,
     ),
     Rule(
         "no-stake",
         _no_stake,
-        "The chain ends as soon as those stakes count, and no payment can prevent that. Move the balances to a new "
-        "chain: `raclette docs create-a-network#move-balances-to-a-new-chain`.",
+        "The chain stops for good once the empty stakes take effect, and adding stake now is too late. Move the "
+        "balances to a new chain: see `raclette docs create-a-network#move-balances-to-a-new-chain`.",
     ),
     Rule(
         "no-quorum",
@@ -599,11 +633,11 @@ RULES = (
         begins_after=RESTART // 2,
         advise=_help_quorum,
     ),
-    Rule("disk-low", _disk_low, "Free space on the data folder's disk: the node stops when it is full."),
+    Rule("disk-low", _disk_low, "Make room on the data folder's disk. The node stops when that disk is full."),
     Rule(
         "clock-off",
         _clock_off,
-        "Set the machine's clock by NTP.",
+        "With a wrong clock, this node and its peers may reject each other's blocks. Synchronise the clock with NTP.",
         begins_after=RESTART,
         ends_after=RESTART,
         at_first=True,
@@ -612,66 +646,81 @@ RULES = (
     Rule(
         "lost-blocks",
         _lost_blocks,
-        "Wait while it fetches them. A power cut can lose the last blocks; an old copy also causes `lost-record`.",
+        "Users see old data here until the node has fetched these blocks from its peers, so wait. The usual cause is a "
+        "power cut or an old copy of the database. If `lost-record` is reported too, follow its advice.",
     ),
     Rule(
         "too-far-behind",
         _too_far_behind,
-        "Link it to a node that keeps older blocks; or stop it, and take a snapshot with `raclette join` or a backup "
-        "with `raclette db restore`: `raclette docs storage#pruning`.",
+        "This node cannot catch up, so its users see old data. Connect it to a node that keeps older blocks. Otherwise "
+        "stop it, and download a snapshot with `raclette join` or restore a backup with `raclette db restore`. See "
+        "`raclette docs storage#pruning`.",
         is_ready=False,
         begins_after=2 * SECOND,
     ),
     Rule(
         "unproven",
         _untrusted,
-        "Wait on a long chain. Otherwise check the trusted block: its peers, or its database, may have a false past.",
+        "This node takes no blocks without that proof. If the chain is long, wait. Otherwise check the trusted block "
+        "that you configured. If it is right, the peers or this node's database may hold a forged history.",
         is_ready=False,
     ),
     Rule(
         "behind",
         _behind,
-        "Wait while the lag shrinks; if it does not, check its peers and its CPU load.",
+        "Users see old data here. Wait while the gap shrinks. If it does not, check this node's peers and CPU load.",
         is_ready=False,
         begins_after=2 * SECOND,
         ends_after=2 * SECOND,
         at_first=True,
         advise=_help_reset,
     ),
-    Rule("joining", _joining, "Wait: it is fetching the chain from its peers.", is_ready=False, advise=_help_reset),
     Rule(
-        "new-key", _new_key, "Restore the old node.key; if that is lost, so is the node's vote.", advise=_help_replace
+        "joining",
+        _joining,
+        "This node is fetching the chain from its peers, and is not ready for users. Wait until it has caught up.",
+        is_ready=False,
+        advise=_help_reset,
+    ),
+    Rule(
+        "new-key",
+        _new_key,
+        "If you did not mean to change the key, restore the old node.key: only that key can cast the old node's votes.",
+        advise=_help_replace,
     ),
     Rule(
         "not-voting",
         _not_voting,
-        "Check that it has a validator's key, links and enough CPU; to follow without voting, set active = false.",
+        "This node does not vote. Check that it has a validator's node.key, links to the other validators, and enough "
+        "CPU time. If it should not vote, set active = false in node.toml.",
         begins_after=2 * SECOND,
         advise=_help_enroll,
     ),
     Rule(
         "cloned-validator",
         _cloned_validator,
-        "Tell its operator to stop one of them: if both vote, it equivocates. If the key was stolen, replace it.",
+        "They can sign conflicting votes. Have the validator's operator stop one. If the key is stolen, replace it.",
     ),
     Rule(
         "silent-validator",
         _silent_validator,
-        "Stop no further validator until they sign. Either they have active = false in node.toml, or `raclette status` "
-        "there names the cause.",
+        "Keep all other validators running until these sign again, or the chain may halt. On each listed validator, "
+        "check that node.toml does not say active = false, and follow the advice of `raclette status`.",
     ),
     Rule(
         "forked-peer",
         _forked_peer,
-        f"Tell that peer's operator. Without a restore or reset, validators have signed twice: {_FORK_MANUAL}.",
+        "Users of those peers see a different history, so tell their operators. Unless a restored backup or a reset of "
+        f"the validators explains it, validators have signed conflicting blocks. See {_FORK_MANUAL}.",
         begins_after=RESTART,
     ),
-    Rule("slow", _slow, "Give it more processor time, or send fewer requests to it."),
+    Rule("slow", _slow, "Its votes and answers are late. Give the node more CPU time, or send it fewer requests."),
     Rule("slow-links", _slow_links, _WAIT_FOR_LINKS, begins_after=RESTART),
     Rule(
         "missing-links",
         _missing_links,
-        "Start those nodes, or fix their connections to this one. After 30 s, other validators relay their votes.",
+        "The chain halts if too many of its validators are missing. Start those nodes, or repair their connections to "
+        "this one. If only the link is broken, other validators relay their votes after 30 s.",
         begins_after=RESTART,
         advise=lambda facts: _help_link(facts) if facts.unreached else None,
     ),

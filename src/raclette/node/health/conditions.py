@@ -28,7 +28,7 @@ JOINING = "joining"
 # A node's roles where validators change by approvals, with their texts.
 ROLES = {
     "validator": "validator",
-    "newcomer": "newcomer: a proposal makes it a validator once enough have approved, if it has active = true",
+    "newcomer": "newcomer: it becomes a validator once enough validators approve, if node.toml has active = true",
     "removed": "removed validator: it follows the chain without a vote",
     "follower": "follower: it has no vote until the validators add it",
 }

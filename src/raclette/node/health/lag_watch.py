@@ -115,11 +115,11 @@ class LagWatch:
         if self._lost.number:
             return f"its database had block {self._lost.number:,} before"
         if self._unfetched.number:
-            return f"it has had evidence of block {self._unfetched.number:,}"
+            return f"it knows of block {self._unfetched.number:,}, but has not received it"
         if self._goal is None:
             return "no peer has reported the chain's height yet"
         if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
-            return f"its peers claim block {evidence.claimed:,}, and have not shown it"
+            return f"its peers claim block {evidence.claimed:,}, but have not sent it"
         # The condition `no-quorum` begins before the assurance is old. Without a doubt, users would take it to mean
         # that the chain has halted, although the other validators may be going on.
         if evidence.misses_quorum and any(one.name == "no-quorum" for one in conditions):
