@@ -519,7 +519,7 @@ def test_joined_node_waits_for_its_trusted_block(pair):
     pair.pay()
     pair.level()
     trust = pair.run(0, "--json").json["trust"]
-    assert "accepted: NUMBER:HASH" in pair.shell.refusal(2, "join", pair.address(0), "--trust", "1")
+    assert "write NUMBER:HASH" in pair.shell.refusal(2, "join", pair.address(0), "--trust", "1")
     assert "not the given one" in pair.shell.refusal(1, "join", pair.address(0), "--trust", f"0:{GHOST}")
     right, wrong = pair.join("--trust", trust), pair.join("--trust", f"1:{GHOST}")
     pair.start(right, wrong)

@@ -115,10 +115,10 @@ def test_only_validator_makes_no_block_below_its_trusted_one():
 
 @pytest.mark.parametrize("text", ["5", "5:0x12", f"-1:{'ab' * 32}", f"0x{'ab' * 32}"])
 def test_trusted_block_needs_number_and_hash(text):
-    with pytest.raises(ConfigError, match="accepted: NUMBER:HASH"):
+    with pytest.raises(ConfigError, match="write NUMBER:HASH"):
         TrustedBlock.parse(text)
 
 
 def test_trusted_block_is_refused_without_terms():
-    with pytest.raises(ConfigError, match="not under nakamoto"):
+    with pytest.raises(ConfigError, match="nakamoto does not support a trusted block"):
         trusted_block.check_applies("nakamoto")
