@@ -35,7 +35,7 @@ class BlockArchive:
             self._copy(host, notice.added[-1].hash)
 
     def view_of(self, host: Host) -> NodeView:
-        """Return an honest node's view, with its blocks from the archive. Raises Misuse if it is no whole node."""
+        """Return an honest node's view, with the archive's blocks. Raises Misuse if it is not a whole node."""
         if not isinstance(host.node, Node):
             raise Misuse(f"node {host.index} is not a whole node")
         # `observe` may not have seen this head: its `NewHead` notice can wait for an fsync, or be lost in a crash.

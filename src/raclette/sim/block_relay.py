@@ -10,9 +10,10 @@ takes the link's latency. Nodes relay at once, without consulting their engines.
 
 **Pushed** relay costs one message a hop. Whenever its uplink is free, a node sends the block to its next neighbour,
 unless that neighbour has it or will get another copy sooner. This models the gossip tree of whole nodes, which also
-sends a node about one copy. The sender repeats a lost block after `retry`, and after a cut. A push at time t is carried
-out by an event (INV, with the neighbour's position in place of a receiver) at t + `RelayNetwork.lookahead`, before
-which it cannot arrive: uplinks are thus used in the same order however far a kernel runs ahead of the engines.
+sends a node about one copy. The sender repeats a lost block after `retry`, and after a cut. A push at time t is
+computed late, by an INV event at t + `RelayNetwork.lookahead`; the block cannot arrive before that anyway. Uplinks are
+thus used in the same order, however far a kernel runs ahead of the engines. That event's receiver field holds an index
+into the sender's list of neighbours.
 
 **Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
 takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
@@ -75,7 +76,7 @@ from raclette.sim.relay_network import (
 _MASK = (1 << 64) - 1
 _TAIL_SHIFT = 64 - QUANTILE_BITS
 # Integers that a `Trace` buffers before it hashes them.
-_ROW_INTEGERS = 1 << 15
+_BUFFER_INTEGERS = 1 << 15
 
 
 class Trace:
@@ -90,7 +91,7 @@ class Trace:
     def add(self, time: int, code: int) -> None:
         """Add one event."""
         self._rows += (time, code)
-        if len(self._rows) >= _ROW_INTEGERS:
+        if len(self._rows) >= _BUFFER_INTEGERS:
             self.fold()
 
     def fold(self) -> None:
@@ -107,7 +108,7 @@ class Trace:
         return self._hash.hexdigest()
 
 
-class _Block:
+class _BlockProgress:
     """Relay state of one block. `held` counts the nodes that have it; the other fields are indexed by node."""
 
     __slots__ = ("arrivals", "earliest", "held", "other", "source", "state")
@@ -136,24 +137,27 @@ class ReferenceRelay:
         self._wiring = wiring
         self._prune = wiring.is_pruned
         self._impaired = wiring.is_impaired
-        self._clean = not (wiring.is_impaired or wiring.duplicate_ppm)
+        self._is_fault_free = not (wiring.is_impaired or wiring.duplicate_ppm)
         self._delays = [[(delay, delay.quantiles()) for delay in row] for row in wiring.delays]
-        self._key = draw64(wiring.seed, w.STREAM_DELAY, 0)
-        self._fate_key = draw64(wiring.seed, w.STREAM_FATE, 0)
-        self._loss, self._duplicate = w.threshold(wiring.loss_ppm), w.threshold(wiring.duplicate_ppm)
-        self._uplink_free = [0] * self.nodes
-        self._port_free = [0] * self.nodes
-        self._transfers = wiring.transfers()
+        self._delay_key = draw64(wiring.seed, w.STREAM_DELAY, 0)
+        self._fault_key = draw64(wiring.seed, w.STREAM_FATE, 0)
+        self._loss_threshold, self._duplicate_threshold = (
+            w.threshold(wiring.loss_ppm),
+            w.threshold(wiring.duplicate_ppm),
+        )
+        self._uplink_free_at = [0] * self.nodes
+        self._port_free_at = [0] * self.nodes
+        self._transfer_times = wiring.transfers()
         self._pushed = wiring.is_pushed
         self._push_lag = wiring.lookahead
         self._postpones_retries = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
-        self._cpu_free = [0] * self.nodes
+        self._cpu_free_at = [0] * self.nodes
         self._heap: list[tuple[int, int]] = []
-        self._blocks = [_Block(0)]  # genesis is everywhere
+        self._blocks = [_BlockProgress(0)]  # genesis is everywhere
         self._trace = Trace()
         # The batch that `run` is collecting: its end time, and its deliveries as (time, node, sender, slot).
-        self._limit = 0
-        self._out: list[tuple[int, int, int, int]] = []
+        self._batch_end = 0
+        self._deliveries: list[tuple[int, int, int, int]] = []
         self._cuts: dict[tuple[int, int], list[w.Cut]] = {}
         for cut in wiring.cuts:
             low, high = sorted((cut.a, cut.b))
@@ -165,10 +169,10 @@ class ReferenceRelay:
         return bool(self._heap)
 
     def add(self, time: int, node: int) -> int:
-        self._blocks.append(_Block(self.nodes))
+        self._blocks.append(_BlockProgress(self.nodes))
         self.incomplete += 1
         slot = len(self._blocks) - 1
-        self._hold(time, slot, node, KEPT)
+        self._record_arrival(time, slot, node, KEPT)
         return slot
 
     def arrivals(self, slot: int) -> list[int]:
@@ -178,14 +182,14 @@ class ReferenceRelay:
         return self._trace.hexdigest()
 
     def run(self, due: int) -> Batch:
-        self._limit = due + self.lookahead
-        self._out = []
-        while self._heap and self._heap[0][0] < self._limit:
+        self._batch_end = due + self.lookahead
+        self._deliveries = []
+        while self._heap and self._heap[0][0] < self._batch_end:
             self._step(*heappop(self._heap))
-        return Batch(self._limit, self._out)
+        return Batch(self._batch_end, self._deliveries)
 
     def finish(self) -> None:
-        self._limit = NEVER
+        self._batch_end = NEVER
         while self._heap:
             self._step(*heappop(self._heap))
 
@@ -196,22 +200,22 @@ class ReferenceRelay:
         peer = code & NODE_MASK
         self.now = time
         if kind == PORT:
-            happened = self._on_port(time, slot, node, peer)
+            is_traced = self._on_port(time, slot, node, peer)
         elif self._pushed and kind in (INV, RETRY, LINK):
-            happened = self._on_push(time - self._push_lag, kind, slot, node, peer)
+            is_traced = self._on_push(time - self._push_lag, kind, slot, node, peer)
         elif kind == INV:
-            happened = self._on_inv(time, slot, node, peer)
+            is_traced = self._on_inv(time, slot, node, peer)
         elif kind == GETDATA:
-            happened = self._on_getdata(time, slot, node, peer)
+            is_traced = self._on_getdata(time, slot, node, peer)
         elif kind == BLOCK:
-            happened = self._on_block(time, slot, node, peer)
+            is_traced = self._on_block(time, slot, node, peer)
         elif kind == READY:
-            happened = self._on_ready(time, slot, node, peer)
+            is_traced = self._on_ready(time, slot, node, peer)
         elif kind == RETRY:
-            happened = self._on_retry(time, slot, node)
+            is_traced = self._on_retry(time, slot, node)
         else:
-            happened = self._on_link(time, node, peer)
-        if happened:
+            is_traced = self._on_link(time, node, peer)
+        if is_traced:
             self._trace.add(time, code)
             self.events += kind != INV  # an announcement was counted when it was made
 
@@ -230,25 +234,25 @@ class ReferenceRelay:
             heappush(self._heap, (time + self._push_lag, pack(INV, slot, 0, node)))
             return
         for peer in neighbours:
-            self._tell(time, slot, block, peer, node)
+            self._send_inv(time, slot, block, peer, node)
 
-    def _tell(self, time: int, slot: int, block: _Block, peer: int, node: int) -> None:
+    def _send_inv(self, time: int, slot: int, block: _BlockProgress, peer: int, node: int) -> None:
         """Send one announcement from `node` to `peer`."""
         self.events += 1
         if self._prune and block.state[peer] != UNKNOWN:
             self.skipped += 1
             return
         code = pack(INV, slot, peer, node)
-        arrival = time + self._wiring.overhead + self._delay(code)
+        arrival = time + self._wiring.overhead + self._draw_delay(code)
         if self._prune:
             if arrival > block.earliest[peer]:
                 self.skipped += 1
                 return
             block.earliest[peer] = arrival
         if self._impaired:
-            fate = self._fate(time, code)
-            while fate < self._loss:
-                fate = mix64((fate + GOLDEN) & _MASK)
+            fault_draw = self._draw_fault(time, code)
+            while fault_draw < self._loss_threshold:
+                fault_draw = mix64((fault_draw + GOLDEN) & _MASK)
                 arrival += self._wiring.retry
                 self.lost += 1
             if self._is_cut(peer, node, time, arrival):
@@ -261,57 +265,58 @@ class ReferenceRelay:
         state = block.state[node]
         if state == UNKNOWN:
             block.state[node] = REQUESTED
-            self._ask(time, slot, block, node, peer)
+            self._send_getdata(time, slot, block, node, peer)
             return True
         if self._impaired and state == REQUESTED and block.other[node] < 0 and block.source[node] != peer:
             block.other[node] = peer
             return True
         return False
 
-    def _ask(self, time: int, slot: int, block: _Block, node: int, peer: int) -> None:
+    def _send_getdata(self, time: int, slot: int, block: _BlockProgress, node: int, peer: int) -> None:
         code = pack(GETDATA, slot, peer, node)
-        self._send(time, time + self._wiring.overhead + self._delay(code), code)
+        self._send(time, time + self._wiring.overhead + self._draw_delay(code), code)
         if self._impaired:
             block.source[node] = peer
             heappush(self._heap, (time + self._wiring.retry, pack(RETRY, slot, node, peer)))
 
     def _on_getdata(self, time: int, slot: int, node: int, peer: int) -> bool:
         """Send the block to `peer` when the uplink of `node` is free."""
-        start = max(time, self._uplink_free[node])
-        arrival = self._arrival(start, slot, node, peer)
-        self._expect(slot, peer, arrival)
+        start = max(time, self._uplink_free_at[node])
+        arrival = self._arrival_time(start, slot, node, peer)
+        self._postpone_retry(slot, peer, arrival)
         self._transfer(start, arrival, slot, node, peer)
         return True
 
-    def _arrival(self, start: int, slot: int, node: int, peer: int) -> int:
+    def _arrival_time(self, start: int, slot: int, node: int, peer: int) -> int:
         """Return when `peer` has a block that begins to leave `node` at `start`, if its receiving port is idle."""
         wiring = self._wiring
-        _, _, path = self._transfers[wiring.places[node]][wiring.places[peer]]
-        arrival = start + path + self._delay(pack(BLOCK, slot, peer, node))
+        _, _, path_ns = self._transfer_times[wiring.places[node]][wiring.places[peer]]
+        arrival = start + path_ns + self._draw_delay(pack(BLOCK, slot, peer, node))
         return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._check_ns()
 
     def _check_ns(self) -> int:
-        """Return the time for checking a block that is part of its BLOCK event."""
+        """Return the validation time to add to a block's arrival. With `serial` validation, `_on_block` adds it."""
         return 0 if self._wiring.serial else self._wiring.processing
 
     def _transfer(self, start: int, arrival: int, slot: int, node: int, peer: int) -> bool:
         """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
         wiring = self._wiring
-        sending, receiving, _ = self._transfers[wiring.places[node]][wiring.places[peer]]
-        self._uplink_free[node] = arrival if wiring.stop_and_wait else start + sending
-        return self._send(start, arrival, pack(BLOCK, slot, peer, node), receiving and receiving + self._check_ns())
+        sending_ns, receiving_ns, _ = self._transfer_times[wiring.places[node]][wiring.places[peer]]
+        self._uplink_free_at[node] = arrival if wiring.stop_and_wait else start + sending_ns
+        port_lead_ns = receiving_ns + self._check_ns() if receiving_ns else 0
+        return self._send(start, arrival, pack(BLOCK, slot, peer, node), port_lead_ns)
 
     def _on_port(self, time: int, slot: int, node: int, peer: int) -> bool:
         """Queue a block at the receiving port of `node`. Only its BLOCK event is traced."""
         places = self._wiring.places
-        _, receiving, _ = self._transfers[places[peer]][places[node]]
-        self._port_free[node] = max(time, self._port_free[node]) + receiving
-        arrival = self._port_free[node] + self._check_ns()
-        self._expect(slot, node, arrival)
+        _, receiving_ns, _ = self._transfer_times[places[peer]][places[node]]
+        self._port_free_at[node] = max(time, self._port_free_at[node]) + receiving_ns
+        arrival = self._port_free_at[node] + self._check_ns()
+        self._postpone_retry(slot, node, arrival)
         heappush(self._heap, (arrival, pack(BLOCK, slot, node, peer)))
         return False
 
-    def _expect(self, slot: int, node: int, arrival: int) -> None:
+    def _postpone_retry(self, slot: int, node: int, arrival: int) -> None:
         """Postpone the node's next request for a block until `arrival`."""
         block = self._blocks[slot]
         if self._postpones_retries and block.state[node] == REQUESTED:
@@ -338,8 +343,8 @@ class ReferenceRelay:
         """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
         neighbours, state = self._wiring.graph[node], self._blocks[slot].state
         for position in range(first, len(neighbours)):
-            if state[neighbours[position]] == UNKNOWN and self._uplink_free[node] > time:
-                heappush(self._heap, (self._uplink_free[node] + self._push_lag, pack(INV, slot, position, node)))
+            if state[neighbours[position]] == UNKNOWN and self._uplink_free_at[node] > time:
+                heappush(self._heap, (self._uplink_free_at[node] + self._push_lag, pack(INV, slot, position, node)))
                 return
             self.skipped += not self._push(time, slot, node, neighbours[position])
 
@@ -348,8 +353,8 @@ class ReferenceRelay:
         block = self._blocks[slot]
         if block.state[peer] != UNKNOWN:
             return False
-        start = max(time, self._uplink_free[node])
-        arrival = self._arrival(start, slot, node, peer)
+        start = max(time, self._uplink_free_at[node])
+        arrival = self._arrival_time(start, slot, node, peer)
         if arrival >= block.earliest[peer]:
             return False
         if self._is_cut(node, peer, start, start):
@@ -357,8 +362,8 @@ class ReferenceRelay:
         elif self._transfer(start, arrival, slot, node, peer):
             block.earliest[peer] = arrival
         else:
-            again = max(start + self._wiring.retry, arrival)
-            heappush(self._heap, (again + self._push_lag, pack(RETRY, slot, peer, node)))
+            retry_at = max(start + self._wiring.retry, arrival)
+            heappush(self._heap, (retry_at + self._push_lag, pack(RETRY, slot, peer, node)))
         return True
 
     # Blocks that arrive
@@ -371,7 +376,7 @@ class ReferenceRelay:
             self._deliver(time, slot, node, peer)
             return True
         block.state[node] = RECEIVED
-        ready = self._cpu_free[node] = max(time, self._cpu_free[node]) + self._wiring.processing
+        ready = self._cpu_free_at[node] = max(time, self._cpu_free_at[node]) + self._wiring.processing
         heappush(self._heap, (ready, pack(READY, slot, node, peer)))
         return True
 
@@ -381,12 +386,12 @@ class ReferenceRelay:
 
     def _deliver(self, time: int, slot: int, node: int, peer: int) -> None:
         """Pass a validated block to the node's engine and announce it."""
-        self._hold(time, slot, node, HELD)
+        self._record_arrival(time, slot, node, HELD)
         self.announce(time, slot, node)
-        self._out.append((time, node, peer, slot))
-        self._limit = min(self._limit, time + self.lookahead)
+        self._deliveries.append((time, node, peer, slot))
+        self._batch_end = min(self._batch_end, time + self.lookahead)
 
-    def _hold(self, time: int, slot: int, node: int, state: int) -> None:
+    def _record_arrival(self, time: int, slot: int, node: int, state: int) -> None:
         """Record that `node` has the block. Once all nodes have it, free the lists that only relaying needs."""
         block = self._blocks[slot]
         block.state[node] = state
@@ -399,6 +404,7 @@ class ReferenceRelay:
     # Faults
 
     def _on_retry(self, time: int, slot: int, node: int) -> bool:
+        """Request a block again, from the other announcer if there is one. Wait if the block is on its way."""
         block = self._blocks[slot]
         if block.state[node] != REQUESTED:
             return False
@@ -408,37 +414,41 @@ class ReferenceRelay:
             return False
         if block.other[node] >= 0:
             peer, block.other[node] = block.other[node], peer
-        self._ask(time, slot, block, node, peer)
+        self._send_getdata(time, slot, block, node, peer)
         return True
 
     def _on_link(self, time: int, node: int, peer: int) -> bool:
+        """Let both ends of a restored link announce to each other the blocks that some node still lacks."""
         for slot in range(1, len(self._blocks)):
             block = self._blocks[slot]
             if block.held == self.nodes:
                 continue
             if block.state[node] == HELD:
-                self._tell(time, slot, block, peer, node)
+                self._send_inv(time, slot, block, peer, node)
             if block.state[peer] == HELD:
-                self._tell(time, slot, block, node, peer)
+                self._send_inv(time, slot, block, node, peer)
         return True
 
-    def _send(self, start: int, arrival: int, code: int, early: int = 0) -> bool:
+    def _send(self, start: int, arrival: int, code: int, port_lead_ns: int = 0) -> bool:
         """Send a request or a block that travels from `start` to `arrival`; return False if it is lost.
 
-        With `early`, the block reaches a receiving port that long before `arrival`.
+        With `port_lead_ns`, the block reaches a receiving port that long before `arrival`.
         """
-        event = code | PORT << KIND_SHIFT if early else code
-        if self._clean:
-            heappush(self._heap, (arrival - early, event))
+        # PORT has all three bits of the kind set, so the OR turns the BLOCK event into a PORT event.
+        event = code | PORT << KIND_SHIFT if port_lead_ns else code
+        if self._is_fault_free:
+            heappush(self._heap, (arrival - port_lead_ns, event))
             return True
-        fate = self._fate(start, code)
-        if fate < self._loss or self._is_cut(code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
+        fault_draw = self._draw_fault(start, code)
+        if fault_draw < self._loss_threshold or self._is_cut(
+            code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival
+        ):
             self.lost += 1
             return False
-        heappush(self._heap, (arrival - early, event))
-        if mix64(fate ^ w.SALT_DUPLICATE) < self._duplicate:
-            late = 1 + (mix64(fate ^ w.SALT_LATE) >> w.LATE_SHIFT)
-            heappush(self._heap, (arrival - early + late, event))
+        heappush(self._heap, (arrival - port_lead_ns, event))
+        if mix64(fault_draw ^ w.SALT_DUPLICATE) < self._duplicate_threshold:
+            duplicate_lag_ns = 1 + (mix64(fault_draw ^ w.SALT_LATE) >> w.LATE_SHIFT)
+            heappush(self._heap, (arrival - port_lead_ns + duplicate_lag_ns, event))
         return True
 
     def _is_cut(self, a: int, b: int, start: int, end: int) -> bool:
@@ -449,17 +459,17 @@ class ReferenceRelay:
 
     # Draws
 
-    def _delay(self, code: int) -> int:
+    def _draw_delay(self, code: int) -> int:
         """Draw the latency of the message `code` from a table of quantiles, or exactly in the long tail (index 0)."""
         places = self._wiring.places
         delay, quantiles = self._delays[places[code & NODE_MASK]][places[code >> NODE_BITS & NODE_MASK]]
-        draw = mix64((self._key + code * GOLDEN) & _MASK)
+        draw = mix64((self._delay_key + code * GOLDEN) & _MASK)
         index = draw >> _TAIL_SHIFT
         return quantiles[index] if index else delay.exact(draw)
 
-    def _fate(self, time: int, code: int) -> int:
+    def _draw_fault(self, time: int, code: int) -> int:
         """Return the uniform 64-bit draw that decides whether a message is lost or duplicated."""
-        draw = mix64((self._fate_key + code * GOLDEN) & _MASK)
+        draw = mix64((self._fault_key + code * GOLDEN) & _MASK)
         return mix64((draw + time * GOLDEN) & _MASK)
 
 

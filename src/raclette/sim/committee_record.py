@@ -47,7 +47,7 @@ class DayRecord(NamedTuple):
 
 
 class CommitteeRecorder:
-    """Collector of committees during a run, since nodes keep neither old stakes nor report old days."""
+    """Collector of committees during a run, since nodes neither keep old stakes nor report old days."""
 
     def __init__(self, declared: Declaration, nodes: Sequence[bytes]) -> None:
         self._declared = declared
@@ -83,7 +83,7 @@ class CommitteeRecorder:
         """Add one final block to every holder's totals."""
         stakes = {member.node_id: member.stake for member in members_after(view, draw.staked_at)}
         total_stake, total_seats = sum(stakes.values()), sum(draw.seats.values())
-        if not total_stake:  # pruned; no sum includes this block
+        if not total_stake:  # the state with the stakes is pruned, so this block is left out of all totals
             return
         proposer = self._declared.proposer(header, self._nodes)
         for node, holder in zip(self._nodes, self.holders, strict=True):

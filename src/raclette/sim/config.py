@@ -45,7 +45,7 @@ from raclette.sim.world import make_signatures, node_ids
 
 # Virtual time 0 on every clock: a date after which nothing in the formats changes (14 November 2023).
 EPOCH_S = 1_700_000_000
-# Whole nodes in one process cost about 20 MB each; thousands are for the engine fidelity.
+# A whole node needs about 20 MB. Larger runs must simulate only the consensus engines ("engine fidelity").
 NODES_MAX = 1_000
 # What a simulated proof-of-work chain starts from: expected hashes of a block, and the seconds it should take.
 MINING_DIFFICULTY = 1 << 24
@@ -54,6 +54,8 @@ MINING_INTERVAL_S = 5
 _STREAM_ARRIVALS, _STREAM_AMOUNTS = 9, 10
 # Ratio of the largest to the smallest amount of a Pareto workload.
 _PARETO_SPAN = 1_000
+# The shape 1.16, as numerator and denominator.
+_PARETO_SHAPE = (116, 100)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +106,8 @@ class Workload:
         if self.values == "pareto":
             scale = max(1, self.value_max // _PARETO_SPAN)
             return [
-                min(self.value_max, fixed_point.pareto(scale, 116, 100, random.next64())) for _ in range(self.count)
+                min(self.value_max, fixed_point.pareto(scale, *_PARETO_SHAPE, random.next64()))
+                for _ in range(self.count)
             ]
         return []
 
@@ -114,7 +117,7 @@ class SimConfig:
     """All inputs of a run: the same config gives the same trace on any machine.
 
     `network` is "lan", "wan", "internet-2019" or a `NetworkSpec`; `topology` is "full", "fanout", "regular",
-    "bitcoin" or a file's path, and `degree` the neighbours of the second and third kind.
+    "bitcoin" or a file's path, and `degree` is a node's number of neighbours in "fanout" and "regular".
     `parameters` go to genesis' `config.protocol`, where `validators` may be a count of the first nodes.
     The last `observers` nodes do not vote; `liars` maps node numbers to lies. `hash_shares` is each node's relative
     hash power and `balances` each sample account's wei (empty: equal). `checkers` selects checkers by name (empty: the
@@ -189,7 +192,7 @@ class SimConfig:
 
     @property
     def returns_without_loss(self) -> list[OldMachine]:
-        """The faults that bring back a machine which no earlier restore or move has left; they are invalid."""
+        """The invalid `OldMachine` faults: no earlier `Restore` or `Move` has left the machine that they name."""
         losses = [fault for fault in self.faults if isinstance(fault, Restore | Move)]
         return [
             fault
@@ -298,11 +301,11 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
     genesis_terms = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
-    changes = [_with_codes(change, config, f"changes[{index}]") for index, change in enumerate(config.changes)]
+    changes = [_with_renewal_codes(change, config, f"changes[{index}]") for index, change in enumerate(config.changes)]
     return plan_terms(genesis_terms.current, ids, changes, config.nodes - config.observers)
 
 
-def _with_codes(change: ValidatorChange, config: SimConfig, path: str) -> ValidatorChange:
+def _with_renewal_codes(change: ValidatorChange, config: SimConfig, path: str) -> ValidatorChange:
     """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError.
 
     A validator that has lost its voting record in a `Restore` signs again only after a change that names its code.

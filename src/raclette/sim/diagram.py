@@ -32,13 +32,13 @@ NODES_MAX = 40
 # About the width of a page's text, so that a page need not shrink the labels.
 WIDTH = 880
 # Pixels: three margins, and the distance between two nodes' lines.
-_LEFT, _RIGHT, _TOP, _ROW = 96, 16, 96, 56
+_LEFT, _RIGHT, _TOP, _ROW_HEIGHT = 96, 16, 96, 56
 _ALERT, _LIAR = "#c0392b", "#a3307f"
 _INK, _FAINT, _PAPER = "#22252b", "#626977", "#ffffff"
 # Colours of the blocks of one height, the one that stays on the chain first.
-_RIVALS = (_INK, "#c2570c", "#5b3fb5", "#0b7a57")
+_BLOCK_COLOURS = (_INK, "#c2570c", "#5b3fb5", "#0b7a57")
 # Tints of the sides of partitions.
-_SIDES = ("#fff3d6", "#e3eefb", "#e6f4e4", "#f3e7f7")
+_PARTITION_TINTS = ("#fff3d6", "#e3eefb", "#e6f4e4", "#f3e7f7")
 _FONT = "font-family='Inter, Helvetica, Arial, DejaVu Sans, sans-serif'"
 
 # Minimum pixels between two ticks of the axis, and minimum width of a wait that is labelled with its duration.
@@ -62,7 +62,7 @@ COLOURS = {
     "transactions": "#a4abb8",
     "status": "#cfd4dc",
 }
-_SPARE = ("#c06c9b", "#6c757d", "#5566cc", "#7a8b2f", "#1f8a8a", "#a65c32", "#3d5a80", "#8f2d56")
+_SPARE_COLOURS = ("#c06c9b", "#6c757d", "#5566cc", "#7a8b2f", "#1f8a8a", "#a65c32", "#3d5a80", "#8f2d56")
 
 
 class _Arrow(NamedTuple):
@@ -179,7 +179,7 @@ class Diagram:
         spans = _spans(entries, self._end, name_of)
         self._spans = [span for span in spans if span.start <= self._end and span.end >= self._start]
         sides = dict.fromkeys(span.label for span in self._spans if span.what == "partition")
-        self._sides = dict(zip(sides, cycle(_SIDES)))
+        self._sides = dict(zip(sides, cycle(_PARTITION_TINTS)))
         self._colours = _choose_colours(arrows)
         self._marks = self._place_marks(_rank_blocks(entries))
 
@@ -221,7 +221,7 @@ class Diagram:
         return self._scale.x(time)
 
     def _y(self, node: int) -> int:
-        return _TOP + 24 + node * _ROW
+        return _TOP + 24 + node * _ROW_HEIGHT
 
     # Parts
 
@@ -238,7 +238,7 @@ class Diagram:
         return f"<defs>{heads}{hatch}</defs>"
 
     def _heading(self) -> str:
-        length = _duration(self._end - self._start)
+        length = _format_duration(self._end - self._start)
         cut = f", the first {ARROWS_MAX} messages" if self._is_truncated else f", {len(self._arrows)} messages"
         return (
             f"<text x='{_RIGHT}' y='28' font-size='17' font-weight='600' fill='{_INK}'>{escape(self._title)}</text>"
@@ -259,7 +259,7 @@ class Diagram:
             width = round(wait.right - wait.left, 1)
             parts.append(f"<rect x='{wait.left}' y='{top}' width='{width}' height='{bottom - top}' fill='#f4f5f8'/>")
             if width >= _WAIT_LABEL_WIDTH:
-                label = f"+ {_duration(wait.end - wait.start, digits=3)}"
+                label = f"+ {_format_duration(wait.end - wait.start, digits=3)}"
                 parts.append(
                     f"<text x='{round((wait.left + wait.right) / 2, 1)}' y='{bottom - 3}' font-size='10' "
                     f"fill='{_FAINT}' text-anchor='middle'>{label}</text>"
@@ -269,7 +269,7 @@ class Diagram:
     def _ticks(self) -> list[tuple[int, str]]:
         """Return round times as ticks, or the ends of the waits if any are shortened."""
         if not self._scale.waits:
-            step, unit, name = _tick(self._end - self._start)
+            step, unit, name = _tick_spacing(self._end - self._start)
             first = -(-self._start // step) * step
             return [(time, f"{time / unit:g} {name}") for time in range(first, self._end + 1, step)]
         ticks: list[tuple[int, str]] = []
@@ -314,7 +314,7 @@ class Diagram:
         width = max(2.0, round(self._x(span.end) - x, 1))
         fill = self._sides.get(span.label, "url(#hatch)")
         body = f"<rect x='{x}' y='{y - 24}' width='{width}' height='48' rx='4' fill='{fill}'/>"
-        # Its first moment is marked, for a short one is easily overlooked.
+        # A line marks the span's start, because a short span is easily overlooked.
         began = f"<path d='M{x} {y - 24}v48' stroke='{_ALERT}' stroke-width='2'/>" if span.start >= self._start else ""
         return body + began
 
@@ -345,13 +345,13 @@ class Diagram:
         """Return the marks of blocks, one per position: that of the greatest height, and of these the latest."""
         marks: dict[tuple[int, int], _Mark] = {}
         for entry in self._entries:
-            # Positions are buckets of 3 pixels on a node's line.
             height = entry.detail.get("height")
             if entry.what not in _MARKED or not isinstance(height, int):
                 continue
             block, x = str(entry.detail["block"]), round(self._x(entry.time))
-            colour = _RIVALS[rivals[height].index(block) % len(_RIVALS)]
+            colour = _BLOCK_COLOURS[rivals[height].index(block) % len(_BLOCK_COLOURS)]
             mark = _Mark(entry.node, x, height, block, entry.what, colour)
+            # Positions are buckets of 3 pixels on a node's line.
             before = marks.get((entry.node, x // 3), mark)
             # A miner's own block keeps its square when it becomes the head.
             if height >= before.height and (before.what, before.block, mark.what) != ("found", block, "head"):
@@ -369,14 +369,14 @@ class Diagram:
         names = {"found": "mined block", "head": "new head", "final": "final"}
         items += [(name, _INK, what) for what, name in names.items() if what in marked]
         if any(mark.colour != _INK for mark in self._marks):
-            items.append(("other block of that height", _RIVALS[1], "head"))
+            items.append(("other block of that height", _BLOCK_COLOURS[1], "head"))
         parts, x, y = ["<g class='legend-row'/>"], _RIGHT, self._y(self._nodes - 1) + 52
         for label, colour, shape in items:
             width = 44 + round(6.6 * len(label))
             if x + width > WIDTH - _RIGHT:
                 x, y = _RIGHT, y + 22
                 parts.append("<g class='legend-row'/>")
-            parts.append(_symbol(shape, colour, x, y))
+            parts.append(_legend_symbol(shape, colour, x, y))
             parts.append(f"<text x='{x + 32}' y='{y + 4}' font-size='12' fill='{_INK}'>{escape(label)}</text>")
             x += width
         return "".join(parts)
@@ -398,7 +398,7 @@ def _shape(what: str, colour: str, x: int, y: int, radius: int) -> str:
     return f"{ring if what == 'final' else ''}<circle cx='{x}' cy='{y}' r='{radius}' fill='{colour}'/>"
 
 
-def _symbol(shape: str, colour: str, x: int, y: int) -> str:
+def _legend_symbol(shape: str, colour: str, x: int, y: int) -> str:
     if shape == "arrow":
         return f"<path d='M{x} {y}H{x + 25}' stroke='{colour}' stroke-width='2' marker-end='url(#head-{colour[1:]})'/>"
     if shape == "cross":
@@ -432,7 +432,7 @@ def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
         if entry.what == "found":
             ranks[height].setdefault(block, unadopted)
             continue
-        if entry.detail.get("removed"):
+        if entry.detail.get("removed"):  # a reorganisation reverts the node's blocks above the common ancestor
             for old in [old for old in chain if old > height - entry.detail["added"]]:
                 ranks[old][chain.pop(old)] = reverted
         chain[height], ranks[height][block] = block, adopted
@@ -441,7 +441,7 @@ def _rank_blocks(entries: Sequence[Entry]) -> dict[int, list[str]]:
 
 def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) -> list[_Span]:
     """Return the spans of crashes, partitions and pauses."""
-    closing = {"restart": "crash", "heal": "partition", "resume": "pause"}
+    start_event_of = {"restart": "crash", "heal": "partition", "resume": "pause"}
     names = {"crash": "down", "partition": "partition", "pause": "paused"}
     open_since: dict[tuple[str, int], Entry] = {}
     spans = []
@@ -457,8 +457,8 @@ def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) ->
     for entry in entries:
         if entry.what in names:
             open_since.setdefault((entry.what, entry.node), entry)
-        elif entry.what in closing:
-            close(closing[entry.what], entry.node, entry.time)
+        elif entry.what in start_event_of:
+            close(start_event_of[entry.what], entry.node, entry.time)
     for what, node in list(open_since):
         close(what, node, end)
     return sorted(spans, key=lambda span: (span.what != "partition", span.start, span.node))
@@ -467,7 +467,7 @@ def _spans(entries: Sequence[Entry], end: int, name_of: Callable[[int], str]) ->
 def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
     """Assign distinct colours: known kinds first, in their own order, then the others by name."""
     seen = {arrow.kind for arrow in arrows}
-    spare = cycle(_SPARE)
+    spare = cycle(_SPARE_COLOURS)
     chosen: dict[str, str] = {}
     for kind in (*(kind for kind in COLOURS if kind in seen), *sorted(seen - COLOURS.keys())):
         is_free = kind in COLOURS and COLOURS[kind] not in chosen.values()
@@ -475,7 +475,7 @@ def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
     return chosen
 
 
-def _tick(span: int) -> tuple[int, int, str]:
+def _tick_spacing(span: int) -> tuple[int, int, str]:
     """Return (tick distance in ns, ns per displayed unit, unit name) for at most 10 ticks."""
     unit, name = (SECOND, "s") if span >= 2 * SECOND else (MILLISECOND, "ms") if span >= 20_000 else (MICROSECOND, "us")
     step = 1
@@ -484,7 +484,7 @@ def _tick(span: int) -> tuple[int, int, str]:
     return step, unit, name
 
 
-def _duration(time: int, digits: int = 4) -> str:
+def _format_duration(time: int, digits: int = 4) -> str:
     if time >= SECOND - MILLISECOND // 2:
         return f"{float(f'{time / SECOND:.{digits}g}'):g} s"
     return f"{time / MILLISECOND:.{digits}g} ms"

@@ -27,7 +27,15 @@ from raclette.store.row_file import Row
 
 Rows = Mapping[bytes, bytes]
 # The order in which an `Offer` yields its tables. Borders are in CONSENSUS, keyed by the new term's number.
-ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE, Table.META)
+TABLE_ORDER = (
+    Table.CONSENSUS,
+    Table.HEADERS,
+    Table.CERTIFICATES,
+    Table.BODIES,
+    Table.RECEIPTS,
+    Table.STATE,
+    Table.META,
+)
 
 
 @dataclass(frozen=True)
@@ -38,7 +46,7 @@ class Offer:
     tables: Mapping[Table, Rows]
 
     def __iter__(self) -> Iterator[Row]:
-        return ((table, key, value) for table in ORDER for key, value in self[table].items())
+        return ((table, key, value) for table in TABLE_ORDER for key, value in self[table].items())
 
     def __getitem__(self, table: Table) -> Rows:
         return self.tables.get(table, {})
@@ -62,7 +70,7 @@ def other_block(header: Header) -> Header:
     return replace(header, timestamp=header.timestamp + 1)
 
 
-def flipped(data: bytes) -> bytes:
+def flip_last_bit(data: bytes) -> bytes:
     """Return the bytes with their last bit changed."""
     return data[:-1] + bytes((data[-1] ^ 1,))
 
@@ -72,7 +80,7 @@ class Forger:
 
     def __init__(self, honest: Offer, line: Sequence[Block], terms: Terms, random: Random) -> None:
         self._honest, self._chain_blocks, self._terms, self._random = honest, line, terms, random
-        self._top = line[-1].header
+        self._snapshot_header = line[-1].header
 
     def forgeries(self) -> Iterator[tuple[str, Offer]]:
         """Yield each forgery with a description."""
@@ -80,13 +88,19 @@ class Forger:
         yield "an unknown format", replace(honest, manifest=honest.manifest | {"snapshot_format": 2})
         yield "another genesis", replace(honest, manifest=honest.manifest | {"genesis": "0x" + ZERO_HASH.hex()})
         yield "a row of table meta", honest.put(Table.META, b"key", b"value")
-        for forge in (self._state, self._headers, self._certificates, self._blocks, self._borders):
+        for forge in (
+            self._forge_state,
+            self._forge_headers,
+            self._forge_certificates,
+            self._forge_blocks,
+            self._forge_borders,
+        ):
             yield from forge()
 
-    def _state(self) -> Iterator[tuple[str, Offer]]:
+    def _forge_state(self) -> Iterator[tuple[str, Offer]]:
         honest, state = self._honest, self._honest[Table.STATE]
         key = self._random.choice([key for key in sorted(state) if not is_code(key)])
-        yield "a changed value in its state", honest.put(Table.STATE, key, flipped(state[key]))
+        yield "a changed value in its state", honest.put(Table.STATE, key, flip_last_bit(state[key]))
         yield "an empty value in its state", honest.put(Table.STATE, b"empty", b"")
         yield "a slot without an account", honest.put(Table.STATE, slot_key(b"\xfe" * 20, 1), b"\x01")
         yield "code under another hash", honest.put(Table.STATE, code_key(ZERO_HASH), b"\x01")
@@ -94,57 +108,72 @@ class Forger:
             yield "a missing slot", honest.without(Table.STATE, slot)
             # A slot's key is a prefix byte, its contract's address, and its key in that contract's storage.
             owner = slot[1 : 1 + ADDRESS_BYTES]
-            rooted = honest.put(Table.STATE, owner, with_root(state[owner], self._storage_root(owner)))
-            yield "a storage root in place of its slots", rooted.without(Table.STATE, *self._slots(owner))
+            with_storage_root = honest.put(Table.STATE, owner, with_root(state[owner], self._storage_root(owner)))
+            yield (
+                "a storage root in place of its slots",
+                with_storage_root.without(Table.STATE, *self._slot_keys(owner)),
+            )
         # A code's key is a prefix byte and its hash. An account that uses the code ends with that hash.
         if codes := [key for key in state if is_code(key) and any(row.endswith(key[1:]) for row in state.values())]:
             yield "a missing code", honest.without(Table.STATE, codes[0])
-            yield "another code", honest.put(Table.STATE, codes[0], flipped(state[codes[0]]))
+            yield "another code", honest.put(Table.STATE, codes[0], flip_last_bit(state[codes[0]]))
         extended = honest.put(Table.STATE, b"more", b"\x01")
         yield "a further key in its state", extended
-        # Make the top header match the forged state, and move its rows to its new hash. Its certificate stays the old.
-        top = replace(self._top, state_root=root_of_state(extended[Table.STATE]))
+        # Make the top header match the forged state, and move its rows to its new hash. The certificate is unchanged.
+        forged_header = replace(self._snapshot_header, state_root=root_of_state(extended[Table.STATE]))
         tables = {
-            table: {top.hash if key == self._top.hash else key: value for key, value in rows.items()}
+            table: {
+                forged_header.hash if key == self._snapshot_header.hash else key: value for key, value in rows.items()
+            }
             for table, rows in extended.tables.items()
         }
-        yield "another state and its root", replace(honest, tables=tables).put(Table.HEADERS, top.hash, top.encoded)
+        yield (
+            "another state and its root",
+            replace(honest, tables=tables).put(Table.HEADERS, forged_header.hash, forged_header.encoded),
+        )
 
-    def _slots(self, owner: bytes) -> list[bytes]:
+    def _slot_keys(self, owner: bytes) -> list[bytes]:
         return [key for key in self._honest[Table.STATE] if is_slot(key) and key.startswith(slots_of(owner))]
 
     def _storage_root(self, owner: bytes) -> bytes:
         state = self._honest[Table.STATE]
-        return trie_of_mapping({key[1 + ADDRESS_BYTES :]: state[key] for key in self._slots(owner)}).root_hash
+        return trie_of_mapping({key[1 + ADDRESS_BYTES :]: state[key] for key in self._slot_keys(owner)}).root_hash
 
-    def _headers(self) -> Iterator[tuple[str, Offer]]:
+    def _forge_headers(self) -> Iterator[tuple[str, Offer]]:
         honest = self._honest
+        # The snapshot's headers, newest first.
         headers = [block.header for block in self._chain_blocks[::-1][: len(honest[Table.HEADERS])]]
-        below = self._chain_blocks[headers[-1].number - 1].header
+        extra_header = self._chain_blocks[headers[-1].number - 1].header
         yield "no headers", honest.without(Table.HEADERS, *honest[Table.HEADERS])
         yield "too few headers", honest.without(Table.HEADERS, headers[-1].hash)
-        yield "too many headers", honest.put(Table.HEADERS, below.hash, below.encoded)
+        yield "too many headers", honest.put(Table.HEADERS, extra_header.hash, extra_header.encoded)
         for header in (headers[-1], self._random.choice(headers)):
             yield f"another header {header.number}", honest.put(Table.HEADERS, header.hash, other_block(header).encoded)
 
-    def _certificates(self) -> Iterator[tuple[str, Offer]]:
+    def _forge_certificates(self) -> Iterator[tuple[str, Offer]]:
         honest, certificates = self._honest, self._honest[Table.CERTIFICATES]
-        yield "no certificate of its block", honest.without(Table.CERTIFICATES, self._top.hash)
-        unproven = honest.without(Table.CERTIFICATES, *list(certificates)[1:])
+        yield "no certificate of its block", honest.without(Table.CERTIFICATES, self._snapshot_header.hash)
+        first_only = honest.without(Table.CERTIFICATES, *list(certificates)[1:])
         if len(certificates) > 1:
-            yield "a certificate of no block", unproven.put(Table.CERTIFICATES, ZERO_HASH, certificates[self._top.hash])
+            yield (
+                "a certificate of no block",
+                first_only.put(Table.CERTIFICATES, ZERO_HASH, certificates[self._snapshot_header.hash]),
+            )
         for other in list(certificates)[1:2]:
-            yield "another block's certificate", honest.put(Table.CERTIFICATES, self._top.hash, certificates[other])
+            yield (
+                "another block's certificate",
+                honest.put(Table.CERTIFICATES, self._snapshot_header.hash, certificates[other]),
+            )
         for block in self._chain_blocks:
             if block.hash in certificates:
-                forged = self._badly_signed(block.header, certificates[block.hash])
+                forged = self._corrupt_certificate(block.header, certificates[block.hash])
                 yield f"a false signature for block {block.number}", honest.put(Table.CERTIFICATES, block.hash, forged)
 
-    def _badly_signed(self, header: Header, certificate: bytes) -> bytes:
+    def _corrupt_certificate(self, header: Header, certificate: bytes) -> bytes:
         signature = self._random.choice(self._terms.claims(header, certificate)).signature
-        return certificate.replace(signature, flipped(signature))
+        return certificate.replace(signature, flip_last_bit(signature))
 
-    def _blocks(self) -> Iterator[tuple[str, Offer]]:
+    def _forge_blocks(self) -> Iterator[tuple[str, Offer]]:
         honest, keys = self._honest, list(self._honest[Table.BODIES])
         for table in (Table.BODIES, Table.RECEIPTS):
             key = self._random.choice(keys)
@@ -154,13 +183,16 @@ class Forger:
             yield f"too few {table.value}", honest.without(table, keys[-1])
         yield "no blocks", honest.without(Table.BODIES, *keys).without(Table.RECEIPTS, *keys)
 
-    def _borders(self) -> Iterator[tuple[str, Offer]]:
+    def _forge_borders(self) -> Iterator[tuple[str, Offer]]:
         honest, terms = self._honest, self._terms
-        yield "a reset that no operator ordered", honest.with_border(Border(self._top, terms.current.successor()))
+        yield (
+            "a reset that no operator ordered",
+            honest.with_border(Border(self._snapshot_header, terms.current.successor())),
+        )
         for term, border in zip(terms.all, terms.borders, strict=False):
             number = border.record.number
             if not border.is_reset:
-                forged = border._replace(certificate=self._badly_signed(border.header, border.certificate))
+                forged = border._replace(certificate=self._corrupt_certificate(border.header, border.certificate))
                 yield f"a false signature for border {number}", honest.with_border(forged)
                 record = replace(border.record, validators=(ZERO_HASH,), weights=(1,), previous=term.id)
                 yield f"other validators in term {number}", honest.with_border(border._replace(record=record))

@@ -55,12 +55,13 @@ _NOTICES = (NewHead, NewFinal, Accepted, Noted)
 # Aliases for speed: looking a member up in its enumeration costs as much as a call.
 _CONSENSUS, _SYNCED, _TIMER = Lane.CONSENSUS, Kind.SYNCED, Kind.TIMER
 
-# (event class without `now`, its other fields), or (None, transaction) for a local client's submission.
+# An event that is built only when it is handled, since its first field is that time: (event class, the other fields).
+# A local client's submission is (None, (transaction,)).
 QueuedEvent: TypeAlias = tuple[Any, tuple[Any, ...]]
 
 
 @lru_cache(maxsize=1024)
-def _content_of_name(name: str) -> int:
+def _hash_timer_name(name: str) -> int:
     """Return the 64 bits that represent a timer's name in the run's digest."""
     return content_of(name.encode())
 
@@ -69,19 +70,19 @@ class Host:
     """Host of node number `index`. `honest` is False for a Byzantine node."""
 
     __slots__ = (
-        "_clock",
-        "_clock_at",
         "_counter",
-        "_emitted",
-        "_held",
+        "_fsync_ticket",
+        "_held_emissions",
         "_inbox",
+        "_last_emission",
+        "_monotonic_ns",
+        "_monotonic_updated_at",
         "_paused_until",
         "_reported_lead",
         "_seal_ticket",
         "_synced_through",
-        "_syncing",
         "_timers",
-        "_wake",
+        "_wake_ticket",
         "_world",
         "alive",
         "crashes",
@@ -127,7 +128,7 @@ class Host:
         # How far the clock is ahead (ns), and its drifts as (start time, parts per million).
         self.skew = 0
         self.drifts: list[tuple[int, int]] = []
-        # Numbers of active faults that keep the node down, and that fill its disk.
+        # How many active faults keep the node down, and how many keep its disk full.
         self.stops = 0
         self.disk_full = 0
         # Whether a refused write has stopped the node.
@@ -136,6 +137,7 @@ class Host:
         self.fsync = 0
         self.slow_disks: list[int] = []
         self.hash_power: Rate = 0
+        # Counts of crashes, of nonce searches begun, and of fsyncs.
         self.crashes = 0
         self.seals = 0
         self.syncs = 0
@@ -162,16 +164,16 @@ class Host:
         self._timers: dict[str, tuple[Ticket, int]] = {}
         self._inbox: deque[QueuedEvent] = deque()
         # Emissions that wait for an fsync, as (number, time of emission, remaining effects).
-        self._held: deque[tuple[int, int, tuple[HostEffect, ...]]] = deque()
+        self._held_emissions: deque[tuple[int, int, tuple[HostEffect, ...]]] = deque()
         # The numbers of the latest emission, and of the latest that a finished fsync covers.
-        self._emitted = 0
+        self._last_emission = 0
         self._synced_through = 0
-        # The monotonic time last given to the node, the virtual time of that, and the lead in the last `ClockSet`.
-        self._clock = 0
-        self._clock_at = 0
+        # The state of `_advance_clock`. The lead is how far the monotonic time is ahead of the node's wall clock.
+        self._monotonic_ns = 0
+        self._monotonic_updated_at = 0
         self._reported_lead = 0
-        self._syncing: Ticket | None = None
-        self._wake: Ticket | None = None
+        self._fsync_ticket: Ticket | None = None
+        self._wake_ticket: Ticket | None = None
         self._seal_ticket: Ticket | None = None
 
     @property
@@ -185,7 +187,7 @@ class Host:
     def is_idle(self) -> bool:
         """Whether the node runs, and no local event or effect of it is waiting."""
         has_events = self._inbox or (self.processor is not None and self.processor.has_own_events)
-        return self.alive and not (has_events or self._held)
+        return self.alive and not (has_events or self._held_emissions)
 
     def due_at(self, name: str) -> int | None:
         """Return the virtual time at which a timer fires; None if it is not set."""
@@ -239,23 +241,23 @@ class Host:
     def handle(self, queued: QueuedEvent) -> tuple[HostEffect, ...]:
         """Pass an event to the node now; carry out and return its effects."""
         world = self._world
-        event, fields = queued
+        event_class, fields = queued
         now = self._advance_clock()
         if world.cpu_per_event:
             self.ready_at = world.kernel.now + world.cpu_per_event
-        if event is None:
+        if event_class is None:
             return self._submit(now, fields[0])
-        if world.listeners and event is Delivered:
+        if world.listeners and event_class is Delivered:
             peer, parcel = fields
             for listener in world.listeners:
                 listener.heard(world, self, peer, parcel)
-        elif event is Fired:
+        elif event_class is Fired:
             # A timeout also tells the node whose frames are still queued or in transfer: their answers may yet come.
             moving = world.network.moving(self.index)
             busy = frozenset(world.hosts[peer].node_id for peer in moving) if moving else NO_PEERS
             fields = (*fields, self._queued_peers(), busy)
         try:
-            effects = self.node.handle(event(now, *fields))
+            effects = self.node.handle(event_class(now, *fields))
         except StoreRefused as refusal:
             world.fail(self, str(refusal))
             return ()
@@ -267,6 +269,7 @@ class Host:
         """Return the peers with queued frames."""
         if self.processor is not None:
             return self.processor.unheard()
+        # The fields of a `Delivered` are (peer, parcel).
         return frozenset(fields[0] for event, fields in self._inbox if event is Delivered) if self._inbox else NO_PEERS
 
     def _advance_clock(self) -> int:
@@ -275,11 +278,11 @@ class Host:
         After the wall clock was set back, this time runs at half speed until the wall clock has caught up, like
         `live.clock.NodeClock`. A `ClockSet` event reports the lead to the node.
         """
-        wall_clock, half_elapsed = self.now, (self._world.kernel.now - self._clock_at) // 2
-        now = self._clock + half_elapsed
-        self._clock = now = now if now > wall_clock else wall_clock
-        # An odd nanosecond is counted the next time: else timers of one nanosecond would follow each other for ever.
-        self._clock_at += 2 * half_elapsed
+        wall_clock, half_elapsed = self.now, (self._world.kernel.now - self._monotonic_updated_at) // 2
+        now = self._monotonic_ns + half_elapsed
+        self._monotonic_ns = now = now if now > wall_clock else wall_clock
+        # Carry an odd nanosecond over to the next call. Otherwise a series of 1 ns timers would never advance the time.
+        self._monotonic_updated_at += 2 * half_elapsed
         if ClockSet.is_due(now - wall_clock, self._reported_lead):
             self._reported_lead = now - wall_clock
             self.carry_out(self.node.handle(ClockSet(now, now - wall_clock)))
@@ -311,11 +314,11 @@ class Host:
                 self._world.fail(self, str(refusal))
 
     def _schedule_wake(self) -> None:
-        if self._wake is None:
-            self._wake = self._plan(self.ready_at, Kind.WAKE, 0, self._wake_up, None)
+        if self._wake_ticket is None:
+            self._wake_ticket = self._schedule(self.ready_at, Kind.WAKE, 0, self._wake_up, None)
 
     def _wake_up(self, _: None) -> None:
-        self._wake = None
+        self._wake_ticket = None
         while self._inbox and self.ready_at <= self._world.kernel.now:
             self.handle(self._inbox.popleft())
         if self._inbox:
@@ -352,45 +355,45 @@ class Host:
         if self.processor is None:
             self.processor = Processor(self._world, self)
             waiting, self._inbox = self._inbox, deque()
-            if self._wake is not None:
-                self._world.kernel.cancel(self._wake)
-                self._wake = None
+            if self._wake_ticket is not None:
+                self._world.kernel.cancel(self._wake_ticket)
+                self._wake_ticket = None
             self.processor.adopt(waiting, self.ready_at)
         return self.processor
 
     def plan_wake(self, time: int, action: Callable[[None], None]) -> Ticket:
         """Schedule the CPU model's wake-up `action` at `time`."""
-        return self._plan(time, Kind.WAKE, 0, action, None)
+        return self._schedule(time, Kind.WAKE, 0, action, None)
 
     # Effects out
 
     def carry_out(self, effects: tuple[HostEffect, ...]) -> None:
         """Carry out effects in order, after those that an unfinished flush holds back."""
-        self._emitted += 1
-        if self._held or self._syncing is not None:
-            self._held.append((self._emitted, self._world.kernel.now, effects))
+        self._last_emission += 1
+        if self._held_emissions or self._fsync_ticket is not None:
+            self._held_emissions.append((self._last_emission, self._world.kernel.now, effects))
         else:
-            self._run(self._emitted, self._world.kernel.now, effects)
+            self._run_effects(self._last_emission, self._world.kernel.now, effects)
 
-    def _run(self, number: int, when: int, effects: tuple[HostEffect, ...]) -> None:
-        """Carry out the effects of emission `number`, emitted at virtual time `when`, up to a flush that must wait."""
+    def _run_effects(self, number: int, emitted_at: int, effects: tuple[HostEffect, ...]) -> None:
+        """Carry out the effects of emission `number`, up to a flush that must wait. Timers count from `emitted_at`."""
         world = self._world
         for i, effect in enumerate(effects):
             kind = type(effect)
             if kind is Transmit:
                 world.transmit(self, effect)  # type: ignore[arg-type]
             elif kind is Flush:
-                if number > self._synced_through and self._begin_sync():
-                    self._held.appendleft((number, when, effects[i + 1 :]))
+                if number > self._synced_through and self._begin_fsync():
+                    self._held_emissions.appendleft((number, emitted_at, effects[i + 1 :]))
                     return
             elif kind is SetTimer:
-                self._set_timer(effect.name, when + self._delay(effect))  # type: ignore[union-attr, arg-type]
+                self._set_timer(effect.name, emitted_at + self._true_delay(effect))  # type: ignore[union-attr, arg-type]
             elif kind is CancelTimer:
                 self._cancel_timer(effect.name)  # type: ignore[union-attr]
             elif isinstance(effect, _NOTICES):
                 world.notice(self, effect)
             elif isinstance(effect, Seal):
-                self._seal(effect)
+                self._start_sealing(effect)
             elif isinstance(effect, StopSealing):
                 self._stop_sealing()
             elif isinstance(effect, Drop):
@@ -398,28 +401,28 @@ class Host:
 
     # Disk
 
-    def _begin_sync(self) -> bool:
-        """Start an fsync for everything emitted so far. False if it took no time."""
+    def _begin_fsync(self) -> bool:
+        """Start an fsync for everything emitted so far. Return whether later effects must wait for it."""
         fsync = max((self.fsync, *self.slow_disks)) if self.slow_disks else self.fsync
         if not fsync:
             self.store.sync()
             self.syncs += 1
             return False
-        emission = self._emitted
+        emission = self._last_emission
         time = self._world.kernel.now + fsync
-        self._syncing = self._plan(time, _SYNCED, emission, self._finish_sync, emission)
+        self._fsync_ticket = self._schedule(time, _SYNCED, emission, self._finish_fsync, emission)
         return True
 
-    def _finish_sync(self, emission: int) -> None:
+    def _finish_fsync(self, emission: int) -> None:
         if self.still_until > self._world.kernel.now:
-            self._syncing = self._plan(self.still_until, Kind.SYNCED, emission, self._finish_sync, emission)
+            self._fsync_ticket = self._schedule(self.still_until, Kind.SYNCED, emission, self._finish_fsync, emission)
             return
-        self._syncing = None
+        self._fsync_ticket = None
         self.store.sync()
         self.syncs += 1
         self._synced_through = emission
-        while self._held and self._syncing is None:
-            self._run(*self._held.popleft())
+        while self._held_emissions and self._fsync_ticket is None:
+            self._run_effects(*self._held_emissions.popleft())
 
     def slow_disk(self, fsync: int, *, over: bool = False) -> None:
         """Make an fsync take `fsync` ns, or with `over` undo that."""
@@ -430,7 +433,7 @@ class Host:
 
     # Timers
 
-    def _delay(self, timer: SetTimer) -> int:
+    def _true_delay(self, timer: SetTimer) -> int:
         """Convert a delay on the node's clock to true time, rounded up: an early timer could be set again forever."""
         hook = self._world.timer_delay
         delay = timer.delay if hook is None else hook(timer.name, timer.delay)
@@ -440,21 +443,22 @@ class Host:
 
     def _set_timer(self, name: str, time: int) -> None:
         self._cancel_timer(name)
-        self._timers[name] = self._plan(time, _TIMER, _content_of_name(name), self._fire, name), time
+        self._timers[name] = self._schedule(time, _TIMER, _hash_timer_name(name), self._fire, name), time
 
     def _cancel_timer(self, name: str) -> None:
         timer = self._timers.pop(name, None)
         if timer is not None:
-            self._world.kernel.cancel(timer[0])
+            ticket, _ = timer
+            self._world.kernel.cancel(ticket)
 
     def _fire(self, name: str) -> None:
         del self._timers[name]
-        self._world.pace.fired(self._world.kernel.now, self.index, name)
+        self._world.pace.fired(self._world.kernel.now, self.index, name)  # raises if a timer fires absurdly often
         self.happen((Fired, (name,)))
 
     # Proof of work
 
-    def _seal(self, effect: Seal) -> None:
+    def _start_sealing(self, effect: Seal) -> None:
         """Draw how long the search takes: exponential, at `hash_power` hashes a second against `target`."""
         self._stop_sealing()
         if self.hash_power <= 0:
@@ -462,10 +466,10 @@ class Host:
         self.seals += 1
         world = self._world
         draw = draw64(world.seed, _STREAM_SEALING + self.index, self.seals)
-        mean = ((1 << 256) // (effect.target + 1)) * 1_000_000_000 // self.hash_power
-        time = world.kernel.now + 1 + fixed_point.exponential(mean, draw)
+        mean_ns = ((1 << 256) // (effect.target + 1)) * 1_000_000_000 // self.hash_power
+        time = world.kernel.now + 1 + fixed_point.exponential(mean_ns, draw)
         content = int.from_bytes(effect.header.prehash[:8], "little")
-        self._seal_ticket = self._plan(time, Kind.SEALED, content, self._find_nonce, effect)
+        self._seal_ticket = self._schedule(time, Kind.SEALED, content, self._find_nonce, effect)
 
     def _find_nonce(self, effect: Seal) -> None:
         self._seal_ticket = None
@@ -487,7 +491,7 @@ class Host:
         self.crashes += 1
         timers = (ticket for ticket, _ in self._timers.values())
         wake = self.processor.take_wake() if self.processor is not None else None
-        for ticket in (*timers, self._syncing, self._wake, wake, self._seal_ticket):
+        for ticket in (*timers, self._fsync_ticket, self._wake_ticket, wake, self._seal_ticket):
             if ticket is not None:
                 self._world.kernel.cancel(ticket)
         self._reset_volatile()
@@ -514,6 +518,6 @@ class Host:
         self.alive = True
         self.failed = False
 
-    def _plan(self, time: int, kind: Kind, content: int, action: Any, argument: Any) -> Ticket:
+    def _schedule(self, time: int, kind: Kind, content: int, action: Any, argument: Any) -> Ticket:
         self._counter += 1
         return self._world.kernel.schedule(time, place(kind, self.index), self._counter, content, action, argument)

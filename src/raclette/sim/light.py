@@ -55,7 +55,7 @@ class LightChain(Stateless):
 
     __slots__ = (
         "_blocks",
-        "_floor",
+        "_complete_below",
         "_holders",
         "_node",
         "_register",
@@ -76,7 +76,7 @@ class LightChain(Stateless):
         # Sum of the hashes of the blocks in this node's tree, genesis excluded: equal sums mean equal blocks.
         self.contents = 0
         # This node has all slots below this one.
-        self._floor = 0
+        self._complete_below = 0
 
     def twin(self) -> "LightChain":
         """Return a scratch copy of this chain, to which blocks can be added without affecting the node.
@@ -84,13 +84,13 @@ class LightChain(Stateless):
         All copies use the one spare column of `holders`, so each invalidates the previous one.
         """
         register, holders = self._register, self._holders
-        while self._floor < len(holders) and holders[self._floor][self._node]:
-            self._floor += 1
+        while self._complete_below < len(holders) and holders[self._complete_below][self._node]:
+            self._complete_below += 1
         twin, spare_column = copy(self), register.nodes
         twin._node = spare_column
-        for row in holders[min(self._floor, register.twin_floor) :]:
+        for row in holders[min(self._complete_below, register.twin_floor) :]:
             row[spare_column] = row[self._node]
-        register.twin_floor = self._floor
+        register.twin_floor = self._complete_below
         return twin
 
     def header(self, block_hash: bytes) -> Header | None:
@@ -105,7 +105,7 @@ class LightChain(Stateless):
     def build(self, parent: Header, draft: Draft) -> Block:
         """Build an empty block on `parent`."""
         timestamp, beneficiary, difficulty, extra_data = draft[:4]
-        header = _filled(
+        header = _construct_fast(
             Header,
             {
                 "parent_hash": parent.hash,
@@ -117,7 +117,7 @@ class LightChain(Stateless):
                 "extra_data": extra_data,
             },
         )
-        return _filled(Block, {"header": header})
+        return _construct_fast(Block, {"header": header})
 
     def check(self, block: Block) -> None:
         """Add the block to this node's tree. Raises UnknownParent, or Misuse if it is not in the register."""
@@ -133,8 +133,8 @@ class LightChain(Stateless):
             self.contents += int.from_bytes(header.hash, "big")
 
 
-def _filled(cls: type[T], fields: dict[str, object]) -> T:
-    """Return `kind(**fields)` three times faster, bypassing a frozen dataclass's per-field calls."""
+def _construct_fast(cls: type[T], fields: dict[str, object]) -> T:
+    """Return `cls(**fields)` three times faster, bypassing a frozen dataclass's per-field calls."""
     instance = object.__new__(cls)
     object.__setattr__(instance, "__dict__", fields)
     return instance

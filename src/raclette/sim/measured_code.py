@@ -64,20 +64,20 @@ class MeasuredCode:
         if wanted <= 1:
             return 1
         self.confirm_installation()
-        if tie := self.tie_to_process():
-            _tell(f"All runs stay in this process, because {tie}.")
+        if reason := self.tie_to_process():
+            _tell(f"All runs stay in this process, because {reason}.")
             return 1
         return wanted
 
     def send_to(self, others: str) -> None:
         """Only warn the user if `others`, such as "the workers of dask", will not see the program's objects."""
-        if tie := self.tie_to_process():
-            _tell(f"Although {tie}, {others} use only the files.")
+        if reason := self.tie_to_process():
+            _tell(f"Although {reason}, {others} use only the files.")
 
     def difference(self) -> str:
         """Say how this process's code differs, in memory or on disk; return "" if it is the same.
 
-        The disk counts since an import inside a function reads it later, as does a new process.
+        The files on disk matter too, because a new process or an import inside a function will read them later.
         """
         try:
             sources = _sources(self.extensions)
@@ -109,14 +109,16 @@ def measured_code(
     Raises ConfigError unless the loaded code is that of the files. An unknown name is left for the caller to report.
     """
     protocols, ledgers = sorted(set(protocols)), sorted(set(ledgers))
-    named = (
+    custom = (
         *((PROTOCOL, name) for name in protocols if name not in PROTOCOLS and name not in MINING_RULES),
         *((LEDGER, name) for name in ledgers if name not in LEDGERS),
     )
-    extensions = tuple(each for each in named if find(*each) is not None)
+    extensions = tuple(each for each in custom if find(*each) is not None)
     registered = dict(_registered(protocols, ledgers))
     sources = _sources(extensions)
-    _refuse_stale([*sources, *(source for home in registered.values() if home for source in latest_sources_of(home))])
+    _refuse_stale(
+        [*sources, *(source for module in registered.values() if module for source in latest_sources_of(module))]
+    )
     _report_second_copies(extensions)
     digests = {source.name: source.digest for source in sources}
     return MeasuredCode(extensions, digests, {str(path): digest_of(path) for path in sorted(files)}, tuple(registered))
@@ -163,7 +165,7 @@ def _sources(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
 
 
 def _refuse_stale(sources: list[Source]) -> None:
-    """Raise ConfigError if a module in memory has not run its file's text, and tell the user if that is unknown."""
+    """Raise ConfigError if a loaded module differs from its file. Warn if that cannot be checked."""
     for source in sources:
         if source.is_edited():
             raise ConfigError(f"{source.path} has changed since it was loaded; {_RESTART}")

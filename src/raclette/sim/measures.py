@@ -55,16 +55,20 @@ def latencies(record: RunRecord, orders: Iterable[TransactionTimes] | None = Non
 
 def standstills(orders: Iterable[TransactionTimes], end: int) -> list[tuple[int, int]]:
     """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
-    waits = sorted((end if done == NEVER else done, sent) for sent, done in orders if sent != NEVER)
+    waits = sorted(
+        (end if executed_at == NEVER else executed_at, submitted_at)
+        for submitted_at, executed_at in orders
+        if submitted_at != NEVER
+    )
     # By time of execution: the earliest submission among the transactions executed then or later.
     begins: dict[int, int] = {}
     earliest = end
-    for done, sent in reversed(waits):
-        begins[done] = earliest = min(earliest, sent)
+    for executed_at, submitted_at in reversed(waits):
+        begins[executed_at] = earliest = min(earliest, submitted_at)
     periods, previous_done = [], 0
-    for done, begin in sorted(begins.items()):
-        periods.append((max(previous_done, begin), done))
-        previous_done = done
+    for executed_at, begin in sorted(begins.items()):
+        periods.append((max(previous_done, begin), executed_at))
+        previous_done = executed_at
     return periods
 
 
@@ -89,12 +93,12 @@ def throughput(record: RunRecord) -> float | None:
 
 
 def traffic_per_block(record: RunRecord) -> list[float] | None:
-    """Return the messages and bytes of `record.traffic` for each block of the chain that was made meanwhile."""
+    """Return the messages and bytes of `record.traffic` for each block of the chain made in the same period."""
     return _traffic_per(record, len(window_blocks(record)))
 
 
 def traffic_per_transaction(record: RunRecord) -> list[float] | None:
-    """Return the messages and bytes of `record.traffic` for each transaction that was submitted meanwhile."""
+    """Return the messages and bytes of `record.traffic` for each transaction submitted in the same period."""
     return _traffic_per(record, sum(_is_in_window(order.submitted, record) for order in record.orders))
 
 
@@ -109,25 +113,26 @@ def finalities(record: RunRecord) -> Waits:
     the chain's tip, it counts from the first honest proposal.
     """
     ended: list[int] = []
-    final_heights = dict.fromkeys(_observers(record), 0)
+    final_heights = dict.fromkeys(_observing_nodes(record), 0)
     for time, node, block in record.finalisations():
         if node in final_heights:
             final_heights[node] = max(final_heights[node], block.height)
             if _is_timed(block, record):
                 ended.append(time - block.born)
-    awaited: dict[int, BlockRecord] = {}
+    # Choose one block for each height: the chain's if there is one, and otherwise the earliest.
+    awaited_by_height: dict[int, BlockRecord] = {}
     for block in sorted(record.blocks[1:], key=lambda block: (not block.canonical, block.born)):
         if block.canonical or block.final or _is_honest(block, record):
-            awaited.setdefault(block.height, block)
+            awaited_by_height.setdefault(block.height, block)
     nodes_by_height = Counter(final_heights.values())
-    waiting = [
+    censored = [
         record.end - block.born
-        for block in (awaited.values() if ended else ())
+        for block in (awaited_by_height.values() if ended else ())
         for height, nodes in nodes_by_height.items()
         if height < block.height and _is_timed(block, record)
         for _ in range(nodes)
     ]
-    return Waits(sorted(ended), sorted(waiting))
+    return Waits(sorted(ended), sorted(censored))
 
 
 def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
@@ -136,14 +141,14 @@ def confirmations(record: RunRecord, depth: int) -> list[TransactionTimes]:
     A block is confirmed when the node finalises it or, unless `depth` is 0, has `depth` blocks on top of it.
     """
     confirmed = [final for final in record.finals if record.honest[final.node]] + list(_deep_blocks(record, depth))
-    ends, visited = [NEVER] * len(record.orders), {0, UNKNOWN}
+    confirmed_at, visited = [NEVER] * len(record.orders), {0, UNKNOWN}
     for time, _, index in sorted(confirmed):
         while index not in visited:
             visited.add(index)
             for order in record.blocks[index].orders:
-                ends[order] = time if ends[order] == NEVER else ends[order]
+                confirmed_at[order] = time if confirmed_at[order] == NEVER else confirmed_at[order]
             index = record.blocks[index].parent
-    return [TransactionTimes(order.submitted, end) for order, end in zip(record.orders, ends, strict=True)]
+    return [TransactionTimes(order.submitted, end) for order, end in zip(record.orders, confirmed_at, strict=True)]
 
 
 def reverted_blocks(record: RunRecord, depth: int) -> set[int]:
@@ -186,15 +191,15 @@ def portion_waits(ends: Sequence[tuple[int, int]], items: int, pace: int) -> lis
     number of transactions) for each block.
     """
     waits: list[float] = []
-    total = filled = 0
-    for end, number in ends:
-        left = number
-        while left:
-            taken = min(left, items - filled)
-            total, filled, left = total + taken * end, filled + taken, left - taken
+    sum_of_ends = filled = 0
+    for end, count in ends:
+        unassigned = count
+        while unassigned:
+            taken = min(unassigned, items - filled)
+            sum_of_ends, filled, unassigned = sum_of_ends + taken * end, filled + taken, unassigned - taken
             if filled == items:
-                waits.append(total / items - len(waits) * pace)
-                total = filled = 0
+                waits.append(sum_of_ends / items - len(waits) * pace)
+                sum_of_ends = filled = 0
     return waits
 
 
@@ -205,11 +210,11 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     successor, which measures the block interval. So are blocks of Byzantine nodes, which may be withheld. The result is
     None if a block never reached that many nodes.
     """
-    observers, blocks_at = _observers(record), Counter(block.height for block in record.blocks)
+    observers, blocks_at = _observing_nodes(record), Counter(block.height for block in record.blocks)
     rank, times = min(len(observers) - 1, len(observers) * percent // 100), []
     for block, reached in zip(record.blocks[1:], record.reached[1:], strict=True):
-        is_alone = block.canonical and blocks_at[block.height] == 1
-        if observers and is_alone and _is_honest(block, record) and _is_timed(block, record):
+        has_no_rival = block.canonical and blocks_at[block.height] == 1
+        if observers and has_no_rival and _is_honest(block, record) and _is_timed(block, record):
             arrivals = sorted(reached[node] for node in observers if reached[node] != NEVER)
             if rank >= len(arrivals):
                 return None
@@ -217,7 +222,7 @@ def propagation(record: RunRecord, percent: int) -> float | None:
     return sum(times) / len(times) if times else None
 
 
-def _observers(record: RunRecord) -> list[int]:
+def _observing_nodes(record: RunRecord) -> list[int]:
     """Return the honest nodes that run at the end."""
     return [node for node, is_honest in enumerate(record.honest) if is_honest and node not in record.down]
 

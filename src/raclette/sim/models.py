@@ -92,14 +92,15 @@ class Lan:
 
 def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
     """Return the delay (ns) of one message between regions `mean_ms` apart."""
-    shape = Fraction(mean_ms)
+    mean = Fraction(mean_ms)
     scale = int((mean_ms - PARETO_OFFSET_MS) * MILLISECOND)
-    return fixed_point.pareto(scale, shape.numerator, 5 * shape.denominator, draw)
+    # The distribution's shape is a fifth of the mean in ms, passed as numerator and denominator.
+    return fixed_point.pareto(scale, mean.numerator, 5 * mean.denominator, draw)
 
 
 @lru_cache(maxsize=64)
 def pareto_quantiles(mean_ms: Milliseconds) -> tuple[int, ...]:
-    """Return the delay at the middle of each of 4,096 equal parts of (0, 1]; the first part is drawn exactly."""
+    """Return a table of 4,096 delays, indexed by a draw's top bits. For index 0, callers use `pareto_delay`."""
     half = 1 << (_TAIL_SHIFT - 1)
     return tuple(pareto_delay(mean_ms, (i << _TAIL_SHIFT) + half) for i in range(1 << QUANTILE_BITS))
 
@@ -210,12 +211,12 @@ def transfer_times(size: int, link: int, upload: int, download: int) -> tuple[in
 
     The rates are in bits per second, as `NetworkModel.bandwidth` and `port_rates` give them.
     """
-    bits = size * 8 * SECOND
-    path = bits // link if link else 0
-    sending = bits // upload if upload else path
-    receiving = (bits // download or 1) if download else 0
-    port = sending if sending > receiving else receiving
-    return sending, receiving, path if path > port else port
+    bit_nanoseconds = size * 8 * SECOND
+    path = bit_nanoseconds // link if link else 0
+    sending = bit_nanoseconds // upload if upload else path
+    receiving = (bit_nanoseconds // download or 1) if download else 0
+    slower_port = sending if sending > receiving else receiving
+    return sending, receiving, path if path > slower_port else slower_port
 
 
 def delay_period(model: NetworkModel) -> int:
@@ -237,7 +238,7 @@ def delay_number(key: int, period: int, start: int, number: int) -> int:
 
 @dataclass(frozen=True)
 class NetworkSpec:
-    """Which model, and its figures.
+    """The name and parameters of a network model.
 
     `name`: lan, wan, internet-2019 (which need no figures), constant (all nodes `latency` ns apart, up to `jitter` ns
     more, ports of `bits_per_s`; 0: size costs no time) or regions (`table`). `counts`, if given, says how many nodes
@@ -268,7 +269,7 @@ def make_model(which: str | NetworkSpec, nodes: int, seed: int) -> NetworkModel:
         return Lan(ports=spec.ports, delays=spec.delays)
     if spec.name == "wan":
         return Lan(WAN_LATENCY, WAN_BITS_PER_S, WAN_JITTER, spec.ports, spec.delays)
-    if spec.name == "constant" and spec is which:
+    if spec.name == "constant" and spec is which:  # the name alone is not enough
         return Lan(spec.latency, spec.bits_per_s, spec.jitter, spec.ports, spec.delays)
     table = internet_2019() if spec.name == "internet-2019" else spec.table if spec.name == "regions" else None
     if table is None:

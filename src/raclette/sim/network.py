@@ -7,7 +7,7 @@ A link is an ordered connection like TCP unless it is told to reorder: a frame n
 link breaks, what is under way on it is lost.
 
 Every draw is a function of (seed, link, number of the frame on that link, purpose), so that what happens on one link
-never disturbs the draws of another. For delays the number is that of the period (`models.delay_period`).
+never disturbs the draws of another. A delay is drawn once for each period of time (`models.delay_period`).
 
 A *frame* is one encoded message, and its *lane* is its priority class. A node's *uplink* is its sending port. The *live
 host* is what runs a node on real sockets. Nodes are numbers, and times are virtual ns.
@@ -41,8 +41,10 @@ MILLION = 1_000_000
 # The increment of the generator splitmix64.
 _GOLDEN = 0x9E3779B97F4A7C15
 _MASK = (1 << 64) - 1
+# The purposes of a frame's random draws. There can be up to eight (see `Network._draw`).
+_DELAY, _LOSS, _REORDER, _REORDER_LAG, _DUPLICATE, _DUPLICATE_LAG = range(6)
 # The sender's number in a receiving port's own wake-up events; no node has this number.
-_PORT = NODES_MAX - 1
+_PORT_WAKE_SENDER = NODES_MAX - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +74,7 @@ class Impairment(NamedTuple):
         return not self.nodes or sender in self.nodes or receiver in self.nodes
 
 
-def either(first: LinkFaults, second: LinkFaults) -> LinkFaults:
+def combine_faults(first: LinkFaults, second: LinkFaults) -> LinkFaults:
     """Combine two sets of independent faults."""
 
     def union(a: int, b: int) -> int:
@@ -195,25 +197,25 @@ class Network:
     ) -> None:
         self.model = model
         self._impairments: list[Impairment] = []
-        self._impaired: dict[tuple[int, int], LinkFaults] = {}
+        self._faults_by_link: dict[tuple[int, int], LinkFaults] = {}
         self.traffic = Traffic()
         self.on_lost: Callable[[Frame, str], None] | None = None
         self.on_sent: Callable[[Frame], None] | None = None
         self._kernel = kernel
-        self._seed = mix64((seed ^ 0x6E6574776F726B) & _MASK)
+        self._seed = mix64((seed ^ 0x6E6574776F726B) & _MASK)  # the salt is "network" in ASCII
         self._deliver = deliver
         self._links: dict[tuple[int, int], Link] = {}
         self._uplinks = [_Uplink() for _ in range(nodes)]
         self._downlinks = [_Downlink() for _ in range(nodes)]
         self._rates = [port_rates(model, node) for node in range(nodes)]
-        self._period = delay_period(model)
-        self._is_steady = type(model) is Lan and not model.jitter
+        self._delay_period_ns = delay_period(model)
+        self._has_constant_delay = type(model) is Lan and not model.jitter
         self._blocked: Counter[tuple[int, int]] = Counter()
         self._slowness: dict[tuple[int, int], int] = {}
         # Receiver -> the time until which its frames are lost.
-        self._deaf: dict[int, int] = {}
+        self._deaf_until: dict[int, int] = {}
         # Node -> the peers whose links with it may be busy.
-        self._busy: defaultdict[int, set[int]] = defaultdict(set)
+        self._maybe_busy_peers: defaultdict[int, set[int]] = defaultdict(set)
 
     # Links
 
@@ -222,7 +224,8 @@ class Network:
         link = self._links.get((sender, receiver))
         if link is None:
             key, where = mix64(self._seed ^ (sender << 24 | receiver)), place(Kind.ARRIVAL, receiver, sender)
-            rates = self.model.bandwidth(sender, receiver), self._rates[sender][0], self._rates[receiver][1]
+            (upload, _), (_, download) = self._rates[sender], self._rates[receiver]
+            rates = self.model.bandwidth(sender, receiver), upload, download
             link = self._links[sender, receiver] = Link(key, where, rates)
         return link
 
@@ -234,17 +237,17 @@ class Network:
     def moving(self, node: int) -> set[int]:
         """Return the peers whose link with `node` is busy with a transfer, in either direction."""
         now, moving = self._kernel.now, set()
-        for peer in tuple(self._busy.get(node, ())):
+        for peer in tuple(self._maybe_busy_peers.get(node, ())):
             out, back = self.link(node, peer), self.link(peer, node)
             if out.is_busy(now) or back.is_busy(now):
                 moving.add(peer)
             elif not (out.queued or back.queued):
-                self._busy[node].remove(peer)
+                self._maybe_busy_peers[node].remove(peer)
         return moving
 
-    def _watch(self, sender: int, receiver: int) -> None:
-        self._busy[sender].add(receiver)
-        self._busy[receiver].add(sender)
+    def _mark_maybe_busy(self, sender: int, receiver: int) -> None:
+        self._maybe_busy_peers[sender].add(receiver)
+        self._maybe_busy_peers[receiver].add(sender)
 
     def raise_link(self, a: int, b: int) -> None:
         """Connect, in both directions."""
@@ -276,10 +279,10 @@ class Network:
 
     def deafen(self, receiver: int, until: int) -> None:
         """Lose all frames that arrive at `receiver` before the time `until`; its links stay up."""
-        self._deaf[receiver] = max(until, self._deaf.get(receiver, 0))
+        self._deaf_until[receiver] = max(until, self._deaf_until.get(receiver, 0))
 
     def slow(self, sender: int, receiver: int, extra: int) -> None:
-        """Add `extra` ns to everything in this direction; less than 0 takes it back."""
+        """Delay all frames in this direction by `extra` ns more. A negative value undoes an earlier call."""
         slowness = self._slowness.get((sender, receiver), 0) + extra
         if slowness:
             self._slowness[sender, receiver] = slowness
@@ -289,22 +292,22 @@ class Network:
     def impair(self, impairment: Impairment) -> None:
         """Add an impairment; several combine."""
         self._impairments.append(impairment)
-        self._impaired.clear()
+        self._faults_by_link.clear()
 
     def repair(self, impairment: Impairment) -> None:
         """Remove one impairment that equals this one. Raises ValueError if there is none."""
         self._impairments.remove(impairment)
-        self._impaired.clear()
+        self._faults_by_link.clear()
 
     def faults_on(self, sender: int, receiver: int) -> LinkFaults:
         """Return the combined faults of all impairments that cover the link."""
-        faults = self._impaired.get((sender, receiver))
+        faults = self._faults_by_link.get((sender, receiver))
         if faults is None:
             faults = PERFECT
             for impairment in self._impairments:
                 if impairment.covers(sender, receiver):
-                    faults = impairment.faults if faults is PERFECT else either(faults, impairment.faults)
-            self._impaired[sender, receiver] = faults
+                    faults = impairment.faults if faults is PERFECT else combine_faults(faults, impairment.faults)
+            self._faults_by_link[sender, receiver] = faults
         return faults
 
     def clear_uplink(self, node: int) -> None:
@@ -333,7 +336,7 @@ class Network:
                 continue
             frame = Frame(sender, receiver, payload, kind, now, link.session, content, lane)
             if not uplink.waiting and uplink.free_at <= now + SOCKET_BUFFER_NS:
-                self._start(uplink, link, frame)
+                self._transmit(uplink, link, frame)
             elif uplink.bytes[lane] + size > LANE_BYTES_MAX:
                 self._lose(frame, "lane-full")
             else:
@@ -343,16 +346,16 @@ class Network:
                 link.queued += 1
                 if link.queued == 1:
                     link.queued_at = now
-                    self._watch(sender, receiver)
+                    self._mark_maybe_busy(sender, receiver)
                 if uplink.waiting == 1:
-                    self._schedule_turn(sender, uplink)
+                    self._schedule_drain(sender, uplink)
 
-    def _schedule_turn(self, node: int, uplink: _Uplink) -> None:
+    def _schedule_drain(self, node: int, uplink: _Uplink) -> None:
         uplink.turn += 1
         time = uplink.free_at - SOCKET_BUFFER_NS
-        self._kernel.schedule(time, place(Kind.UPLINK, node), uplink.turn, 0, self._take_turn, (node, uplink.turn))
+        self._kernel.schedule(time, place(Kind.UPLINK, node), uplink.turn, 0, self._drain_uplink, (node, uplink.turn))
 
-    def _take_turn(self, node_and_turn: tuple[int, int]) -> None:
+    def _drain_uplink(self, node_and_turn: tuple[int, int]) -> None:
         """Transmit waiting frames, lowest lane first, until the socket buffer is full again."""
         node, turn = node_and_turn
         uplink = self._uplinks[node]
@@ -367,13 +370,13 @@ class Network:
             link = self._links[frame.sender, frame.receiver]
             link.queued -= 1
             if link.up and link.session == frame.session:
-                self._start(uplink, link, frame)
+                self._transmit(uplink, link, frame)
             else:
                 self._lose(frame, "not-connected")
         if uplink.waiting:
-            self._schedule_turn(node, uplink)
+            self._schedule_drain(node, uplink)
 
-    def _start(self, uplink: _Uplink, link: Link, frame: Frame) -> None:
+    def _transmit(self, uplink: _Uplink, link: Link, frame: Frame) -> None:
         """Transmit `frame` after the earlier frames of its uplink."""
         sender, receiver, payload, kind, _, _, _, _ = frame
         now = self._kernel.now
@@ -382,8 +385,8 @@ class Network:
         if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:
             self._lose(frame, "lane-full")
             return
-        sending, receiving, path = transfer_times(size, *link.rates)
-        uplink.free_at = start + sending
+        sending_ns, port_ns, path_ns = transfer_times(size, *link.rates)
+        uplink.free_at = start + sending_ns
         self.traffic.messages[kind] += 1
         self.traffic.bytes[kind] += size
         if self.on_sent is not None:
@@ -393,58 +396,61 @@ class Network:
         if self._blocked and self._blocked.get((sender, receiver), 0) > 0:
             self._lose(frame, "partition")
             return
-        drawn = 0 if self._is_steady else delay_number(link.key, self._period, start, number)
-        if drawn != link.drawn:
-            link.drawn, link.delay = drawn, self.model.delay(sender, receiver, self._draw(link, drawn, 0))
-        arrival = start + path + link.delay
-        if path > BUSY_NS:
+        draw_index = 0 if self._has_constant_delay else delay_number(link.key, self._delay_period_ns, start, number)
+        if draw_index != link.drawn:
+            link.drawn, link.delay = (
+                draw_index,
+                self.model.delay(sender, receiver, self._draw(link, draw_index, _DELAY)),
+            )
+        arrival = start + path_ns + link.delay
+        if path_ns > BUSY_NS:
             link.busy_until = arrival
-            self._watch(sender, receiver)
+            self._mark_maybe_busy(sender, receiver)
         if self._slowness:
             arrival += self._slowness.get((sender, receiver), 0)
         if self._impairments:
             faults = self.faults_on(sender, receiver)
             if faults is not PERFECT:
-                self._start_impaired(faults, link, frame, number, arrival, receiving)
+                self._transmit_impaired(faults, link, frame, number, arrival, port_ns)
                 return
-        self._arrive_in_order(link, arrival, receiving, frame, number)
+        self._schedule_in_order(link, arrival, port_ns, frame, number)
 
-    def _start_impaired(
-        self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int, receiving: int
+    def _transmit_impaired(
+        self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int, port_ns: int
     ) -> None:
-        """Finish `_start` on a link with random faults."""
-        if self._draw(link, number, 1) * MILLION >> 64 < faults.loss_ppm:
+        """Finish `_transmit` on a link with random faults."""
+        if self._draw(link, number, _LOSS) * MILLION >> 64 < faults.loss_ppm:
             self._lose(frame, "loss")
             return
-        if self._draw(link, number, 2) * MILLION >> 64 < faults.reorder_ppm:
-            arrival += self._draw(link, number, 3) * faults.reorder_ns >> 64
-            self._arrive_at(link, arrival - receiving, arrival, receiving, frame, number)
+        if self._draw(link, number, _REORDER) * MILLION >> 64 < faults.reorder_ppm:
+            arrival += self._draw(link, number, _REORDER_LAG) * faults.reorder_ns >> 64
+            self._schedule_arrival(link, arrival - port_ns, arrival, port_ns, frame, number)
         else:
-            arrival = self._arrive_in_order(link, arrival, receiving, frame, number)
-        if self._draw(link, number, 4) * MILLION >> 64 < faults.duplicate_ppm:
-            late = 1 + (self._draw(link, number, 5) * faults.reorder_ns >> 64)
+            arrival = self._schedule_in_order(link, arrival, port_ns, frame, number)
+        if self._draw(link, number, _DUPLICATE) * MILLION >> 64 < faults.duplicate_ppm:
+            lag_ns = 1 + (self._draw(link, number, _DUPLICATE_LAG) * faults.reorder_ns >> 64)
             link.counter += 1
-            self._arrive_at(link, arrival + late - receiving, arrival + late, receiving, frame, number + 1)
+            self._schedule_arrival(link, arrival + lag_ns - port_ns, arrival + lag_ns, port_ns, frame, number + 1)
 
-    def _arrive_in_order(self, link: Link, arrival: int, receiving: int, frame: Frame, number: int) -> int:
+    def _schedule_in_order(self, link: Link, arrival: int, port_ns: int, frame: Frame, number: int) -> int:
         """Schedule `frame` behind the earlier frames of its link; return its earliest arrival."""
-        if arrival - receiving > link.last_begin:
-            link.last_begin = arrival - receiving
+        if arrival - port_ns > link.last_begin:
+            link.last_begin = arrival - port_ns
         arrival = link.last_arrival = arrival if arrival > link.last_arrival else link.last_arrival + 1
-        self._arrive_at(link, link.last_begin, arrival, receiving, frame, number)
+        self._schedule_arrival(link, link.last_begin, arrival, port_ns, frame, number)
         return arrival
 
-    def _arrive_at(self, link: Link, begin: int, due: int, receiving: int, frame: Frame, number: int) -> None:
-        """Let `frame` reach the receiving port at `begin`, need it for `receiving` ns, and arrive at `due` or later."""
+    def _schedule_arrival(self, link: Link, begin: int, due: int, port_ns: int, frame: Frame, number: int) -> None:
+        """Queue `frame` for the receiving port from `begin` on. It arrives at `due`, or later if that port is busy."""
         sender, receiver, payload, _, _, _, content, _ = frame
-        if not receiving:
+        if not port_ns:
             self._kernel.schedule(due, link.where, number, content, self._arrive, frame)
             return
         link.unreceived += len(payload) + FRAME_OVERHEAD_BYTES
-        self._downlinks[receiver].port.add(begin, Transfer(sender, receiving, due, frame))
-        self._kernel.schedule(due, link.where, number, content, self._receive, receiver)
+        self._downlinks[receiver].port.add(begin, Transfer(sender, port_ns, due, frame))
+        self._kernel.schedule(due, link.where, number, content, self._drain_downlink, receiver)
 
-    def _receive(self, node: int) -> None:
+    def _drain_downlink(self, node: int) -> None:
         """Deliver what the node's port has finished. Runs when a frame is due, and when a late frame may finish."""
         downlink = self._downlinks[node]
         finished = downlink.port.advance(self._kernel.now)
@@ -459,14 +465,16 @@ class Network:
         if time is not None and time != downlink.wake_at:
             downlink.wake_at = time
             downlink.wakes += 1
-            self._kernel.schedule(time, place(Kind.ARRIVAL, node, _PORT), downlink.wakes, 0, self._receive, node)
+            self._kernel.schedule(
+                time, place(Kind.ARRIVAL, node, _PORT_WAKE_SENDER), downlink.wakes, 0, self._drain_downlink, node
+            )
 
     def _drop_unreceived(self, sender: int, receiver: int) -> None:
         """Lose the frames of a connection that has ended, so that they occupy the receiving port no longer."""
         link, downlink = self._links[sender, receiver], self._downlinks[receiver]
         if not link.unreceived:
             return
-        # No frame finishes in this call: each that finished before this instant had its event.
+        # No frame finishes in this call: earlier events have delivered all that finished before this instant.
         downlink.port.advance(self._kernel.now - 1)
         for transfer in downlink.port.drop(sender):
             link.unreceived -= len(transfer.item.payload) + FRAME_OVERHEAD_BYTES
@@ -477,7 +485,7 @@ class Network:
         link = self._links[frame.sender, frame.receiver]
         if not link.up or link.session != frame.session:
             self._lose(frame, "not-connected")
-        elif self._deaf and self._kernel.now < self._deaf.get(frame.receiver, 0):
+        elif self._deaf_until and self._kernel.now < self._deaf_until.get(frame.receiver, 0):
             self._lose(frame, "loss")
         else:
             self._deliver(frame)
@@ -489,8 +497,5 @@ class Network:
 
     @staticmethod
     def _draw(link: Link, number: int, purpose: int) -> int:
-        """Return a uniform 64-bit number; `draw * n >> 64` scales it to the range below n.
-
-        The purposes are 0: delay, 1: loss, 2 and 3: reordering and its delay, 4 and 5: duplication and its delay.
-        """
+        """Return a uniform 64-bit number; `draw * n >> 64` scales it to the range below n."""
         return mix64((link.key + _GOLDEN * (8 * number + purpose + 1)) & _MASK)

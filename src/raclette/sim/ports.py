@@ -1,8 +1,8 @@
 """Receiving ports: the download bandwidth of a node, shared by all its senders.
 
 A frame occupies the sender's port for size / upload and the receiver's port for size / download. The two overlap
-(cut-through), so an idle path costs size / min(upload, download) once. A frame reaches the receiving port one port time
-before the moment at which it would arrive on an idle path.
+(cut-through), so an idle path costs size / min(upload, download) once. A frame therefore reaches the receiving port
+size / download earlier than it would finish arriving on an idle path.
 
 A *frame* is one message. There are two models. `FairPort` decides a frame's arrival as time passes; `network.py` and
 the testbed of real processes use it. `Calendar` fixes the arrival when the frame is sent, as the large simulations of
@@ -43,65 +43,73 @@ class FairPort(Generic[T]):
     frame interrupts another sender's large one, and one sender's frames finish in the order in which they came.
     """
 
-    __slots__ = ("_active", "_clock", "_coming", "_count", "_tags", "_virtual")
+    __slots__ = ("_approaching", "_at_port", "_last_tag_by_sender", "_sequence", "_served_until", "_virtual_time")
 
     def __init__(self) -> None:
         # Heaps of (begin, sequence number, transfer) before the port, and of (finish tag, ...) at the port.
-        self._coming: list[tuple[int, int, Transfer[T]]] = []
-        self._active: list[tuple[int, int, Transfer[T]]] = []
-        # Each sender's last finish tag.
-        self._tags: dict[int, int] = {}
-        # The time up to which the port has served, its virtual time (on the scale of tags), and the sequence number.
-        self._clock = self._virtual = self._count = 0
+        self._approaching: list[tuple[int, int, Transfer[T]]] = []
+        self._at_port: list[tuple[int, int, Transfer[T]]] = []
+        self._last_tag_by_sender: dict[int, int] = {}
+        # `_virtual_time` is the clock of fair queueing, on the scale of finish tags; it is not the simulator's time.
+        self._served_until = self._virtual_time = self._sequence = 0
 
     def add(self, begin: int, transfer: Transfer[T]) -> None:
         """Let `transfer` reach the port at `begin`, which is not before the time of the last `advance`."""
-        self._count += 1
-        heappush(self._coming, (begin, self._count, transfer))
+        self._sequence += 1
+        heappush(self._approaching, (begin, self._sequence, transfer))
 
     def advance(self, now: int) -> list[Transfer[T]]:
         """Serve transfers up to `now`; return those that finished, in order."""
-        coming, active, clock, virtual = self._coming, self._active, self._clock, self._virtual
+        approaching, at_port, clock, virtual_time = (
+            self._approaching,
+            self._at_port,
+            self._served_until,
+            self._virtual_time,
+        )
         finished = []
         while True:
             # Serve until the next transfer reaches the port, then admit that one and repeat.
-            admits = coming and coming[0][0] <= now
-            until = coming[0][0] if admits else now
-            while active and clock < until:
-                tag, _, transfer = active[0]
+            has_arrival = approaching and approaching[0][0] <= now
+            until = approaching[0][0] if has_arrival else now
+            while at_port and clock < until:
+                tag, _, transfer = at_port[0]
                 clock += transfer.left
                 if clock <= until:
                     transfer.left = 0
-                    heappop(active)
+                    heappop(at_port)
                     finished.append(transfer)
                 else:
                     transfer.left, clock = clock - until, until
-                if tag - transfer.left > virtual:
-                    virtual = tag - transfer.left
+                if tag - transfer.left > virtual_time:
+                    virtual_time = tag - transfer.left
             if clock < until:
                 clock = until
-            if not admits:
-                self._clock, self._virtual = clock, virtual
+            if not has_arrival:
+                self._served_until, self._virtual_time = clock, virtual_time
                 return finished
-            _, count, transfer = heappop(coming)
-            last = self._tags.get(transfer.sender, 0)
-            tag = self._tags[transfer.sender] = (last if last > virtual else virtual) + transfer.left
-            heappush(active, (tag, count, transfer))
+            _, sequence, transfer = heappop(approaching)
+            last_tag = self._last_tag_by_sender.get(transfer.sender, 0)
+            tag = self._last_tag_by_sender[transfer.sender] = (
+                last_tag if last_tag > virtual_time else virtual_time
+            ) + transfer.left
+            heappush(at_port, (tag, sequence, transfer))
 
     def late_finish(self, now: int) -> int | None:
         """Return when the transfer in service finishes if it is not interrupted; None unless it was due by `now`."""
-        if self._active and self._active[0][2].due <= now:
-            return self._clock + self._active[0][2].left
+        if self._at_port:
+            _, _, in_service = self._at_port[0]
+            if in_service.due <= now:
+                return self._served_until + in_service.left
         return None
 
     def drop(self, sender: int) -> list[Transfer[T]]:
         """Remove and return the unfinished transfers of `sender`."""
         dropped = []
-        for queue in (self._active, self._coming):
-            dropped += [entry[2] for entry in sorted(queue) if entry[2].sender == sender]
-            queue[:] = [entry for entry in queue if entry[2].sender != sender]
+        for queue in (self._at_port, self._approaching):
+            dropped += [transfer for _, _, transfer in sorted(queue) if transfer.sender == sender]
+            queue[:] = [(key, sequence, transfer) for key, sequence, transfer in queue if transfer.sender != sender]
             heapify(queue)
-        self._tags.pop(sender, None)
+        self._last_tag_by_sender.pop(sender, None)
         return dropped
 
 

@@ -37,8 +37,8 @@ class PowRun:
     """A finished run. Blocks are numbered in order of their making; block 0 is genesis. Times in ns.
 
     `arrivals(i)` says for each node when it had block i (-1: never); `places[node]` is its region's number.
-    `heads[node]` is the block that it followed at the end. `events` are logical (see `relay_network.RelayKernel`),
-    `skipped` of them announcements that were counted and not queued, `lost` messages that were sent and not received.
+    `heads[node]` is the block that it followed at the end. `events` counts all events, including the `skipped`
+    announcements, which were redundant and so never queued. `lost` counts the messages that were sent and not received.
     """
 
     kernel: str
@@ -71,7 +71,7 @@ class PowRun:
 
     @property
     def head(self) -> int:
-        """The block that most nodes follow (of equals, the one that the lowest node follows)."""
+        """The block that most nodes follow at the end. In a tie, the lowest node number decides."""
         return Counter(self.heads).most_common(1)[0][0]
 
     @cached_property
@@ -213,7 +213,7 @@ def engine_run(relay: Relayed, wiring: RelayNetwork) -> PowRun:
         skipped=relay.wires.skipped,
         lost=relay.wires.lost,
         digest=relay.digest(),
-        **_places(wiring),
+        **_region_fields(wiring),
     )
 
 
@@ -246,11 +246,11 @@ def run_model(
         skipped=mined.skipped,
         lost=mined.lost,
         digest=digest,
-        **_places(wiring),
+        **_region_fields(wiring),
     )
 
 
-def _places(wiring: RelayNetwork) -> dict[str, Any]:
+def _region_fields(wiring: RelayNetwork) -> dict[str, Any]:
     """Return the fields `places` and `regions` of a `PowRun`. Any six regions get the names of those of 2019."""
     names = internet_2019().names
     regions = names if len(wiring.delays) == len(names) else tuple(f"place {i}" for i in range(len(wiring.delays)))

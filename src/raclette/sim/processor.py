@@ -42,7 +42,7 @@ BLOCK_NS = 2_000_000
 TRANSACTION_NS = 200_000
 # Divisor of the last two costs for a syncing node, which neither proposes, keeps nor announces blocks before they are
 # final (then a block of one transfer takes 0.6 ms, one of ten 1.3 ms).
-CATCHING_UP_PART = 2
+CATCHING_UP_SPEEDUP = 2
 # Bytes per signature in a certificate: 64, and the signer's index in the committee.
 SIGNATURE_BYTES = 66
 # Size of the cache of verified signatures and senders, which models those of `node.gate` and `node.decode_cache`.
@@ -57,13 +57,13 @@ class Processor:
 
     __slots__ = (
         "_frames",
+        "_frames_per_sender",
         "_free_at",
         "_host",
         "_lane_orders",
         "_local_events",
-        "_local_turns",
+        "_local_events_ahead",
         "_opened",
-        "_queued",
         "_stopped",
         "_verified",
         "_wake",
@@ -82,14 +82,13 @@ class Processor:
         """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
         self._local_events: deque[QueuedEvent] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
-        # Number of those frames, by sender.
-        self._queued: defaultdict[int, int] = defaultdict(int)
+        self._frames_per_sender: defaultdict[int, int] = defaultdict(int)
         # For each frame, the order in which the lanes are tried.
         self._lane_orders = cycle(TURNS)
         # The frame that is opened and not yet delivered, with the gate's result.
         self._opened: tuple[Frame, Parcel | PeerFault] | None = None
         # How many local events still go before the next frame.
-        self._local_turns = 0
+        self._local_events_ahead = 0
         self._free_at = 0
         self._stopped = False
         self._verified: set[Hashable] = set()
@@ -116,7 +115,7 @@ class Processor:
     def receive(self, frame: Frame) -> None:
         """Queue an arrived frame."""
         self._frames[frame.lane].append(frame)
-        self._queued[frame.sender] += 1
+        self._frames_per_sender[frame.sender] += 1
         self._process()
 
     def happen(self, queued: "QueuedEvent") -> None:
@@ -126,9 +125,10 @@ class Processor:
 
     def unheard(self) -> frozenset[bytes]:
         """Return the peers with queued frames, as the live host's gate reports them."""
-        senders = [sender for sender, count in self._queued.items() if count]
+        senders = [sender for sender, count in self._frames_per_sender.items() if count]
         if self._opened is not None:
-            senders.append(self._opened[0].sender)
+            frame, _ = self._opened
+            senders.append(frame.sender)
         return frozenset([self._world.hosts[sender].node_id for sender in senders])
 
     def stop_until(self, time: int) -> None:
@@ -147,11 +147,11 @@ class Processor:
                 return
             if self._stopped:
                 self._stopped = False
-                self._local_turns = len(self._local_events)
-            work = self._do_next()
-            # A frame that was only opened is no event yet.
-            event = self._world.cpu_per_event if self._opened is None else 0
-            self._free_at = kernel.now + work * max((self.times, *self.imposed)) + event
+                self._local_events_ahead = len(self._local_events)
+            work_ns = self._do_next()
+            # A frame's fixed cost per event is charged in the step that delivers it, not in the one that opens it.
+            per_event_ns = self._world.cpu_per_event if self._opened is None else 0
+            self._free_at = kernel.now + work_ns * max((self.times, *self.imposed)) + per_event_ns
 
     def _wake_up(self, _: None) -> None:
         self._wake = None
@@ -161,34 +161,34 @@ class Processor:
         """Do one step; return its work in ns."""
         if self._opened is not None:
             (frame, opened), self._opened = self._opened, None
-            # Only the internal events that are queued now precede the next frame, so they cannot starve frames.
-            self._local_turns = len(self._local_events)
-            return self._work_of(self._host.deliver(frame, opened))
-        if self._local_events and (self._local_turns or not any(self._frames)):
-            self._local_turns = max(0, self._local_turns - 1)
-            return EVENT_NS + self._work_of(self._host.handle(self._local_events.popleft()))
+            # Only the local events that are queued now precede the next frame, so they cannot starve frames.
+            self._local_events_ahead = len(self._local_events)
+            return self._effects_ns(self._host.deliver(frame, opened))
+        if self._local_events and (self._local_events_ahead or not any(self._frames)):
+            self._local_events_ahead = max(0, self._local_events_ahead - 1)
+            return EVENT_NS + self._effects_ns(self._host.handle(self._local_events.popleft()))
         return self._open_next()
 
     def _open_next(self) -> int:
         """Pass a frame through the gate; the next step delivers it."""
         frame = next(self._frames[lane].popleft() for lane in next(self._lane_orders) if self._frames[lane])
-        self._queued[frame.sender] -= 1
+        self._frames_per_sender[frame.sender] -= 1
         opened = self._host.open(frame)
         if opened is None:
             return 0
         self._opened = frame, opened
         return EVENT_NS + len(frame.payload) * OPEN_BYTE_NS + self._verification_ns(opened)
 
-    def _work_of(self, effects: tuple[HostEffect, ...]) -> int:
+    def _effects_ns(self, effects: tuple[HostEffect, ...]) -> int:
         """Return the ns needed to send the frames and execute the blocks of these effects."""
-        work = 0
+        work_ns = 0
         for effect in effects:
             if isinstance(effect, Transmit):
-                work += len(effect.frame) * SEND_BYTE_NS
+                work_ns += len(effect.frame) * SEND_BYTE_NS
             elif isinstance(effect, NewHead):
-                adopted = len(effect.added) * BLOCK_NS + self._transaction_count(effect) * TRANSACTION_NS
-                work += adopted // CATCHING_UP_PART if self._is_far_behind() else adopted
-        return work
+                execution_ns = len(effect.added) * BLOCK_NS + self._transaction_count(effect) * TRANSACTION_NS
+                work_ns += execution_ns // CATCHING_UP_SPEEDUP if self._is_far_behind() else execution_ns
+        return work_ns
 
     def _is_far_behind(self) -> bool:
         """Return whether the node is catching up, in which case its gate skips votes above a `ceiling` height."""
@@ -206,21 +206,21 @@ class Processor:
         """Return the ns needed to verify the frame's unknown signatures."""
         if isinstance(opened, PeerFault):
             return SIGNATURE_NS
-        work = 0
-        for proof, cost in _proofs_of(opened.content):
+        work_ns = 0
+        for proof, cost in _verification_costs(opened.content):
             if proof not in self._verified:
                 self._verified.add(proof)
-                work += cost
+                work_ns += cost
         if len(self._verified) > KNOWN_MAX:
             self._verified.clear()
-        return work
+        return work_ns
 
 
-def _proofs_of(content: object) -> Iterator[tuple[Hashable, int]]:
+def _verification_costs(content: object) -> Iterator[tuple[Hashable, int]]:
     """Yield (cache key, verification cost in ns) for each signed item."""
     match content:
         case ConsensusMessage(message=message):
-            yield from _claims_of(message)
+            yield from _signature_costs(message)
         case Headers(items=items):
             yield from ((header.hash, len(proof) // SIGNATURE_BYTES * SIGNATURE_NS) for header, proof in items if proof)
         case Transactions(transactions=transactions):
@@ -231,5 +231,5 @@ def _proofs_of(content: object) -> Iterator[tuple[Hashable, int]]:
             yield from ((raw, SENDER_NS) for _, raws in bodies for raw in raws)
 
 
-def _claims_of(message: Message) -> Iterator[tuple[Hashable, int]]:
+def _signature_costs(message: Message) -> Iterator[tuple[Hashable, int]]:
     return ((claim, SIGNATURE_NS) for claim in message.claims())

@@ -47,7 +47,7 @@ class BlockRecord:
     `miner`: number of the node that made it, -1 if unknown (genesis). `born`: virtual time (ns) at which it was first
     sent, or first some node's head. `bytes` is header and body; `work` its difficulty; `canonical`: on the branch of
     the head at the end; `final`: called final by an honest node. `timed` is False if the record cannot tell when the
-    block was proposed: no message carried it or named it (see `Recorder._hear`), and `born` is its first adoption.
+    block was proposed: no message carried it or named it, and `born` is its first adoption.
     `orders` has the places of its transactions in `RunRecord.orders`, for simulated whole nodes.
     """
 
@@ -138,7 +138,7 @@ NO_WARM_UP = WarmUp()
 
 @dataclass
 class Conditions:
-    """What a run was given, for its captions. A value is empty or 0 where it does not apply.
+    """A run's inputs, for the captions of reports. A value is empty or 0 where it does not apply.
 
     `parameters` are the protocol's, with all defaults and without the validators. The load has `transactions`, one
     every `interval` ns. The run would have been cut off at `limit` ns. `caveats` say why its figures may mislead.
@@ -279,28 +279,30 @@ class RunRecord:
         sample_times = [self.end * i // max(1, points) for i in range(points + 1)]
         if not self.heads:
             return [(sample_time, *self._heights_at(sample_time), 0) for sample_time in sample_times]
-        head, final, curve = [0] * self.nodes, 0, []
+        head_heights, final_height, curve = [0] * self.nodes, 0, []
         heads, finals = iter([*self.heads, None]), iter([*self.finals, None])
         change, finality = next(heads), next(finals)
         for sample_time in sample_times:
             while change is not None and change.time <= sample_time:
-                head[change.node] = self.blocks[change.block].height
+                head_heights[change.node] = self.blocks[change.block].height
                 change = next(heads)
             while finality is not None and finality.time <= sample_time:
-                final = max(final, self.blocks[finality.block].height if self.honest[finality.node] else 0)
+                final_height = max(
+                    final_height, self.blocks[finality.block].height if self.honest[finality.node] else 0
+                )
                 finality = next(finals)
-            honest_heads = [height for node, height in enumerate(head) if self.honest[node]] or [0]
-            curve.append((sample_time, min(honest_heads), max(honest_heads), final))
+            honest_heads = [height for node, height in enumerate(head_heights) if self.honest[node]] or [0]
+            curve.append((sample_time, min(honest_heads), max(honest_heads), final_height))
         return curve
 
     def _heights_at(self, sample_time: int) -> tuple[int, int]:
-        tops = [0] * self.nodes
+        head_heights = [0] * self.nodes
         for block, times in zip(self.blocks, self.reached, strict=True):
             if block.born <= sample_time:
                 for node, time in enumerate(times):
-                    if time <= sample_time and time != NEVER and block.height > tops[node]:
-                        tops[node] = block.height
-        return min(tops, default=0), max(tops, default=0)
+                    if time <= sample_time and time != NEVER and block.height > head_heights[node]:
+                        head_heights[node] = block.height
+        return min(head_heights, default=0), max(head_heights, default=0)
 
 
 class Recorder:
@@ -317,25 +319,25 @@ class Recorder:
         """Start recording. `miners` has the beneficiary of each node's blocks."""
         self._warm_up = warm_up
         # Running totals of (messages, bytes) sent: now, and when an honest node last adopted or finalised a block.
-        self._sent = self._sent_at_progress = (0, 0)
+        self._traffic = self._traffic_at_progress = (0, 0)
         # The same totals just before each time at which a measurement may begin or end.
-        self._sent_before: dict[int, tuple[int, int]] = {}
+        self._traffic_before: dict[int, tuple[int, int]] = {}
         # When each proposal was first sent, by the digest that its author signed.
-        self._proposed: dict[bytes, int] = {}
+        self._proposed_at: dict[bytes, int] = {}
         self.record = record
         self._world = world
         self._view_of = view_of
-        self._miners = {miner: node for node, miner in enumerate(miners)}
+        self._node_by_beneficiary = {miner: node for node, miner in enumerate(miners)}
         # By block hash: the index in `record.blocks` and in `_headers`.
         self._indexes: dict[bytes, int] = {}
         self._headers: list[Header] = []
         # By block hash: when a message first carried the block, and its header.
         self._first_sent: dict[bytes, tuple[int, Header]] = {}
         # Kinds of frames that carry no block, and need not be decoded again.
-        self._blockless: set[str] = set()
+        self._blockless_kinds: set[str] = set()
         self._committees = CommitteeRecorder(declaration_of(record.protocol), [host.node_id for host in world.hosts])
         genesis = self._any_view().genesis
-        self._add(genesis, 0)
+        self._add_block(genesis, adopted_at=0)
         record.reached[0] = [0] * record.nodes
         world.observers.append(self)
         world.network.on_sent = self._on_sent
@@ -344,7 +346,7 @@ class Recorder:
         """Record head changes and finality."""
         now = world.kernel.now
         if host.honest and isinstance(notice, (NewHead, NewFinal)):
-            self._sent_at_progress = self._sent
+            self._traffic_at_progress = self._traffic
         if isinstance(notice, NewHead) and notice.added:
             for header in notice.added:
                 index = self._index_of(header, now)
@@ -363,14 +365,14 @@ class Recorder:
         record, world = self.record, self._world
         record.end = world.kernel.now
         record.orders = list(orders)
-        order_of = {raw: index for index, raw in enumerate(raws)}
+        order_index = {raw: index for index, raw in enumerate(raws)}
         self._add_unadopted()
         for index, header in enumerate(self._headers):
-            block = self._block(header.hash)
+            block = self._find_block(header.hash)
             if block is not None:
                 record.blocks[index].bytes = len(header.encoded) + len(block.encoded_body)
                 record.blocks[index].transactions = len(block.transactions)
-                record.blocks[index].orders = [order_of[raw] for raw in block.transactions if raw in order_of]
+                record.blocks[index].orders = [order_index[raw] for raw in block.transactions if raw in order_index]
         self._mark_canonical_and_final()
         record.terms = self._terms()
         for host in world.hosts:
@@ -379,16 +381,21 @@ class Recorder:
         record.holders, record.days = self._committees.holders, list(self._committees.days.values())
         if record.nodes > 1 and not any(record.hash_power):  # a miner adopts its block at the moment it finds it
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
-                entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed
+                entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed_at
         record.down = [host.index for host in world.hosts if not host.alive]
         record.warm_up = self._warm_up.end(record)
-        before = self._sent_before.get(record.warm_up, self._sent)
-        is_open = record.rates_until == NEVER
-        after = self._sent_at_progress if is_open else self._sent_before.get(record.rates_until, self._sent)
+        before = self._traffic_before.get(record.warm_up, self._traffic)
+        measures_to_end = record.rates_until == NEVER
+        after = (
+            self._traffic_at_progress
+            if measures_to_end
+            else self._traffic_before.get(record.rates_until, self._traffic)
+        )
         record.traffic = [max(0, late - early) for late, early in zip(after, before, strict=True)]
         return record
 
     def _terms(self) -> list[TermPeriod]:
+        """Return the period of each validator set; an empty list if the set never changed (there are no `borders`)."""
         record, terms, periods = self.record, latest_terms(self._world), []
         nodes = {host.node_id: host.index for host in self._world.hosts}
         finals = [(time, record.blocks[index].height) for time, node, index in record.finals if record.honest[node]]
@@ -421,18 +428,19 @@ class Recorder:
             return index
         missing = [header]
         while missing[-1].parent_hash not in self._indexes:
-            parent = self._header(missing[-1].parent_hash)
+            parent = self._find_header(missing[-1].parent_hash)
             if parent is None:
                 break
             missing.append(parent)
         for each in reversed(missing):
-            self._add(each, born)
+            self._add_block(each, born)
         return self._indexes[header.hash]
 
-    def _add(self, header: Header, adopted: int) -> None:
-        """Append a block. It is born when it or its proposal was first sent (see `_hear`), or else at `adopted`."""
-        born, _ = self._first_sent.get(header.hash, (self._proposed.get(header.mix_hash, adopted), header))
-        self._sent_before.setdefault(born, self._sent)
+    def _add_block(self, header: Header, adopted_at: int) -> None:
+        """Append a block. It is born when it or its proposal was first sent, or else at `adopted_at`."""
+        # `_note_proposal` explains how `mix_hash` identifies a proposal.
+        born, _ = self._first_sent.get(header.hash, (self._proposed_at.get(header.mix_hash, adopted_at), header))
+        self._traffic_before.setdefault(born, self._traffic)
         self._indexes[header.hash] = len(self._headers)
         self._headers.append(header)
         self.record.blocks.append(
@@ -440,7 +448,7 @@ class Recorder:
                 hash="0x" + header.hash.hex(),
                 parent=self._indexes.get(header.parent_hash, UNKNOWN),
                 height=header.number,
-                miner=self._miners.get(header.beneficiary, UNKNOWN),
+                miner=self._node_by_beneficiary.get(header.beneficiary, UNKNOWN),
                 born=born,
                 bytes=len(header.encoded),
                 transactions=0,
@@ -467,14 +475,14 @@ class Recorder:
     def _any_view(self) -> NodeView:
         return self._view_of(next(host for host in self._world.hosts if host.honest))
 
-    def _header(self, block_hash: bytes) -> Header | None:
+    def _find_header(self, block_hash: bytes) -> Header | None:
         for host in self._world.hosts:
             header = self._view_of(host).header(block_hash) if host.honest else None
             if header is not None:
                 return header
         return None
 
-    def _block(self, block_hash: bytes) -> Block | None:
+    def _find_block(self, block_hash: bytes) -> Block | None:
         for host in self._world.hosts:
             block = self._view_of(host).block(block_hash) if host.honest else None
             if block is not None:
@@ -492,12 +500,13 @@ class Recorder:
         record.sent_bytes[kind][sender] += size
         for window_edge in (self._warm_up.time, record.rates_until):
             if self._world.kernel.now >= window_edge:
-                self._sent_before.setdefault(window_edge, self._sent)
-        if kind not in self._blockless:
-            self._hear(frame)
-        self._sent = self._sent[0] + 1, self._sent[1] + size
+                self._traffic_before.setdefault(window_edge, self._traffic)
+        if kind not in self._blockless_kinds:
+            self._note_proposal(frame)
+        total_messages, total_bytes = self._traffic
+        self._traffic = total_messages + 1, total_bytes + size
 
-    def _hear(self, frame: Frame) -> None:
+    def _note_proposal(self, frame: Frame) -> None:
         """Note when a block was proposed: with the first message that carries it.
 
         Where each node derives blocks from a graph of proposals, no message carries them. Such a block names the
@@ -510,10 +519,10 @@ class Recorder:
         if message is not None and is_closed(message):
             return  # the sender has begun a new term, and cannot decode its own message any more
         if message is None or not carries_block(message):
-            self._blockless.add(frame.kind)
+            self._blockless_kinds.add(frame.kind)
         else:
             now = self._world.kernel.now
             self._first_sent.setdefault(message.header.hash, (now, message.header))
-            self._sent_before.setdefault(now, self._sent)
+            self._traffic_before.setdefault(now, self._traffic)
             for claim in message.claims()[:1]:
-                self._proposed.setdefault(claim.digest, now)
+                self._proposed_at.setdefault(claim.digest, now)

@@ -91,7 +91,7 @@ class Spread:
 class Relayed(ABC):
     """Base class of the drivers of mining engines: `Relay`, and the memoising `fast.shared.SharedRelay`.
 
-    `events` counts wire events, timers and searches; `happened` the events at engines; `calls` the engine calls made.
+    `calls` counts the calls to engines. It can be lower than `happened` in a driver that memoises their results.
     """
 
     def __init__(
@@ -132,7 +132,7 @@ class Relayed(ABC):
 
     @property
     def events(self) -> int:
-        """Logical events so far."""
+        """The number of network events, fired timers and finished searches so far."""
         return self.wires.events + self._fired
 
     @property
@@ -155,9 +155,10 @@ class Relayed(ABC):
         return Spread(start, sorted(time - start for time in self.wires.arrivals(slot) if time >= 0))
 
     def common_head(self) -> Header:
-        """Return the head of most nodes (the first of equals)."""
+        """Return the head that most nodes have. In a tie, the lowest node number decides."""
         heads = Counter(head.hash for head in self.heads())
-        return self.register.blocks[self.register.slots[heads.most_common(1)[0][0]]].header
+        head_hash, _ = heads.most_common(1)[0]
+        return self.register.blocks[self.register.slots[head_hash]].header
 
     def heads(self) -> list[Header]:
         """Return each node's head."""
@@ -190,7 +191,7 @@ class Relay(Relayed):
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
         self._blocks_wanted = 0
-        self._last_block_event = 0
+        self._last_block_event_at = 0
         self._next_draw = draws.next
         self._timers = Timers(wires.nodes)
         self._searches = Searches(wires.nodes)
@@ -205,10 +206,10 @@ class Relay(Relayed):
         with no_collection():
             for node in range(len(self._engines)):
                 self._handle(node, Started(self._epoch))
-            while (due := self._next_due()) <= self._end() and (due < NEVER or self.wires.pending):
+            while (due := self._next_due()) <= self._end_time() and (due < NEVER or self.wires.pending):
                 limit, deliveries = self.wires.run(due)
                 self._deliver(list(deliveries), limit)
-                self._fire_before(min(limit, self._end() + 1))
+                self._fire_before(min(limit, self._end_time() + 1))
                 self._hash_fired()
             self.wires.finish()
 
@@ -219,14 +220,15 @@ class Relay(Relayed):
 
     def _next_due(self) -> int:
         """Return the time of the next timer or finished search."""
+        # Each queue's `first` is its earliest entry, as (time, code).
         return min(self._timers.first[0], self._searches.first[0])
 
-    def _end(self) -> int:
+    def _end_time(self) -> int:
         """Return the end of the run, which does not depend on how far ahead the wires are."""
         if len(self.sealed_at) <= self._blocks_wanted:
             return NEVER
-        if not self.wires.incomplete:
-            return self._last_block_event + LOOKAHEAD_MAX_NS
+        if not self.wires.incomplete:  # every node has every block
+            return self._last_block_event_at + LOOKAHEAD_MAX_NS
         return NEVER if self.wires.pending else self.wires.now + LOOKAHEAD_MAX_NS
 
     def _deliver(self, deliveries: Sequence[tuple[int, int, int, int]], limit: int) -> None:
@@ -237,7 +239,7 @@ class Relay(Relayed):
         for time, node, peer, slot in deliveries:
             if timers.first[0] < time or searches.first[0] < time:
                 self._fire_before(time)
-            self.now = self._last_block_event = time
+            self.now = self._last_block_event_at = time
             self._undisturbed_until = limit if is_one_per_node else 0
             self._handle(node, BlockReceived(epoch + time, ids[peer], blocks[slot], b""))
             self._undisturbed_until = 0
@@ -257,7 +259,7 @@ class Relay(Relayed):
             if time >= limit:
                 return
             name = timers.pop()
-            if name:
+            if name:  # empty if the timer was cancelled or postponed
                 self.now = time
                 self._record_fired(time, code)
                 self._handle(code >> NODE_BITS & NODE_MASK, TimerFired(self._epoch + time, name))
@@ -267,7 +269,7 @@ class Relay(Relayed):
         self._unhashed.append((time, code))
 
     def _hash_fired(self) -> None:
-        """Hash the noted events in order; no earlier one can occur any more."""
+        """Hash the batch's timers and searches in order of time; `_fire_now` may have run some out of order."""
         self._unhashed.sort()
         for time, code in self._unhashed:
             self._trace.add(time, code)
@@ -285,7 +287,7 @@ class Relay(Relayed):
                 due = self.now + effect.delay
                 if (
                     due < self._undisturbed_until
-                    and self._is_next(due)
+                    and self._is_next_event(due)
                     and (imminent is None or imminent.name == effect.name)
                 ):
                     imminent = effect
@@ -301,7 +303,7 @@ class Relay(Relayed):
                 if imminent is not None and imminent.name == effect.name:
                     imminent = None
             elif isinstance(effect, Seal):
-                self._search(node, effect)
+                self._start_search(node, effect)
             elif isinstance(effect, Publish):
                 self._publish(node, effect)
             else:
@@ -309,7 +311,7 @@ class Relay(Relayed):
         if imminent is not None:
             self._fire_now(node, imminent)
 
-    def _is_next(self, due: int) -> bool:
+    def _is_next_event(self, due: int) -> bool:
         """Return whether a timer at `due` is the node's next event; if so, firing it early affects no other node."""
         return due < self._timers.first[0] and due < self._searches.first[0]
 
@@ -320,16 +322,16 @@ class Relay(Relayed):
         self._record_fired(self.now, timers.code(node, timer.name))
         self._handle(node, TimerFired(self._epoch + self.now, timer.name))
 
-    def _search(self, node: int, effect: Seal) -> None:
+    def _start_search(self, node: int, effect: Seal) -> None:
         """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
-        mean = mean_search(search_work(effect.target), self._hash_power[node])
-        length = mean * self._next_draw(node) >> fixed_point.FRACTION_BITS
+        mean_ns = mean_search(search_work(effect.target), self._hash_power[node])
+        duration_ns = mean_ns * self._next_draw(node) >> fixed_point.FRACTION_BITS
         self._candidates[node] = effect.header
-        self._searches.start(node, min(self.now + 1 + length, NEVER))
+        self._searches.start(node, min(self.now + 1 + duration_ns, NEVER))
 
     def _end_search(self, time: int, code: int) -> None:
         node = code >> NODE_BITS & NODE_MASK
-        self.now = self._last_block_event = time
+        self.now = self._last_block_event_at = time
         self._record_fired(time, code)
         self._searches.stop(node)
         sealed, slot = self._make_block(time, node)

@@ -16,7 +16,15 @@ from typing import NamedTuple, Protocol
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.models import PORTS, QUANTILE_BITS, Milliseconds, Regions, check_choice, pareto_delay
+from raclette.sim.models import (
+    PARETO_OFFSET_MS,
+    PORTS,
+    QUANTILE_BITS,
+    Milliseconds,
+    Regions,
+    check_choice,
+    pareto_delay,
+)
 
 # An event is ordered by (time, code); the code packs kind (3 bits), block (20), receiver (20) and sender (20).
 NODE_BITS = 20
@@ -35,7 +43,7 @@ UNKNOWN, REQUESTED, RECEIVED, HELD, KEPT = 0, 1, 2, 3, 4
 NEVER = 1 << 62
 # Longest delay of one message: a Pareto tail has no end, but a clock of 64 bits has.
 DELAY_MAX_NS = 86_400 * SECOND
-# What relaying costs: checking a block at its receiver.
+# The time in which a receiver validates a block.
 PROCESSING_NS = 2 * MILLISECOND
 # How long a node waits for a block it asked for before it asks again; many times what a block takes.
 RETRY_NS = 60 * SECOND
@@ -65,7 +73,7 @@ class Delay(NamedTuple):
     @property
     def scale(self) -> int:
         """The shortest delay (ns)."""
-        return int((self.mean_ms - 5) * MILLISECOND) if self.mean_ms else self.constant
+        return int((self.mean_ms - PARETO_OFFSET_MS) * MILLISECOND) if self.mean_ms else self.constant
 
     def exact(self, draw: int) -> int:
         """Return the delay (ns) for a uniform 64-bit draw."""
@@ -95,18 +103,19 @@ class Cut(NamedTuple):
 
 @dataclass(frozen=True)
 class RelayNetwork:
-    """Everything about the wires. Times in ns.
+    """The graph, delays and faults of a network that relays blocks. Times are in ns.
 
-    `places[node]` is where a node is; `delays[a][b]` and `transmit[a][b]` say how long a message travels from place
-    a to place b, and how long a block's transfer takes before. `overhead` is added to every message.
+    `places[node]` is a node's region. From region a to region b, `delays[a][b]` is the latency of any message, and
+    `transmit[a][b]` is the further time for a block's bytes. `overhead` is added to every message.
     `upload[a]` and `download[b]` are how long a block occupies the sending and the receiving port of a node there.
     Without them, with `ports="sender"` or with `stop_and_wait`, it occupies only its sender, for `transmit[a][b]`.
     `relay`: "announced" (INV, GETDATA, BLOCK) or "pushed" (one message a hop).
     `serial`: a node checks one block at a time (`processing` each); otherwise checking is a delay only.
     `stop_and_wait`: a block leaves a node only when the one before has arrived, and travels without `overhead`, as
     SimBlock has it; otherwise it leaves as soon as the last bit of the one before has left.
-    `loss_ppm`, `duplicate_ppm`: of a million messages. `prune`: skip announcements that cannot matter; it is off in
-    any case where messages are lost or links cut, because there a later announcement is a second source.
+    `loss_ppm`, `duplicate_ppm`: how many of a million messages are lost, and how many are duplicated.
+    `prune`: skip redundant announcements. It is ignored if messages can be lost, since a node may then need a later
+    announcer as a second source.
     `eager_retry`: a node repeats a request even while the block is queued or under way; if `retry` is shorter than a
     transfer, the queues then grow without bound.
     """
@@ -197,7 +206,7 @@ class RelayNetwork:
 
 
 def threshold(ppm: int) -> int:
-    """Return the bound that a uniform 64-bit draw is below in `ppm` of a million cases."""
+    """Convert a probability in parts per million to a bound: a uniform 64-bit draw is below it that often."""
     return (ppm << 64) // 1_000_000
 
 
@@ -237,7 +246,7 @@ def uniform(
 
 
 class Delivery(NamedTuple):
-    """`node` has block `slot` since `time`, from `peer`."""
+    """The arrival of block `slot` from `peer` at `node`, validated at `time`."""
 
     time: int
     node: int

@@ -42,7 +42,7 @@ class MadeReset(NamedTuple):
 class Resets:
     """The resets of a run: those that are `made`, and each node's files.
 
-    `mistakes` has (node, description) for each honest node that has refused a right reset, or accepted a wrong
+    `mistakes` has (node, description) for each honest node that has refused a valid reset, or accepted an invalid
     reset or approval.
     """
 
@@ -51,23 +51,23 @@ class Resets:
         self.made: list[MadeReset] = []
         self.mistakes: list[tuple[int, str]] = []
         # The indexes of the resets in `plan`.
-        self._places = [place for place, term in enumerate(plan) if term.change.reset]
+        self._reset_places = [place for place, term in enumerate(plan) if term.change.reset]
         # By node: how many of the resets it has as files.
         self._file_counts: dict[int, int] = {}
         self._top_height = 0
 
     def start(self, world: World) -> None:
         """Schedule the first reset."""
-        if self._places:
+        if self._reset_places:
             world.observers.append(self)
-            self._schedule(world)
+            self._schedule_next(world)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record the highest block that an honest node has adopted, and make a reset that has waited for it."""
         if isinstance(notice, NewHead) and host.honest and notice.added and notice.added[-1].number > self._top_height:
             self._top_height = notice.added[-1].number
-            if (change := self._next()) and change.at_block and change.at <= world.kernel.now:
-                world.plan(world.kernel.now + 1, Kind.FAULT, 0, 0, self._make, (world, len(self.made)))
+            if (change := self._next_reset()) and change.at_block and change.at <= world.kernel.now:
+                world.plan(world.kernel.now + 1, Kind.FAULT, 0, 0, self._make_reset, (world, len(self.made)))
 
     def place_of(self, number: int) -> int:
         """Return the place in the plan of term `number`. A reset skips the changes that were not complete."""
@@ -90,45 +90,50 @@ class Resets:
         for reset in files:
             if not node.config.byzantine and _is_forgotten(node, reset):
                 self.mistakes.append((index, f"a restart does not restore term {reset.record.number} of its reset"))
-            if (refusal := _refusal(node, reset)) and not node.config.byzantine:
+            if (refusal := _try_reset(node, reset)) and not node.config.byzantine:
                 self.mistakes.append((index, f"the reset to term {reset.record.number} is refused: {refusal}"))
-        for flaw, invalid in _wrong_resets(node) if files and not node.config.byzantine else ():
-            if not _refusal(node, invalid):
+        for flaw, invalid in _invalid_resets(node) if files and not node.config.byzantine else ():
+            if not _try_reset(node, invalid):
                 self.mistakes.append((index, f"a reset {flaw} is accepted"))
                 return
 
-    def _next(self) -> ValidatorChange | None:
+    def _next_reset(self) -> ValidatorChange | None:
         """Return the first reset that is not made."""
-        return self.plan[self._places[len(self.made)]].change if len(self.made) < len(self._places) else None
+        return (
+            self.plan[self._reset_places[len(self.made)]].change if len(self.made) < len(self._reset_places) else None
+        )
 
-    def _schedule(self, world: World, delay: int = 1) -> None:
-        if change := self._next():
+    def _schedule_next(self, world: World, delay_ns: int = 1) -> None:
+        if change := self._next_reset():
             due = change.at + (BLOCK_WAIT_NS if change.at_block else 0)
-            world.plan(max(due, world.kernel.now + delay), Kind.FAULT, 0, 0, self._make, (world, len(self.made)))
+            world.plan(
+                max(due, world.kernel.now + delay_ns), Kind.FAULT, 0, 0, self._make_reset, (world, len(self.made))
+            )
 
-    def _make(self, world_and_number: tuple[World, int]) -> None:
+    def _make_reset(self, world_and_number: tuple[World, int]) -> None:
         """Make the run's reset with this number (from 0), unless it is made; retry later if no node is ready."""
         world, number = world_and_number
         if number < len(self.made):
             return
-        place = self._places[number]
+        place = self._reset_places[number]
         planned = self.plan[place]
-        border = self._draft(world, planned, self.plan[place - 1].change.rules)
+        border = self._draft_border(world, planned, self.plan[place - 1].change.rules)
         if border is None:
-            self._schedule(world, RETRY_NS)
+            self._schedule_next(world, RETRY_NS)
             return
         self.made.append(MadeReset(place, border))
         world.note(min(planned.seats), "reset", {"term": border.record.number, "height": border.header.number})
         for node in planned.change.lost:
             world.crash(node, "clean")
         for node, delay in planned.change.late:
-            world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver, (world, node))
+            world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver_files, (world, node))
+        # All nodes restart now, but the `late` ones do so without the new file.
         on_time = set(range(len(world.hosts))) - dict(planned.change.late).keys()
         self._file_counts.update(dict.fromkeys(on_time, len(self.made)))
         _restart(world, world.hosts)
-        self._schedule(world)
+        self._schedule_next(world)
 
-    def _draft(self, world: World, planned: PlannedTerm, rules: int) -> Border | None:
+    def _draft_border(self, world: World, planned: PlannedTerm, rules: int) -> Border | None:
         """Return the reset; None unless a surviving node runs, has the highest block, and has followed all resets.
 
         `rules` is the version of the consensus rules that the previous change asked for, or 0. The node's term must
@@ -146,7 +151,7 @@ class Resets:
                 return terms.current.reset_at(final, seats)
         return None
 
-    def _deliver(self, world_and_node: tuple[World, int]) -> None:
+    def _deliver_files(self, world_and_node: tuple[World, int]) -> None:
         """Give a late node the files of all resets so far, and restart it."""
         world, node = world_and_node
         self._file_counts[node] = len(self.made)
@@ -154,7 +159,7 @@ class Resets:
 
 
 def _restart(world: World, hosts: Sequence[Host]) -> None:
-    """Stop those of the nodes that run, and start them again."""
+    """Stop the running nodes among `hosts` without loss of data, and start them again."""
     running = [host.index for host in hosts if host.alive]
     for index in running:
         world.crash(index, "clean")
@@ -170,7 +175,7 @@ def _is_forgotten(node: Node, reset: Border) -> bool:
     return is_reached and reset not in terms.borders and reset in stored_resets(node.store)
 
 
-def _refusal(node: Node, reset: Border) -> str:
+def _try_reset(node: Node, reset: Border) -> str:
     """Apply the reset; return why the node refuses it, or an empty string."""
     try:
         node.reset_validators(0, reset)
@@ -179,7 +184,7 @@ def _refusal(node: Node, reset: Border) -> str:
     return ""
 
 
-def _wrong_resets(node: Node) -> Iterator[tuple[str, Border]]:
+def _invalid_resets(node: Node) -> Iterator[tuple[str, Border]]:
     """Yield resets that this node must refuse, each with what is wrong with it."""
     terms, final = node.view.terms(), node.chain.finalized
     assert terms is not None

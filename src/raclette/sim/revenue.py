@@ -63,14 +63,14 @@ class Revenue:
         groups: dict[str, Any] = {}
         rewards = self._rewards(world, chain)
         for name, members in self._groups(world).items():
-            groups[name] = self._group(world, members, chain, main)
+            groups[name] = self._group_figures(world, members, chain, main)
             if rewards is not None:
                 earned = sum(rewards.get(beneficiary_of(host.node_id), 0) for host in members)
                 groups[name]["revenue"] = round(float(earned / (sum(rewards.values()) or 1)), DIGITS)
         for spec, shared in self._shared_states.items():
             pool = shared.get(POOL)
             if isinstance(pool, Pool):
-                groups[str(spec)] |= _of_pool(pool, groups[str(spec)]["main"])
+                groups[str(spec)] |= _pool_counts(pool, groups[str(spec)]["main"])
         return {
             "height": len(chain),
             "stale": sum(group["stale"] for group in groups.values()),
@@ -100,25 +100,27 @@ class Revenue:
             groups.setdefault("honest" if spec is None else str(spec), []).append(host)
         return groups
 
-    def _group(self, world: World, members: list[Host], chain: list[Header], main: set[bytes]) -> dict[str, Any]:
+    def _group_figures(
+        self, world: World, members: list[Host], chain: list[Header], main: set[bytes]
+    ) -> dict[str, Any]:
         """Return one group's figures. `chain` is the main chain, and `main` the set of its hashes."""
         # A header names its miner by a tag, the first bytes of the node's id.
         tags = {host.node_id[:TAG_BYTES] for host in members}
-        won = sum(1 for header in chain if miner_tag(header) in tags)
-        stale = sum(1 for header in self._seen.values() if miner_tag(header) in tags and header.hash not in main)
-        power = sum(host.hash_power for host in world.hosts)
-        share = float(sum(host.hash_power for host in members) / power) if power else 0.0
+        main_count = sum(1 for header in chain if miner_tag(header) in tags)
+        stale_count = sum(1 for header in self._seen.values() if miner_tag(header) in tags and header.hash not in main)
+        total_power = sum(host.hash_power for host in world.hosts)
+        share = float(sum(host.hash_power for host in members) / total_power) if total_power else 0.0
         return {
             "nodes": [host.index for host in members],
             "hash_share": round(share, DIGITS),
-            "found": won + stale,
-            "main": won,
-            "stale": stale,
-            "revenue": round(won / max(1, len(chain)), DIGITS),
+            "found": main_count + stale_count,
+            "main": main_count,
+            "stale": stale_count,
+            "revenue": round(main_count / max(1, len(chain)), DIGITS),
         }
 
 
-def _of_pool(pool: Pool, main: int) -> dict[str, Any]:
+def _pool_counts(pool: Pool, main: int) -> dict[str, Any]:
     """Return the counts that include withheld blocks."""
     counts: dict[str, Any] = {"found": pool.found, "stale": pool.found - main}
     if isinstance(pool.strategy, PrivateChain):

@@ -52,12 +52,12 @@ def make_history(
     world = World(setup, lambda index, store: Node(configs[index], store), verifier)
     frames: list[Frame] = []
 
-    def overhear(frame: Frame) -> Sequence[Frame]:
+    def record_frame(frame: Frame) -> Sequence[Frame]:
         if frame.receiver == 0 and frame.kind != "status":
             frames.append(frame)
         return (frame,)
 
-    world.tamper = overhear
+    world.tamper = record_frame
     # Let the links come up.
     world.run_until(2 * _SLICE_NS)
     for transaction in transactions:
@@ -76,15 +76,15 @@ class SecondHistory(Liar):
     def __init__(self, node: Node, frames: Sequence[Frame], true: Sequence[Header], answers: list[Answer]) -> None:
         """Answer successive requests for the proof as `answers` says; the last entry repeats."""
         super().__init__(node)
-        self._node, self._frames, self._true, self._answers = node, frames, true, answers
+        self._node, self._frames, self._true_headers, self._answers = node, frames, true, answers
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """Answer for the proof of the past, and repeat the history's frames to a new peer."""
+        """Answer requests for the proof of the past, and repeat the history's frames to a new peer."""
         if isinstance(event, Delivered):
             query = event.parcel.content
             # Request ids from `FIRST_REQUEST` on are those of the proof.
             if isinstance(query, GetHeaders) and query.request >= FIRST_REQUEST:
-                return self._prove(event.peer, query)
+                return self._answer_proof_request(event.peer, query)
         effects = super().handle(event)
         if isinstance(event, Connected):
             effects += tuple(Transmit((event.peer,), Lane(one.lane), one.payload, one.kind) for one in self._frames)
@@ -92,23 +92,24 @@ class SecondHistory(Liar):
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Rewrite the node's outgoing status messages to claim twice the length of the true chain."""
-        height = 2 * len(self._true)
+        height = 2 * len(self._true_headers)
         status = wire.encode_status(wire.Status(self._node.chain.head.hash, height, height, height))
         return tuple(
             effect._replace(frame=status) if isinstance(effect, Transmit) and effect.kind == "status" else effect
             for effect in effects
         )
 
-    def _prove(self, peer: bytes, query: GetHeaders) -> tuple[HostEffect, ...]:
+    def _answer_proof_request(self, peer: bytes, query: GetHeaders) -> tuple[HostEffect, ...]:
         answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
-        start = next((header.number for header in self._true if header.hash in query.locator), None)
+        start = next((header.number for header in self._true_headers if header.hash in query.locator), None)
         if answer == "none" or start is None:
             return ()
-        headers = list(self._true[start:])
+        headers = list(self._true_headers[start:])
         # Replace the headers after the common one with those of the second history, or invented ones beyond its end.
         # "spliced" keeps the last header, which is the trusted one.
         for index in range(1, len(headers) - (answer == "spliced")) if answer != "true" else ():
             made_up = replace(headers[index], parent_hash=headers[index - 1].hash, timestamp=0)
             headers[index] = self._node.chain.canonical(made_up.number) or made_up
+        # The headers go without certificates.
         proof = Headers(query.request, tuple((header, b"") for header in headers[1:][: query.count]))
         return (Transmit((peer,), Lane.BLOCKS, wire.encode_headers(proof), "headers"),)

@@ -26,7 +26,7 @@ NOTHING = (NEVER, 0)
 class Timers:
     """Timers by node and name. `first` is the earliest entry, which may turn out to be cancelled or moved."""
 
-    __slots__ = ("_codes", "_due", "_far", "_names", "_near", "_nodes", "_numbers", "_queued", "first")
+    __slots__ = ("_codes", "_due_at", "_far", "_names", "_near", "_nodes", "_numbers", "_queued_at", "first")
 
     def __init__(self, nodes: int) -> None:
         self.first = NOTHING
@@ -36,8 +36,8 @@ class Timers:
         self._names: list[str] = []
         self._codes: list[int] = []
         # By timer and node: when it fires (0: not at all), and the earliest entry for it in a queue (0: none).
-        self._due: list[array[int]] = []
-        self._queued: list[array[int]] = []
+        self._due_at: list[array[int]] = []
+        self._queued_at: list[array[int]] = []
         self._near: list[tuple[int, int]] = []
         self._far: list[tuple[int, int]] = []
 
@@ -46,8 +46,8 @@ class Timers:
         number = self._numbers.get(name)
         if number is None:
             number = self._register(name)
-        self._due[number][node] = time
-        queued = self._queued[number]
+        self._due_at[number][node] = time
+        queued = self._queued_at[number]
         if not queued[node] or time < queued[node]:
             queued[node] = time
             entry = (time, self._codes[number] | node << NODE_BITS)
@@ -58,7 +58,7 @@ class Timers:
     def cancel(self, node: int, name: str) -> None:
         """Cancel the timer. Timers are numbered in the order in which they are first set or cancelled."""
         number = self._numbers.get(name)
-        self._due[self._register(name) if number is None else number][node] = 0
+        self._due_at[self._register(name) if number is None else number][node] = 0
 
     def code(self, node: int, name: str) -> int:
         """Return the code that orders the timer among those with the same time."""
@@ -71,12 +71,12 @@ class Timers:
         time, code = heappop(near if near and near[0] is self.first else far)
         number, node = code >> SLOT_SHIFT & SLOT_MASK, code >> NODE_BITS & NODE_MASK
         name = ""
-        queued = self._queued[number]
+        queued = self._queued_at[number]
         if queued[node] == time:
-            due = self._due[number][node]
+            due = self._due_at[number][node]
             queued[node] = 0
             if due == time:
-                self._due[number][node] = 0
+                self._due_at[number][node] = 0
                 name = self._names[number]
             elif due:  # postponed: queue it for its new time
                 queued[node] = due
@@ -93,30 +93,30 @@ class Timers:
         """Allocate the tables of a new timer name, and return its number."""
         self._names.append(name)
         self._codes.append(pack(TIMER, len(self._codes), 0, 0))
-        self._due.append(array("q", [0]) * self._nodes)
-        self._queued.append(array("q", [0]) * self._nodes)
+        self._due_at.append(array("q", [0]) * self._nodes)
+        self._queued_at.append(array("q", [0]) * self._nodes)
         return self._numbers.setdefault(name, len(self._numbers))
 
 
 class Searches:
-    """At most one search a node. `first` is the one that ends first: (time, code)."""
+    """The running searches, at most one for each node. `first` is the (time, code) of the one that ends first."""
 
-    __slots__ = ("_bound", "_closed", "_ends", "_soonest", "first")
+    __slots__ = ("_closed", "_end_times", "_shortlist", "_shortlist_bound", "first")
 
     def __init__(self, nodes: int) -> None:
         self.first = NOTHING
-        self._ends = array("q", [NEVER]) * nodes
-        # The searches that end before `_bound`, as a heap of (time, code). Some of them have been stopped since.
-        self._soonest: list[tuple[int, int]] = []
-        self._bound = NEVER
+        self._end_times = array("q", [NEVER]) * nodes
+        # The searches that end before `_shortlist_bound`, as a heap of (time, code). It may contain stopped ones.
+        self._shortlist: list[tuple[int, int]] = []
+        self._shortlist_bound = NEVER
         self._closed = False
 
     def start(self, node: int, end: int) -> None:
         """Start a new search of `node` that succeeds at `end`."""
-        self._ends[node] = end
-        if end < self._bound:
-            heappush(self._soonest, (end, pack(SEAL, 0, node, 0)))
-            if len(self._soonest) > SHORTLIST_MAX:
+        self._end_times[node] = end
+        if end < self._shortlist_bound:
+            heappush(self._shortlist, (end, pack(SEAL, 0, node, 0)))
+            if len(self._shortlist) > SHORTLIST_MAX:
                 self._rebuild_shortlist()
             self._update_first()
         elif self._is_first(node):
@@ -124,7 +124,7 @@ class Searches:
 
     def stop(self, node: int) -> None:
         """Stop the search of `node`."""
-        self._ends[node] = NEVER
+        self._end_times[node] = NEVER
         if self._is_first(node):
             self._update_first()
 
@@ -134,20 +134,26 @@ class Searches:
         self._update_first()
 
     def _is_first(self, node: int) -> bool:
-        return self.first[1] >> NODE_BITS & NODE_MASK == node
+        _, code = self.first
+        return code >> NODE_BITS & NODE_MASK == node
 
     def _update_first(self) -> None:
         """Discard stopped and restarted searches from the top of the heap, and set `first`."""
-        ends, soonest = self._ends, self._soonest
-        while soonest and ends[soonest[0][1] >> NODE_BITS & NODE_MASK] != soonest[0][0]:
-            heappop(soonest)
-        if not soonest and self._bound < NEVER:
+        ends, shortlist = self._end_times, self._shortlist
+        while shortlist:
+            end, code = shortlist[0]
+            if ends[code >> NODE_BITS & NODE_MASK] == end:
+                break
+            heappop(shortlist)
+        if not shortlist and self._shortlist_bound < NEVER:
             self._rebuild_shortlist()
-        self.first = NOTHING if self._closed or not soonest else soonest[0]
+        self.first = NOTHING if self._closed or not shortlist else shortlist[0]
 
     def _rebuild_shortlist(self) -> None:
-        """Keep only the next few. Searches are memoryless, so later ones keep the list at about this length."""
-        last = nsmallest(SHORTLIST, self._ends)[-1]
-        self._bound = min(last + 1, NEVER)
-        entries = ((end, pack(SEAL, 0, node, 0)) for node, end in enumerate(self._ends) if end <= last and end < NEVER)
-        self._soonest[:] = sorted(entries)
+        """List the `SHORTLIST` earliest searches. Durations are memoryless, so the list stays about that long."""
+        last = nsmallest(SHORTLIST, self._end_times)[-1]
+        self._shortlist_bound = min(last + 1, NEVER)
+        entries = (
+            (end, pack(SEAL, 0, node, 0)) for node, end in enumerate(self._end_times) if end <= last and end < NEVER
+        )
+        self._shortlist[:] = sorted(entries)

@@ -21,13 +21,13 @@ ACCEPTED = (
     "GraphML or GML"
 )
 # Names that programs give to the ends of a link, in pairs.
-_ENDS = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), ("u", "v"), ("src", "dst"))
+_END_COLUMN_NAMES = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), ("u", "v"), ("src", "dst"))
 _COMMENT = re.compile(r"^[ \t]*(?:%|//)", re.MULTILINE)
 # networkx writes a link's attributes at the end of its line.
 _ATTRIBUTES = re.compile(r"\{(.*)\}[ \t]*$", re.MULTILINE)
 # In GML, `_GML_PART` matches `node [...]` or `edge [...]` with one level of nesting, and `_GML_KEY` a key within it.
 _GML_KEY = re.compile(r'(\w+)\s+(?:"[^"]*"|\[[^\]]*\]|\S+)')
-_ONLY_LINKS = "a topology gives only the links; latency and bandwidth are set in the scenario's [network]"
+_ONLY_LINKS_NOTE = "a topology gives only the links; latency and bandwidth are set in the scenario's [network]"
 _GML = re.compile(r"^\s*graph\s*\[", re.MULTILINE)
 _GML_PART = re.compile(r"\b(node|edge)\s*\[([^\[\]]*(?:\[[^\[\]]*\][^\[\]]*)*)\]")
 _GML_NUMBER = re.compile(r"\b(id|source|target)\s+(\d+)\b")
@@ -64,10 +64,10 @@ def _from_data(data: Any) -> Reading[Link]:
         data = data.get("edges", data.get("links"))
         if isinstance(data, list) and all(isinstance(edge, dict) for edge in data):
             ends = [(edge.get("source"), edge.get("target")) for edge in data]
-            return _numbered(names, ends, (key for edge in data for key in edge))
+            return _number_nodes(names, ends, (key for edge in data for key in edge))
     if not isinstance(data, list) or not all(isinstance(edge, list) and len(edge) == 2 for edge in data):
         raise TextError(ACCEPTED)
-    return _links([(0, _number(a), _number(b)) for a, b in data], [])
+    return _distinct_links([(0, _parse_node_number(a), _parse_node_number(b)) for a, b in data], [])
 
 
 def _from_graphml(text: str) -> Reading[Link]:
@@ -75,12 +75,15 @@ def _from_graphml(text: str) -> Reading[Link]:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
         raise TextError(f"no XML: {error}") from None
-    parts = [(part.tag.rpartition("}")[2], part) for part in root.iter()]
-    names = [part.get("id") for tag, part in parts if tag == "node"]
-    edges = [part for tag, part in parts if tag == "edge"]
-    keys = {part.get("id"): part.get("attr.name") for tag, part in parts if tag == "key"}
-    attributes = (str(keys.get(data.get("key")) or data.get("key", data.tag)) for edge in edges for data in edge)
-    return _numbered(names, [(edge.get("source"), edge.get("target")) for edge in edges], attributes)
+    # Strip the "{namespace}" from each tag.
+    elements = [(element.tag.rpartition("}")[2], element) for element in root.iter()]
+    names = [element.get("id") for tag, element in elements if tag == "node"]
+    edges = [element for tag, element in elements if tag == "edge"]
+    attribute_names = {element.get("id"): element.get("attr.name") for tag, element in elements if tag == "key"}
+    attributes = (
+        str(attribute_names.get(data.get("key")) or data.get("key", data.tag)) for edge in edges for data in edge
+    )
+    return _number_nodes(names, [(edge.get("source"), edge.get("target")) for edge in edges], attributes)
 
 
 def _from_gml(text: str) -> Reading[Link]:
@@ -88,10 +91,10 @@ def _from_gml(text: str) -> Reading[Link]:
     names = [part.get("id") for kind, part in parts if kind == "node"]
     ends = [(part.get("source"), part.get("target")) for kind, part in parts if kind == "edge"]
     keys = (key for kind, inner in _GML_PART.findall(text) if kind == "edge" for key in _GML_KEY.findall(inner))
-    return _numbered(names, ends, keys)
+    return _number_nodes(names, ends, keys)
 
 
-def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attributes: Iterable[str]) -> Reading[Link]:
+def _number_nodes(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attributes: Iterable[str]) -> Reading[Link]:
     """Map the listed nodes to numbers from 0 in order, unless their names are exactly these numbers."""
     numbers = {str(name): number for number, name in enumerate(names)}
     if set(numbers) == {str(number) for number in range(len(names))}:
@@ -101,18 +104,19 @@ def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attributes
             raise TextError(f"a link has the end {end!r}, which is no node of this file")
     if not edges:
         raise TextError("has names, but no links")
-    return _links([(0, numbers[str(a)], numbers[str(b)]) for a, b in edges], _unread(attributes))
+    return _distinct_links([(0, numbers[str(a)], numbers[str(b)]) for a, b in edges], _notes_on_ignored(attributes))
 
 
-def _unread(attributes: Iterable[str]) -> list[str]:
+def _notes_on_ignored(attributes: Iterable[str]) -> list[str]:
     """Return notes on the attributes of links other than their ends."""
-    names = [quoted(name) for name in dict.fromkeys(attributes) if name not in _ENDS[0]]
-    return [f"attributes not read: {listing(names)}", _ONLY_LINKS] if names else []
+    names = [quoted(name) for name in dict.fromkeys(attributes) if name not in _END_COLUMN_NAMES[0]]
+    return [f"attributes not read: {listing(names)}", _ONLY_LINKS_NOTE] if names else []
 
 
-def _links(rows: Sequence[tuple[int, int, int]], notes: Sequence[str]) -> Reading[Link]:
+def _distinct_links(rows: Sequence[tuple[int, int, int]], notes: Sequence[str]) -> Reading[Link]:
     """Return the distinct undirected links of (line number, node, node) rows. Line 0 stands for an unknown line."""
     links = ((line, (min(a, b), max(a, b))) for line, a, b in rows)
+    # `collect` drops duplicates. A link serves as both the item and its key.
     entries = ((line, link, link) for line, link in links)
     return collect("link", entries, lambda: notes, lambda link: f"{link[0]}-{link[1]}")
 
@@ -128,7 +132,9 @@ def _from_lines(text: str) -> Reading[Link]:
     if not table.rows:
         raise TextError("has names, but no links" if table.header else f"is empty; {ACCEPTED}")
     rows = list(_rows_as_links(table))
-    return _links(rows, [*table.remarks(), *[_ONLY_LINKS] * (table.width > 2), *_unread(attributes)])
+    return _distinct_links(
+        rows, [*table.remarks(), *[_ONLY_LINKS_NOTE] * (table.width > 2), *_notes_on_ignored(attributes)]
+    )
 
 
 def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
@@ -142,16 +148,16 @@ def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
         if ends is None and len(row.cells) != 2:
             raise TextError(f"{len(row.cells)} columns; {ACCEPTED}", row.line)
         with at_line(row.line):
-            a, b = (_number(table.cell(row, column)) for column in columns)
+            a, b = (_parse_node_number(table.cell(row, column)) for column in columns)
         yield row.line, a, b
 
 
 def _names_of_ends(names: Sequence[str]) -> tuple[str, str] | None:
     """Return the names of both ends' columns, or None if these names are not a header."""
-    return next((pair for pair in _ENDS if pair[0] in names and pair[1] in names), None)
+    return next((pair for pair in _END_COLUMN_NAMES if pair[0] in names and pair[1] in names), None)
 
 
-def _number(end: Any) -> int:
+def _parse_node_number(end: Any) -> int:
     """Parse a node number; spreadsheets may write 1.0 for 1."""
     number = parse_number(end) if isinstance(end, str) else end
     if isinstance(number, (int, float)) and not isinstance(number, bool) and number == number // 1:

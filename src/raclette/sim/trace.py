@@ -91,22 +91,22 @@ class Tracer:
     def __init__(self, simulation: Simulation, write: Write) -> None:
         config, world = simulation.config, simulation.world
         self._world, self._write = world, write
-        self._nodes = {host.node_id: host.index for host in world.hosts}
+        self._index_by_id = {host.node_id: host.index for host in world.hosts}
         self._headers: OrderedDict[bytes, Header] = OrderedDict()
         self._fields_by_payload: OrderedDict[bytes, dict[str, Any]] = OrderedDict()
         # By node: the height up to which final blocks have been traced.
-        self._final = [0] * config.nodes
+        self._final_heights = [0] * config.nodes
         self._pending_views: list[Line] = []
-        edges = [(fault.at, "fault-start", fault) for fault in config.faults]
-        edges += [(fault.at + fault.lasting, "fault-end", fault) for fault in config.faults if fault.lasting]
-        edges.sort(key=lambda edge: edge[0])
-        self._faults = deque(Line(time, None, kind, detail=fault_to_json(fault)) for time, kind, fault in edges)
+        fault_events = [(fault.at, "fault-start", fault) for fault in config.faults]
+        fault_events += [(fault.at + fault.lasting, "fault-end", fault) for fault in config.faults if fault.lasting]
+        fault_events.sort(key=lambda event: event[0])
+        self._faults = deque(Line(time, None, kind, detail=fault_to_json(fault)) for time, kind, fault in fault_events)
         # The event log and the recorder may hold these hooks already, so keep theirs and call them too.
-        self._watcher, world.watcher = world.watcher, self
-        self._on_sent, world.network.on_sent = world.network.on_sent, self._sent
-        self._on_lost, world.network.on_lost = world.network.on_lost, self._lost
+        self._previous_watcher, world.watcher = world.watcher, self
+        self._previous_on_sent, world.network.on_sent = world.network.on_sent, self._trace_sent
+        self._previous_on_lost, world.network.on_lost = world.network.on_lost, self._trace_lost
         world.observers.append(self)
-        world.on_boot.append(self._boot)
+        world.on_boot.append(self._on_boot)
         genesis = _hex(next(self._whole_nodes()).view.genesis.hash)
         write(first_line(config.protocol, config.nodes, config.seed, "full", sorted(config.liars), genesis))
 
@@ -126,15 +126,15 @@ class Tracer:
 
     # Nodes
 
-    def _boot(self, world: World, host: Host) -> None:
+    def _on_boot(self, world: World, host: Host) -> None:
         """Wrap the consensus engines of a starting node, to notice each change of view or term."""
         if not isinstance(host.node, Node):
             return
-        self._final[host.index] = host.node.view.finalized.number
+        self._final_heights[host.index] = host.node.view.finalized.number
         last: tuple[Any, Any] | None = None
 
         def follow(bare: BareEngine) -> None:
-            def around(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+            def note_view_change(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
                 nonlocal last
                 status = bare.engine.status()
                 view, term = status.get("view", status.get("round")), status.get("day", bare.number)
@@ -144,7 +144,7 @@ class Tracer:
                     self._pending_views.append(Line(world.kernel.now, host.index, "view", view=view, term=term))
                 return effects
 
-            bare.wrap(around)
+            bare.wrap(note_view_change)
 
         follow_engines(host.node, follow)
 
@@ -153,17 +153,19 @@ class Tracer:
         match notice:
             case NewHead(removed=removed, added=added):
                 for header in removed:
-                    self._block(host.index, "revert", header)
+                    self._trace_block(host.index, "revert", header)
                 for header in added:
-                    self._block(host.index, "head", header)
+                    self._trace_block(host.index, "head", header)
             case NewFinal(header=header):
                 # Finality covers the ancestors too, so trace every block above the node's previous final height.
                 branch = [header]
-                while branch[-1].number > self._final[host.index] + 1 and (up := self._header(branch[-1].parent_hash)):
-                    branch.append(up)
-                self._final[host.index] = header.number
+                while branch[-1].number > self._final_heights[host.index] + 1 and (
+                    parent := self._find_header(branch[-1].parent_hash)
+                ):
+                    branch.append(parent)
+                self._final_heights[host.index] = header.number
                 for each in reversed(branch):
-                    self._block(host.index, "final", each)
+                    self._trace_block(host.index, "final", each)
             case Accepted(transaction=transaction):
                 self._emit(host.index, "accepted", detail={"transaction": transaction.hash.hex()[:12]})
             case Noted(what=what, detail=detail):
@@ -172,22 +174,22 @@ class Tracer:
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
         """Trace an event of the world."""
         subject = self._world.subject
-        if self._watcher is not None:
-            self._watcher.record(time, node, what, detail)
+        if self._previous_watcher is not None:
+            self._previous_watcher.record(time, node, what, detail)
         if isinstance(subject, Frame):
-            self._message(subject, "receive")
+            self._trace_message(subject, "receive")
         elif isinstance(subject, Header):
-            self._block(node, what, subject)
+            self._trace_block(node, what, subject)
         else:
             self._emit(node, what, detail=detail)
 
-    def _block(self, node: int, kind: str, header: Header) -> None:
-        _remember(self._headers, header.hash, header)
+    def _trace_block(self, node: int, kind: str, header: Header) -> None:
+        _cache_put(self._headers, header.hash, header)
         self._emit(
             node, kind, height=header.number, block=_hex(header.hash), detail={"parent": _hex(header.parent_hash)}
         )
 
-    def _header(self, block_hash: bytes) -> Header | None:
+    def _find_header(self, block_hash: bytes) -> Header | None:
         stored = (node.chain.header(block_hash) for node in self._whole_nodes())
         return self._headers.get(block_hash) or next(filter(None, stored), None)
 
@@ -196,23 +198,23 @@ class Tracer:
 
     # Messages
 
-    def _sent(self, frame: Frame) -> None:
-        if self._on_sent is not None:
-            self._on_sent(frame)
-        self._message(frame, "send")
+    def _trace_sent(self, frame: Frame) -> None:
+        if self._previous_on_sent is not None:
+            self._previous_on_sent(frame)
+        self._trace_message(frame, "send")
 
-    def _lost(self, frame: Frame, why: str) -> None:
-        if self._on_lost is not None:
-            self._on_lost(frame, why)
-        self._message(frame, "lost", why=why)
+    def _trace_lost(self, frame: Frame, why: str) -> None:
+        if self._previous_on_lost is not None:
+            self._previous_on_lost(frame, why)
+        self._trace_message(frame, "lost", why=why)
 
-    def _message(self, frame: Frame, direction: str, **more: str) -> None:
+    def _trace_message(self, frame: Frame, direction: str, **more: str) -> None:
         fields = self._fields_by_payload.get(frame.payload)
         if fields is None:
             fields = {}
             if (message := self._decode(frame)) is not None:
                 fields = self._describe(message)
-                _remember(self._fields_by_payload, frame.payload, fields)
+                _cache_put(self._fields_by_payload, frame.payload, fields)
         node, peer = (frame.receiver, frame.sender) if direction == "receive" else (frame.sender, frame.receiver)
         detail = {"sent": frame.sent, "bytes": len(frame.payload), **more}
         self._emit(node, frame.kind, direction=direction, peer=peer, detail=detail, **fields)
@@ -243,10 +245,10 @@ class Tracer:
         view, height, block = place_of(inner)
         role = "proposal" if proposes(inner) else "vote" if block and counts_as_vote(inner) else None
         if carries_block(inner):
-            _remember(self._headers, inner.header.hash, inner.header)
-        if block and height is None and (header := self._header(block)) is not None:
+            _cache_put(self._headers, inner.header.hash, inner.header)
+        if block and height is None and (header := self._find_header(block)) is not None:
             height = header.number
-        author = self._nodes.get(author_of(inner) or _sole_signer(inner, role))
+        author = self._index_by_id.get(author_of(inner) or _sole_signer(inner, role))
         return {
             "view": view,
             "height": height,
@@ -305,7 +307,7 @@ def _hex(block_hash: bytes) -> str:
     return "0x" + block_hash.hex()
 
 
-def _remember(memory: OrderedDict[K, V], key: K, value: V) -> None:
-    memory[key] = value
-    if len(memory) > REMEMBERED_MAX:
-        memory.popitem(last=False)
+def _cache_put(cache: OrderedDict[K, V], key: K, value: V) -> None:
+    cache[key] = value
+    if len(cache) > REMEMBERED_MAX:
+        cache.popitem(last=False)

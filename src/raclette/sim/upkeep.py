@@ -39,7 +39,7 @@ from raclette.store.row_file import RowReader, write_rows
 
 SNAPSHOT_BYTES_MAX = 512 * MEBIBYTE
 # Interval at which operators look for nodes that are too far behind.
-RESCUE_NS = SECOND
+RESCUE_INTERVAL_NS = SECOND
 
 
 class Installed(NamedTuple):
@@ -52,6 +52,7 @@ class Installed(NamedTuple):
     @classmethod
     def of(cls, snapshot: Snapshot) -> "Installed":
         """Return the heights of a verified snapshot."""
+        # Both lists are newest first. Each entry of `blocks` is (block, receipts).
         return cls(snapshot.headers[0].number, snapshot.blocks[-1][0].number, snapshot.headers[-1].number)
 
 
@@ -84,17 +85,17 @@ class Upkeep:
         self.trusted: dict[int, TrustedBlock] = {}
         self.installed: dict[int, Installed] = {}
         self.counts: Counter[str] = Counter()
-        self._rescued_at = 0
+        self._last_rescue_check = 0
         # By node: its count of crashes and its head when it last built the index.
         self._indexed: dict[int, tuple[int, bytes]] = {}
 
     def plan(self, world: World) -> None:
         """Schedule the work of each `Join`. Call before `plan_faults`, so that it precedes the node's start."""
-        world.on_boot.append(self._booted)
+        world.on_boot.append(self._on_boot)
         for join in self._config.joins:
             world.plan(join.at + join.lasting, Kind.FAULT, 0, 0, partial(self._join, world), join)
 
-    def _booted(self, world: World, host: Host) -> None:
+    def _on_boot(self, world: World, host: Host) -> None:
         if isinstance(host.node, Node) and not host.node.chain.head.number:  # its disk may have been wiped
             self.installed.pop(host.index, None)
 
@@ -102,19 +103,20 @@ class Upkeep:
         """Update the indexes and rescue stranded nodes. The simulation calls this after each slice of virtual time."""
         now = world.kernel.now
         for host, node in running_nodes(world):
-            head = host.crashes, node.chain.head.hash
+            chain_version = host.crashes, node.chain.head.hash
             can_write = not host.store.full and host.still_until <= now
-            if node.config.keep_blocks and can_write and self._indexed.get(host.index) != head:
-                self._indexed[host.index] = head
+            if node.config.keep_blocks and can_write and self._indexed.get(host.index) != chain_version:
+                self._indexed[host.index] = chain_version
+                # `turn` does one bounded step of indexing.
                 Index(node.chain, node.ledger, node.store, node.decode).turn(node.config.limits.transactions_max)
-        if self._config.rejoins and now >= self._rescued_at + RESCUE_NS:
-            self._rescued_at = now
+        if self._config.rejoins and now >= self._last_rescue_check + RESCUE_INTERVAL_NS:
+            self._last_rescue_check = now
             for host, node in running_nodes(world):
                 self._rescue(world, host, node)
 
     def _sources(self, world: World, host: Host) -> list[Node]:
         """Return the other nodes that an operator can rely on, the one with most final blocks first."""
-        core = self._config.core
+        core = self._config.core  # if not empty, only these nodes are sure to recover from their faults
         nodes = [node for peer, node in running_nodes(world) if peer is not host and (not core or peer.index in core)]
         return sorted(nodes, key=lambda node: -node.chain.finalized.number)
 
@@ -132,22 +134,24 @@ class Upkeep:
             use_base = join.snapshot and base.number
             self.trusted[host.index] = TrustedBlock(base.number, base.hash) if use_base else last_certified(source)
             self.counts["trusted-blocks"] += 1
-        if join.snapshot and (fetched := self._fetch(world, host, host.node, source, self.trusted.get(host.index))):
-            self._install(world, host, *fetched)
+        if join.snapshot and (
+            fetched := self._fetch_snapshot(world, host, host.node, source, self.trusted.get(host.index))
+        ):
+            self._install_snapshot(world, host, *fetched)
 
     def _rescue(self, world: World, host: Host, node: Node) -> None:
         """Restart the node from a snapshot if the oldest block (`chain.first`) of all nodes ahead is too new for it."""
-        final = node.chain.finalized.number
-        ahead = [source for source in self._sources(world, host) if source.chain.finalized.number > final]
-        is_stranded = ahead and all(source.chain.first > final + 1 for source in ahead)
-        if is_stranded and (fetched := self._fetch(world, host, node, ahead[0], None)):
+        final_height = node.chain.finalized.number
+        ahead = [source for source in self._sources(world, host) if source.chain.finalized.number > final_height]
+        is_stranded = ahead and all(source.chain.first > final_height + 1 for source in ahead)
+        if is_stranded and (fetched := self._fetch_snapshot(world, host, node, ahead[0], None)):
             self.counts["too-far-behind"] += 1
             self.trusted.pop(host.index, None)
             world.crash(host.index, "clean")
-            self._install(world, host, *fetched)
+            self._install_snapshot(world, host, *fetched)
             world.restart(host.index)
 
-    def _fetch(
+    def _fetch_snapshot(
         self, world: World, host: Host, node: Node, source: Node, trusted: TrustedBlock | None
     ) -> tuple[Snapshot, Known] | None:
         """Return the source's verified snapshot, and the receiver's knowledge against which it was verified.
@@ -158,9 +162,10 @@ class Upkeep:
         resets = {*stored_resets(host.store), *stored_resets(source.store)}
         genesis = Block(node.chain.genesis)
         with suppress(PeerFault, StoreRefused):
-            # A power cut may have taken even block 0.
+            # `begin` writes block 0 to an empty store. A power cut may have lost even that block.
             begin(Archive(host.store), genesis, config.first_state, node.chain.chain_id)
             known = read_known(host.store, config.genesis, genesis, resets, trusted)
+            # Export the source's snapshot to a file in memory, then read and verify it as the receiver would.
             export = Moment(source.chain, source.store, cast(Terms, source.view.terms()))
             write_rows(file, export.manifest, export.rows())
             file.seek(0)
@@ -171,11 +176,11 @@ class Upkeep:
         self.counts["snapshots-refused"] += 1
         return None
 
-    def _install(self, world: World, host: Host, snapshot: Snapshot, known: Known) -> None:
-        new = MemoryStore(crash_model=True)
-        install_snapshot(host.store, new, snapshot, known)
-        new.sync()
-        host.store = new
+    def _install_snapshot(self, world: World, host: Host, snapshot: Snapshot, known: Known) -> None:
+        new_store = MemoryStore(crash_model=True)
+        install_snapshot(host.store, new_store, snapshot, known)
+        new_store.sync()
+        host.store = new_store
         self.installed[host.index] = Installed.of(snapshot)
         self.counts["snapshots"] += 1
         world.note(host.index, "snapshot", {"height": snapshot.headers[0].number})

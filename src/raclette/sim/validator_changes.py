@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from raclette.sim.resets import Resets
 
 # Interval at which operators check whether their node lacks their approval.
-APPROVE_NS = 200 * MILLISECOND
+POLL_INTERVAL_NS = 200 * MILLISECOND
 # If the last change sets `idle_interval_ms` to at most this, the run also waits for an idle (empty) block.
 AWAITED_IDLE_MS = 1_000
 
@@ -45,9 +45,10 @@ class ValidatorChange:
     reset after that change waits for it. `renew` names nodes that sign again after their last `Restore`.
     With `may_wait` the run can settle without this change and those after it.
 
-    A `reset` needs no approvals and replaces the changes above it that are not complete (`sim.resets`). The `lost`
-    nodes stop for good at that moment. `late` has (node, ns) pairs: nodes that run so long without the reset's file.
-    With `at_block` it waits for the next block, at most for a second, and so meets nodes that lack that block's proof.
+    A `reset` needs no approvals and supersedes earlier changes that are not complete (`sim.resets`). The `lost`
+    nodes stop for good at that moment. `late` has (node, ns) pairs: each node gets the reset's file that much later.
+    With `at_block`, the reset waits up to a second for the next block, so that it happens while some nodes still lack
+    that block's proof of finality.
     """
 
     at: int
@@ -64,13 +65,13 @@ class ValidatorChange:
     renew: tuple[int, ...] = ()
     may_wait: bool = False
 
-    def apply(self, seats: Mapping[int, int], candidates: int, path: str) -> dict[int, int]:
-        """Return the seats by node after this change; nodes below `candidates` can vote. Raises ConfigError."""
+    def apply(self, seats: Mapping[int, int], voter_count: int, path: str) -> dict[int, int]:
+        """Return the seats by node after this change; nodes below `voter_count` can vote. Raises ConfigError."""
         result = dict(seats)
 
         def check(node: int, key: str, *, is_validator: bool) -> None:
-            if not 0 <= node < candidates:
-                accepted = f"0 to {candidates - 1}, the nodes that are no observers"
+            if not 0 <= node < voter_count:
+                accepted = f"0 to {voter_count - 1}, the nodes that are no observers"
                 raise ConfigError(f"{path}.{key}: node {node} cannot vote; accepted are {accepted}")
             if (node in result) != is_validator:
                 state = "no validator then" if is_validator else "a validator already"
@@ -150,16 +151,16 @@ def terms_at(host: Host) -> Terms | None:
 
 
 def latest_terms(world: World) -> Terms | None:
-    """Return the terms of the honest node that has most, running or not."""
+    """Return the terms of the honest node that knows the most terms, whether it runs or not."""
     return max(filter(None, map(terms_at, world.hosts)), key=lambda terms: len(terms.all), default=None)
 
 
 class Operators:
-    """The operators of the honest validators. Each submits its approval to its own node, again if that has lost it.
+    """The operators of the honest validators. Each submits its approval to its own node whenever that node lacks it.
 
     Byzantine validators never approve, and joining validators' nodes approve automatically. An approval that a wrong
-    clock has dated in the future is replaced only once `is_paid()` says that all clients' transactions are executed:
-    they must get through without that repair.
+    clock has dated in the future is replaced only once `is_workload_done()` returns True, because the clients'
+    transactions must be executed without that repair.
     """
 
     def __init__(
@@ -168,14 +169,14 @@ class Operators:
         plan: Sequence[PlannedTerm],
         signers: Sequence[Signer],
         resets: "Resets",
-        is_paid: Callable[[], bool] = lambda: True,
+        is_workload_done: Callable[[], bool] = lambda: True,
     ) -> None:
-        self._is_paid = is_paid
+        self._is_workload_done = is_workload_done
         self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
         self._ids = [signer.public_key for signer in signers]
         # Cache of the next record, by (term, its index in the plan). Making a record builds an engine, which is slow.
         self._records: dict[tuple[Term, int], TermRecord] = {}
-        # The nodes that are lost, or have been validators and are none in the last term.
+        # The nodes that are lost, and the former validators that have no seat in the last term.
         self.removed = {
             node for term in plan for node in (*term.seats, *term.change.lost) if node not in plan[-1].seats
         }
@@ -186,8 +187,8 @@ class Operators:
     def _poll(self, _: None) -> None:
         """Submit each due approval that a validator's node lacks, and poll again while any may be needed."""
         world, now = self._world, self._world.kernel.now
-        known = [(host, terms.current) for host in world.hosts if host.alive and (terms := terms_at(host))]
-        pending = [(host, term, planned) for host, term in known if (planned := self._next(term))]
+        current_terms = [(host, terms.current) for host in world.hosts if host.alive and (terms := terms_at(host))]
+        pending = [(host, term, planned) for host, term in current_terms if (planned := self._next_planned(term))]
         for host, term, planned in pending:
             if planned.change.reset or self._resets.has_ended(term.number):
                 continue
@@ -195,15 +196,19 @@ class Operators:
                 record = self._record_after(term, planned)
                 held = [each.approvals for each in host.node.view.proposals() if each.record == record]
                 # Nothing is lacking if the node holds its own approval, or enough of the others' (no shortfall).
-                is_held = any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held)
-                dates = [one.issued for each in held for one in each.signed if one.signer == host.node_id]
-                if not is_held or (max(dates, default=0) > host.now // SECOND + DRIFT_S and self._is_paid()):
-                    host.request(self._approval(host, host.node, term, record))
+                is_approved = any(
+                    host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held
+                )
+                own_issued_s = [one.issued for each in held for one in each.signed if one.signer == host.node_id]
+                if not is_approved or (
+                    max(own_issued_s, default=0) > host.now // SECOND + DRIFT_S and self._is_workload_done()
+                ):
+                    host.request(self._approval_request(host, host.node, term, record))
         if pending or not all(host.alive for host in world.hosts):
-            due = [term.change.at for term in self._plan if term.change.at > now]
-            world.plan(min([now + APPROVE_NS, *due]), Kind.FAULT, 0, 0, self._poll, None)
+            change_times = [term.change.at for term in self._plan if term.change.at > now]
+            world.plan(min([now + POLL_INTERVAL_NS, *change_times]), Kind.FAULT, 0, 0, self._poll, None)
 
-    def _next(self, term: Term) -> PlannedTerm | None:
+    def _next_planned(self, term: Term) -> PlannedTerm | None:
         """Return the planned term that follows this one; None after the last."""
         index = self._resets.place_of(term.number) + 1
         return self._plan[index] if index < len(self._plan) else None
@@ -214,7 +219,7 @@ class Operators:
             self._records[key] = planned.record_after(term, self._ids)
         return self._records[key]
 
-    def _approval(
+    def _approval_request(
         self, host: Host, node: Node, term: Term, record: TermRecord
     ) -> Callable[[int], tuple[HostEffect, ...]]:
         """Return the call that submits the right approval, and then wrong ones, which the node must refuse."""
@@ -236,13 +241,13 @@ class Operators:
         """Describe the first change that is not complete at one of these honest nodes; empty if all are."""
         for host in hosts if len(self._plan) > 1 else ():
             terms = terms_at(host)
-            if terms is not None and (planned := self._next(terms.current)) and isinstance(host.node, Node):
+            if terms is not None and (planned := self._next_planned(terms.current)) and isinstance(host.node, Node):
                 if planned.change.may_wait:
                     continue
                 if planned.change.reset or self._resets.has_ended(terms.current.number):
                     return f"no reset has ended term {terms.current.number} at node {host.index}"
-                lacking = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]
-                why = lacking[0] if lacking else "the node holds no approval"
+                obstacles = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]
+                why = obstacles[0] if obstacles else "the node holds no approval"
                 for node, node_id in enumerate(self._ids):
                     why = why.replace("0x" + node_id.hex(), f"node {node}")
                 return f"the change to term {len(terms.all)} is not complete at node {host.index}: {why}"
@@ -256,4 +261,4 @@ class Operators:
         if not 0 < interval <= AWAITED_IDLE_MS or not isinstance(host.node, Node):
             return False
         final = host.node.chain.finalized
-        return bool(final.gas_used) or final.nonce == BORDER
+        return bool(final.gas_used) or final.nonce == BORDER  # this nonce marks a term's last block

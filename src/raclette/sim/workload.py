@@ -20,7 +20,7 @@ from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
 # Transactions in a burst of hasty clients, and the time between two of them.
-AT_ONCE, APART_NS = 4, MILLISECOND
+BURST_SIZE, BURST_SPACING_NS = 4, MILLISECOND
 
 
 class _Order:
@@ -53,9 +53,9 @@ class Clients:
         # The virtual time from which no transaction is sent a second time; None: never.
         self.stop_at: int | None = None
         # Ordered set of the numbers of hasty clients' orders that no node has accepted yet.
-        self._refused: dict[int, None] = {}
+        self._unaccepted: dict[int, None] = {}
         world.observers.append(self)
-        world.on_boot.append(self._booted)
+        world.on_boot.append(self._on_boot)
         times = workload.times(world.seed)[: len(self._orders)]
         for number, time in enumerate(_in_bursts(times) if workload.hasty else times):
             world.plan(time, Kind.CLIENT, number % len(world.hosts), number, self._submit, number)
@@ -81,11 +81,11 @@ class Clients:
         world.note(order.node, "submit", {"transaction": order.transaction.hash.hex()[:12], "attempt": order.attempts})
         world.submit(order.node, order.transaction)
         if self._workload.hasty and not order.accepted:
-            self._refused[number] = None
+            self._unaccepted[number] = None
 
     def _resend_refused(self, host: Host) -> None:
         """Resubmit the refused orders to `host`, the first node with a new head since they were refused."""
-        refused, self._refused = self._refused, {}
+        refused, self._unaccepted = self._unaccepted, {}
         for number in refused:
             if self._orders[number].executed_at < 0 and not self._orders[number].accepted:
                 self._world.plan(
@@ -118,10 +118,10 @@ class Clients:
         for header in notice.added:
             if header.gas_used and (block := view.block(header.hash)) is not None:
                 self._mark_executed(block)
-        if self._refused:
+        if self._unaccepted:
             self._resend_refused(host)
 
-    def _booted(self, world: World, host: Host) -> None:
+    def _on_boot(self, world: World, host: Host) -> None:
         """Read a restarted node's chain: a crash can lose the notice of a block that the database has kept."""
         if host.honest and host.crashes and isinstance(host.node, Node) and self.waiting:
             for block in self._archive.branch(self._archive.view_of(host).head):
@@ -173,4 +173,4 @@ class Clients:
 
 def _in_bursts(times: Sequence[int]) -> list[int]:
     """Group the times into bursts, each in reverse order."""
-    return [times[n - n % AT_ONCE] + (AT_ONCE - 1 - n % AT_ONCE) * APART_NS for n in range(len(times))]
+    return [times[n - n % BURST_SIZE] + (BURST_SIZE - 1 - n % BURST_SIZE) * BURST_SPACING_NS for n in range(len(times))]

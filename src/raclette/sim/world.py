@@ -49,7 +49,7 @@ CONNECT_NS = 100 * MILLISECOND
 # How long silence lasts before a node believes that the link is dead. Real nodes wait 20 s, which would outlast most
 # simulated faults: no partition would then cut a link.
 DETECT_NS = 3 * SECOND
-# A dropped peer may come back after this even when it was not banned.
+# The least time before a dropped peer reconnects. A ban can make it longer.
 REDIAL_NS = SECOND
 # Size of the cache of opened frames; more than are in flight at once in runs of whole nodes.
 OPENED_MAX = 8_192
@@ -84,9 +84,9 @@ class Watcher(Protocol):
 class WorldSetup:
     """What a world is made of.
 
-    `graph` lists the links; `epoch` is what clocks show at virtual time 0 (ns since 1970); `fsync` how long
-    a disk needs; `cpu_per_event` how long a node is busy with each event; `slowness` how many times slower than the
-    measured processor each node's is (0, or nothing: work takes no time); `hash_power` hashes a second of each node.
+    `graph` lists each node's neighbours. `epoch` is what clocks show at virtual time 0, in ns since 1970. An fsync
+    takes `fsync` ns, and each event keeps a node busy for `cpu_per_event` ns. By node, `slowness` multiplies the CPU
+    costs of `processor.py` (0 or empty: no such costs), and `hash_power` is in hashes a second.
     """
 
     graph: Graph
@@ -132,8 +132,8 @@ class World:
         # The gates' results by the receiver's term, which decides what a gate can decode, and then by payload.
         self._opened: defaultdict[int, dict[bytes, Parcel | PeerFault]] = defaultdict(dict)
         # By (lower node, higher node): the time before which they cannot reconnect.
-        self._bans: dict[tuple[int, int], int] = {}
-        self._count = 0
+        self._banned_until: dict[tuple[int, int], int] = {}
+        self._event_counter = 0
         for index in range(len(setup.graph)):
             store = MemoryStore(crash_model=True)
             host = Host(self, index, factory(index, store), store)
@@ -143,8 +143,8 @@ class World:
             if setup.slowness and setup.slowness[index]:
                 host.processor = Processor(self, host, setup.slowness[index])
             self.hosts.append(host)
-        self._index = {host.node_id: host.index for host in self.hosts}
-        if len(self._index) != len(self.hosts):
+        self._index_by_id = {host.node_id: host.index for host in self.hosts}
+        if len(self._index_by_id) != len(self.hosts):
             raise Misuse("two nodes of one world have the same id; put twins behind one host")
         for host in self.hosts:
             self.plan(0, Kind.START, host.index, 0, self._start, host.index)
@@ -166,14 +166,14 @@ class World:
 
         `kind` and `node` order the events of one instant. `content` (64 bits) represents the event in the run's digest.
         """
-        self._count += 1
-        self.kernel.schedule(time, place(kind, node), self._count, content, action, argument)
+        self._event_counter += 1
+        self.kernel.schedule(time, place(kind, node), self._event_counter, content, action, argument)
 
     def submit(self, node: int, transaction: Transaction) -> None:
         """Submit a client's transaction at `node` now; ignored if the node is down."""
         host = self.hosts[node]
         if host.alive:
-            host.happen((None, (transaction,)))
+            host.happen((None, (transaction,)))  # None in place of an event class marks a submission
 
     def _start(self, index: int) -> None:
         for hook in self.on_boot:
@@ -189,7 +189,7 @@ class World:
 
     def transmit(self, host: Host, effect: Transmit) -> None:
         """Carry out a node's `Transmit`."""
-        index = self._index
+        index = self._index_by_id
         receivers = [index[peer] for peer in effect.peers if peer in index]
         self.network.send(host.index, receivers, effect.lane, effect.frame, effect.kind)
 
@@ -222,7 +222,8 @@ class World:
         """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
         gate = node.gate
         if getattr(gate, "ceiling", None) is not None:
-            return self._open(node, payload)  # a node that is far behind skips messages that others need
+            # A node that is far behind skips messages above its `ceiling` height, so others cannot use its result.
+            return self._open(node, payload)
         cache = self._opened[getattr(gate, "term", 0)]
         result = cache.get(payload)
         if result is None:
@@ -258,7 +259,11 @@ class World:
             return
         if max(self.hosts[a].still_until, self.hosts[b].still_until) > now:
             return
-        if network.is_blocked(a, b) or network.is_blocked(b, a) or self._bans.get((min(a, b), max(a, b)), 0) > now:
+        if (
+            network.is_blocked(a, b)
+            or network.is_blocked(b, a)
+            or self._banned_until.get((min(a, b), max(a, b)), 0) > now
+        ):
             return
         network.raise_link(a, b)
         self.note(a, "link-up", {"peer": b})
@@ -276,21 +281,21 @@ class World:
 
     def drop(self, host: Host, effect: Drop) -> None:
         """Carry out a node's `Drop`: cut the link and keep it down for the length of the ban."""
-        peer = self._index.get(effect.peer)
+        peer = self._index_by_id.get(effect.peer)
         self.note(host.index, "drop", {"peer": peer, "reason": effect.reason, "ban_ms": effect.ban // MILLISECOND})
         if peer is None:
             return
         pair = (min(host.index, peer), max(host.index, peer))
         until = self.kernel.now + max(effect.ban, REDIAL_NS)
-        self._bans[pair] = max(self._bans.get(pair, 0), until)
+        self._banned_until[pair] = max(self._banned_until.get(pair, 0), until)
         self.plan(self.kernel.now, Kind.LINK, pair[0], pair[1], self.disconnect, pair)
         if peer in self.setup.graph[host.index]:
-            self._plan_connect(self._bans[pair], *pair)
+            self._plan_connect(self._banned_until[pair], *pair)
 
     def pardon(self, index: int) -> None:
         """Lift all bans between this node and others, and reconnect them."""
-        for pair in [pair for pair in self._bans if index in pair]:
-            del self._bans[pair]
+        for pair in [pair for pair in self._banned_until if index in pair]:
+            del self._banned_until[pair]
             self._plan_connect(self.kernel.now + CONNECT_NS, *pair)
 
     def block(self, pairs: Sequence[tuple[int, int]]) -> None:
@@ -342,20 +347,21 @@ class World:
         Of unsynced writes, "clean" keeps all, "lose" none, and "tear" a random first few.
         """
         host = self.hosts[index]
-        host.stops += 1
+        host.stops += 1  # faults can overlap, so each `crash` needs its own `restart`
         if not host.alive:
             return
         unsynced = host.store.unsynced
         if mode == "clean":
-            survivor = host.store.crash(unsynced)
+            surviving_store = host.store.crash(unsynced)
         elif mode == "lose":
-            survivor = host.store.crash(0)
+            surviving_store = host.store.crash(0)
         elif mode == "tear":
-            survivor = host.store.crash(Random(self.seed, (_STREAM_CRASH + 16 * host.crashes) << 24 | index))
+            # Each node and each of its crashes has a random stream of its own.
+            surviving_store = host.store.crash(Random(self.seed, (_STREAM_CRASH + 16 * host.crashes) << 24 | index))
         else:
             raise Misuse(f"crash mode {mode!r} is unknown; accepted are clean, lose, tear")
         self.note(index, "crash", {"mode": mode, "unsynced": unsynced})
-        self._end_process(host, survivor)
+        self._end_process(host, surviving_store)
 
     def fail(self, host: Host, reason: str) -> None:
         """Stop a node after a failed write, keeping earlier writes. It restarts when the disk has room."""
@@ -363,11 +369,11 @@ class World:
         self._end_process(host, host.store.crash(host.store.unsynced))
         host.failed = True
 
-    def _end_process(self, host: Host, survivor: MemoryStore) -> None:
-        """End the process, keep `survivor` as its disk, and disconnect its neighbours."""
+    def _end_process(self, host: Host, surviving_store: MemoryStore) -> None:
+        """End the process, keep `surviving_store` as its disk, and disconnect its neighbours."""
         host.die()
-        survivor.full = host.disk_full > 0
-        host.store = survivor
+        surviving_store.full = host.disk_full > 0
+        host.store = surviving_store
         self.network.clear_uplink(host.index)
         for peer in range(len(self.hosts)):
             if self.network.is_up(host.index, peer):

@@ -27,7 +27,7 @@ from raclette.protocols.terms.frame import TermView
 from raclette.protocols.terms.history import unlabelled
 from raclette.protocols.terms.messages import Closed, Enveloped, Handover, envelop
 
-_OF_OUTER_ENGINE = (Approvals, Handover, Closed)
+_OUTER_ENGINE_MESSAGES = (Approvals, Handover, Closed)
 
 
 class BareEngine(NamedTuple):
@@ -56,7 +56,7 @@ class BareEngine(NamedTuple):
             return message
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
-        return None if self.term.number or isinstance(message, _OF_OUTER_ENGINE) else message
+        return None if self.term.number or isinstance(message, _OUTER_ENGINE_MESSAGES) else message
 
     def enveloped(self, message: Message) -> Message:
         """Return this engine's message as the node sends it; the inverse of `opened`."""
@@ -77,30 +77,30 @@ def bare_engine(node: Node) -> BareEngine | None:
     return BareEngine(outer.instance.engine, chain, term)
 
 
-def follow_engines(node: Node, begin: Callable[[BareEngine], None]) -> None:
-    """Call `begin` with the node's engine, and with each later one before its first event.
+def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
+    """Call `on_engine` with the node's engine, and with each later one before its first event.
 
     A node creates a new engine at each border, and after an error in the engine.
     """
-    restart, outer = node.restart_engine, cast(Any, node.engine)
+    original_restart, outer = node.restart_engine, cast(Any, node.engine)
 
     def announce() -> None:
         if (bare := bare_engine(node)) is not None:
-            begin(bare)
+            on_engine(bare)
 
     def attach() -> None:
         announce()
         if isinstance(node.engine, TermsEngine):
             # `_make` creates each term's engine. Call `announce` after it, and keep its result.
-            make = outer._make
-            outer._make = lambda records: (make(records), announce())[0]  # type: ignore[func-returns-value]
+            original_make = outer._make
+            outer._make = lambda records: (original_make(records), announce())[0]  # type: ignore[func-returns-value]
 
-    def restart_attached(failed: Event) -> None:
-        restart(failed)
+    def restart_and_attach(failed: Event) -> None:
+        original_restart(failed)
         attach()
 
     attach()
-    node.restart_engine = restart_attached  # type: ignore[method-assign]
+    node.restart_engine = restart_and_attach  # type: ignore[method-assign]
 
 
 def genesis_of(genesis: Genesis, term: Term | None) -> Genesis:
@@ -146,8 +146,8 @@ class NodeReplica:
     """
 
     def __init__(self, world: NodeWorld, index: int, node_id: bytes, bare: BareEngine) -> None:
-        before = world.running.get(index)
-        self.boots: int = 1 if before is None else before.boots + 1
+        previous = world.running.get(index)
+        self.boots: int = 1 if previous is None else previous.boots + 1
         self.world = world
         self.place = index
         self.name = f"n{index:02d}"

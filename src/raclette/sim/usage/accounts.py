@@ -52,24 +52,29 @@ def with_usage(genesis: Genesis, usage: Usage, unfunded: Iterable[bytes]) -> Gen
     """Return the genesis with the accounts and rules of `usage`. The workload's `unfunded` accounts may send, too."""
     keys = [payer_key(number) for number in range(PAYERS) if usage.payments]
     keys += [organiser_key()] if usage.election else []
-    alloc: dict[str, Any] = {**genesis.alloc, **{_text(key.address): {"balance": str(SAMPLE_BALANCE)} for key in keys}}
+    alloc: dict[str, Any] = {
+        **genesis.alloc,
+        **{_address_hex(key.address): {"balance": str(SAMPLE_BALANCE)} for key in keys},
+    }
     parameters = dict(genesis.ledger_parameters)
     if usage.election:
         parameters |= {"secretBallots": True, "corrections": True}
     if not usage.deadline_blocks:
         parameters.pop("deadlineBlocks", None)
     if usage.restricted:
-        strangers = list(map(_text, unfunded))
+        unfunded_hex = list(map(_address_hex, unfunded))
         # The shorthand "alloc" covers only funded accounts, so unfunded ones need explicit lists.
-        parameters[PERMISSIONS] = _lists(usage.restricted, [*alloc, *strangers], usage.by_alloc and not strangers)
+        parameters[PERMISSIONS] = _permission_lists(
+            usage.restricted, [*alloc, *unfunded_hex], usage.by_alloc and not unfunded_hex
+        )
         # Fund all members but the last. With ADMIN, `subject_text` gives the address.
         alloc |= {subject_text(member, ADMIN): {"balance": str(SAMPLE_BALANCE)} for member in range(MEMBERS - 1)}
     if DEPLOY in usage.restricted:
-        alloc[_text(FACTORY)] = {"balance": "0", "code": _FACTORY_CODE}
+        alloc[_address_hex(FACTORY)] = {"balance": "0", "code": _FACTORY_CODE}
     return replace(genesis, alloc=alloc, ledger_parameters=parameters, gas_limit=usage.gas_limit or genesis.gas_limit)
 
 
-def _lists(restricted: Iterable[str], others: list[str], by_alloc: bool) -> dict[str, Any]:
+def _permission_lists(restricted: Iterable[str], others: list[str], by_alloc: bool) -> dict[str, Any]:
     """Return the holders of each permission in genesis. The accounts `others` may send and deploy too.
 
     With `by_alloc`, those two permissions go to all accounts that genesis funds.
@@ -83,5 +88,5 @@ def _lists(restricted: Iterable[str], others: list[str], by_alloc: bool) -> dict
     return lists
 
 
-def _text(address: bytes) -> str:
+def _address_hex(address: bytes) -> str:
     return "0x" + address.hex()

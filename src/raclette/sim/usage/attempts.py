@@ -19,7 +19,8 @@ from raclette.sim.usage.accounts import ADMINISTRATORS, FACTORY, member_key, sub
 from raclette.sim.usage.plan import CONTRACT_KINDS, MEMBERS, Attempt
 
 _GAS = 100_000
-# Repeated by probability. The last two are invalid grants: one carries money, and one has an upper-case subject.
+# A kind is repeated to make it more likely. Two are invalid grants: "paid" carries money, and "garbled" has an
+# upper-case subject.
 _CHANGE_KINDS = ("grant",) * 4 + ("revoke",) * 6 + ("paid", "garbled")
 # An EIP-7702 authorization with an all-zero signature. Its transaction is valid, but delegates nothing.
 _AUTHORIZATION = SignedAuthorization(0, FACTORY, 0, 0, 0, 0)
@@ -31,7 +32,7 @@ def has_nonces(ledger: str) -> bool:
 
 
 def draw_attempts(random: Random, restricted: Sequence[str], at: int, node: int) -> list[Attempt]:
-    """Draw a change and transactions of its subject that come at the same time, so often in one block."""
+    """Draw a change, and transactions by one of its subjects. All are sent at once, so they often share a block."""
     # The author is mostly an administrator.
     change = _draw_change(random, restricted, at, node, random.choice((*ADMINISTRATORS * 3, random.below(MEMBERS))))
     subject = random.choice(change.subjects)
@@ -45,7 +46,7 @@ def draw_attempts(random: Random, restricted: Sequence[str], at: int, node: int)
 
 
 def _draw_change(random: Random, restricted: Sequence[str], at: int, node: int, member: int) -> Attempt:
-    """Draw a change; some name what genesis does not restrict, or mix nodes with accounts."""
+    """Draw a change; some name a permission that genesis does not restrict, or mix nodes with accounts."""
     known = (ADMIN, SEND, DEPLOY, CONNECT) if random.chance(1, 5) else (ADMIN, *restricted)
     names = [random.choice(known) for _ in range(random.choice((1, 1, 2)))]
     subjects = random.sample(range(MEMBERS), random.choice((1, 1, 2, 3)))
@@ -56,7 +57,7 @@ def sign_attempt(attempt: Attempt, genesis: Genesis, nonce: int) -> bytes:
     """Sign an attempt for the genesis' ledger. Where that has no nonces, `nonce` only makes it unique."""
     key, kind, chain_id = member_key(attempt.member), attempt.action, genesis.chain_id
     is_change = kind not in ("send", *CONTRACT_KINDS)
-    line = _line_of(attempt) if is_change else b""
+    line = _change_text(attempt) if is_change else b""
     if not has_nonces(genesis.ledger):  # a ledger of signed data entries
         prefix = PERMISSIONS_ADDRESS if is_change else b"member"
         return sign_entry(key, chain_id=chain_id, data=prefix + nonce.to_bytes(SALT_BYTES) + line)
@@ -73,7 +74,7 @@ def sign_attempt(attempt: Attempt, genesis: Genesis, nonce: int) -> bytes:
     return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, value=value, data=line, gas=_GAS)
 
 
-def _line_of(attempt: Attempt) -> bytes:
+def _change_text(attempt: Attempt) -> bytes:
     """Return the text of a change, such as `grant send,deploy 0x12... 0x34...`."""
     subjects = [subject_text(member, attempt.names.split(",")[0]) for member in attempt.subjects]
     if attempt.action == "garbled":

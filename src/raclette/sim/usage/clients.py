@@ -51,23 +51,25 @@ class UsageClients:
 
     def __init__(self, world: World, subject: Subject, decode: Callable[[bytes], Transaction]) -> None:
         self._world, self._subject, self._decode = world, subject, decode
-        self._quiet = quiet_from(subject.config.faults)  # when the last fault ends
+        self._faults_end_at = quiet_from(subject.config.faults)
         self._orders: dict[bytes, _Order] = {}  # by encoded transaction
         self.counts: Counter[str] = Counter()
         usage = subject.config.usage
         # The election's remaining steps, each a tuple of transactions.
-        self._steps = list(script_of(usage.election, subject.genesis.chain_id).steps) if usage.election else []
+        self._remaining_steps = (
+            list(script_of(usage.election, subject.genesis.chain_id).steps) if usage.election else []
+        )
         self._payers = {payer_key(payment.payer).address for payment in usage.payments}
-        self._step: tuple[bytes, ...] | None = None  # the step that was sent and is not final yet
+        self._current_step: tuple[bytes, ...] | None = None  # the step that was sent and is not final yet
         for payment in usage.payments:
-            self._plan(payment.at, partial(self._pay, payment))
+            self._schedule(payment.at, partial(self._pay, payment))
         for number, attempt in enumerate(usage.attempts):
-            self._plan(attempt.at, partial(self._attempt, attempt, number))
-        if self._steps:
-            self._plan(subject.config.workload.start, self._next_step)
+            self._schedule(attempt.at, partial(self._submit_attempt, attempt, number))
+        if self._remaining_steps:
+            self._schedule(subject.config.workload.start, self._next_step)
         world.observers.append(self)
 
-    def _plan(self, at: int, action: Callable[[], None]) -> None:
+    def _schedule(self, at: int, action: Callable[[], None]) -> None:
         """Schedule an action; those of one time run in the order of these calls."""
         self._world.plan(at, Kind.CLIENT, node=0, content=0, action=lambda _: action(), argument=None)
 
@@ -76,34 +78,34 @@ class UsageClients:
         raw = sign_transfer(
             key, chain_id=chain_id, nonce=payment.nonce, to=key.address, value=1, data=data, fee=payment.fee
         )
-        self._require(raw, payment.node)
+        self._add_required_order(raw, payment.node)
 
     def _next_step(self) -> None:
-        self._step = self._steps.pop(0)
-        for raw in self._step:
-            self._require(raw, node=len(self._steps))  # varies the node from step to step
+        self._current_step = self._remaining_steps.pop(0)
+        for raw in self._current_step:
+            self._add_required_order(raw, node=len(self._remaining_steps))  # varies the node from step to step
 
-    def _require(self, raw: bytes, node: int) -> None:
+    def _add_required_order(self, raw: bytes, node: int) -> None:
         order = self._orders.setdefault(raw, _Order(self._decode(raw), node, required=True))
-        self._insist(order)
+        self._submit_until_final(order)
 
-    def _insist(self, order: _Order) -> None:
+    def _submit_until_final(self, order: _Order) -> None:
         """Offer an order to the next honest node unless it is promised. Repeat until a final block uses its nonce."""
-        host = self._honest(order.node)
+        host = self._find_honest_host(order.node)
         if host is not None and not self._is_promised(order):
             order.node = host.index + 1
-            self._offer(order, host)
-        if host is None or self._nonces(self._subject.view_of(host).finalized)[order.transaction.sender] <= (
+            self._submit(order, host)
+        if host is None or self._next_nonces(self._subject.view_of(host).finalized)[order.transaction.sender] <= (
             order.transaction.nonce or 0
         ):
-            self._plan(self._world.kernel.now + RETRY_NS, partial(self._insist, order))
+            self._schedule(self._world.kernel.now + RETRY_NS, partial(self._submit_until_final, order))
 
-    def _attempt(self, attempt: Attempt, number: int) -> None:
+    def _submit_attempt(self, attempt: Attempt, number: int) -> None:
         """Offer an attempt once. A Byzantine node gets it with the nonce that an honest one expects.
 
         On a ledger without nonces, the attempt's serial `number` makes it unique.
         """
-        genesis, honest = self._subject.genesis, self._honest(attempt.node)
+        genesis, honest = self._subject.genesis, self._find_honest_host(attempt.node)
         if honest is None:
             return
         if has_nonces(genesis.ledger):
@@ -111,9 +113,9 @@ class UsageClients:
         raw = sign_attempt(attempt, genesis, number)
         order = self._orders.setdefault(raw, _Order(self._decode(raw), attempt.node, required=False))
         host = self._world.hosts[attempt.node % len(self._world.hosts)]
-        self._offer(order, honest if host.honest else host)
+        self._submit(order, honest if host.honest else host)
 
-    def _honest(self, first: int) -> Host | None:
+    def _find_honest_host(self, first: int) -> Host | None:
         """Return the first running honest node from the index `first` on, wrapping around.
 
         If the run has a `core`, only those nodes qualify: the others may stay broken, and so cannot keep a promise.
@@ -123,7 +125,7 @@ class UsageClients:
         candidates = (hosts[number] for number in numbers if not core or number in core)
         return next((host for host in candidates if host.honest and host.alive), None)
 
-    def _offer(self, order: _Order, host: Host) -> None:
+    def _submit(self, order: _Order, host: Host) -> None:
         transaction = order.transaction
 
         def submit(now: int) -> tuple[HostEffect, ...]:
@@ -141,20 +143,20 @@ class UsageClients:
         """Return whether the node that has acknowledged the order is still responsible for it."""
         host = order.promiser
         # Never acknowledged, or down for good.
-        if host is None or (not host.alive and self._world.kernel.now > self._quiet):
+        if host is None or (not host.alive and self._world.kernel.now > self._faults_end_at):
             return False
         # A promise survives a crash unless the node loses stored data (`forgetful`). An attempt's promise does not: the
         # node may have dropped it as forbidden, and the crash may have swallowed the report of that.
         return host.crashes == order.crashes or (order.required and host.index not in self._subject.forgetful)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """Record acknowledgements and stated drops, and begin the election's next step when the last one is final."""
+        """Record acknowledgements and reported drops, and begin the election's next step when the last one is final."""
         if not host.honest:
             return
-        if isinstance(notice, NewFinal) and self._steps and self._step is not None:
-            if self._is_over(self._step, notice.header):
-                self._step = None
-                self._plan(world.kernel.now, self._next_step)
+        if isinstance(notice, NewFinal) and self._remaining_steps and self._current_step is not None:
+            if self._is_step_over(self._current_step, notice.header):
+                self._current_step = None
+                self._schedule(world.kernel.now, self._next_step)
         elif isinstance(notice, Noted) and notice.what == _ACKNOWLEDGED:
             order = self._orders[bytes.fromhex(notice.detail["raw"])]
             order.promiser, order.crashes = host, host.crashes
@@ -168,7 +170,7 @@ class UsageClients:
                     is_owed = order.transaction.sender in self._payers and notice.detail["reason"] != "too-old"
                     order.promiser = host if is_owed else None
 
-    def _is_over(self, step: tuple[bytes, ...], final: Header) -> bool:
+    def _is_step_over(self, step: tuple[bytes, ...], final: Header) -> bool:
         """Return whether the step's transactions are final. An empty step ends at the election's deadline."""
         return set(step) <= set(self._executed(final)) if step else final.timestamp >= EPOCH_S + DEADLINE_S
 
@@ -177,7 +179,7 @@ class UsageClients:
         branch = self._subject.archive.branch(head)
         return (raw for block in branch for raw in block.transactions if raw in self._orders)
 
-    def _nonces(self, head: Header) -> Counter[bytes]:
+    def _next_nonces(self, head: Header) -> Counter[bytes]:
         """Return each client's next nonce after this block."""
         return Counter(self._orders[raw].transaction.sender for raw in self._executed(head))
 
@@ -187,7 +189,7 @@ class UsageClients:
 
     def missing(self, head: Header) -> str:
         """Describe what the chain up to `head` still lacks; empty if nothing."""
-        executed, nonces = set(self._executed(head)), self._nonces(head)
+        executed, nonces = set(self._executed(head)), self._next_nonces(head)
         for raw, order in self._orders.items():
             transaction, expected = order.transaction, nonces[order.transaction.sender]
             # Only a sender's next nonce is due: a lower one went to a rival, and a higher one waits behind a gap.
@@ -198,4 +200,4 @@ class UsageClients:
                 return f"{name}, which n{order.promiser.index:02d} has acknowledged, is neither executed nor dropped"
             if order.required:
                 return f"{name} is not executed"
-        return f"the secret election lacks {len(self._steps)} steps" if self._steps else ""
+        return f"the secret election lacks {len(self._remaining_steps)} steps" if self._remaining_steps else ""

@@ -30,6 +30,9 @@ _BALLOTS = (((0, 0), (1, 1), (1, 0)), ((0, 1), (0, 0), (1, 1)), ((0, 0), (1, 1))
 # A closing time (Unix seconds) after the end of any run, for the elections that the organiser closes.
 _CLOSES = 2_000_000_000
 _TRUSTEE_SECRET = "simulated trustee"
+_TRUSTEE_NUMBER = 1
+_THRESHOLD = 1  # how many trustees are needed to decrypt
+_UNUSED_NONCE = 9
 
 
 class Script(NamedTuple):
@@ -57,12 +60,14 @@ def script_of(variant: int, chain_id: int) -> Script:
     trustees = (("Trustee", trustee.address),)
     is_timed = variant == TIMED_ELECTION
     closes = EPOCH_S + DEADLINE_S if is_timed else _CLOSES
-    # No description; all voters must vote for the election to be counted; one trustee suffices to decrypt.
-    announce = actions.Announce(NAME, ballots.VERSION, "Board", "", (_QUESTION,), closes, len(voters), 1, trustees)
+    # No description; all voters must vote for the election to be counted.
+    announce = actions.Announce(
+        NAME, ballots.VERSION, "Board", "", (_QUESTION,), closes, len(voters), _THRESHOLD, trustees
+    )
     invite = actions.Invite(NAME, tuple((key.address, weight) for key, weight in zip(voters, _WEIGHTS, strict=True)))
-    # The ceremony has the threshold 1 and one round, with one message of trustee number 1 ("" until it is sent).
-    message = ceremony.make_message(ceremony.Ceremony(1, (("",),)), 1, _TRUSTEE_SECRET, entropy)
-    completed = ceremony.Ceremony(1, ((message,),))
+    # The ceremony has one round with the trustee's one message, which is "" until it is sent.
+    message = ceremony.make_message(ceremony.Ceremony(_THRESHOLD, (("",),)), _TRUSTEE_NUMBER, _TRUSTEE_SECRET, entropy)
+    completed = ceremony.Ceremony(_THRESHOLD, ((message,),))
     id_fields = actions.encodable((chain_id, organiser.address, actions.encode_secret(announce)))
     uuid = base58(keccak256(rlp.encode(id_fields)))  # SEC-7
     election = ballots.parameters_of(
@@ -80,12 +85,14 @@ def script_of(variant: int, chain_id: int) -> Script:
         last_ballots[voter] = answer, actions.Cast(NAME, nonce, ballot, binding)
         casts.append(sign(voters[voter], nonce, last_ballots[voter][1]))
 
-    counts, total = [0] * len(_QUESTION.answers), tally.empty_sum([_QUESTION])
+    counts, encrypted_sum = [0] * len(_QUESTION.answers), tally.empty_sum([_QUESTION])
     for voter, (answer, cast) in last_ballots.items():
         counts[answer] += _WEIGHTS[voter]
-        total = tally.combine(total, tally.weighted(cast.ballot.ciphertexts, _WEIGHTS[voter]))
-    share = ceremony.decryption_key(completed, 1, _TRUSTEE_SECRET)
-    decrypt = actions.Decrypt(NAME, trustee=1, decryption=tally.decrypt(election, total, share, entropy))
+        encrypted_sum = tally.combine(encrypted_sum, tally.weighted(cast.ballot.ciphertexts, _WEIGHTS[voter]))
+    key_share = ceremony.decryption_key(completed, _TRUSTEE_NUMBER, _TRUSTEE_SECRET)
+    decrypt = actions.Decrypt(
+        NAME, trustee=_TRUSTEE_NUMBER, decryption=tally.decrypt(election, encrypted_sum, key_share, entropy)
+    )
     publish, cast = actions.Publish(NAME, tuple(counts)), last_ballots[0][1]
     steps = (
         (sign(organiser, 0, announce), sign(organiser, 1, invite)),
@@ -96,6 +103,10 @@ def script_of(variant: int, chain_id: int) -> Script:
         (sign(trustee, 1, decrypt),),
         (sign(trustee, 2, publish),),
     )
-    # The trustee votes, the trustee closes, and a voter publishes. 9 is a nonce that the steps do not use.
-    uninvited = (sign(trustee, cast.nonce, cast), sign(trustee, 9, actions.Close(NAME)), sign(voters[0], 9, publish))
+    # The trustee votes, the trustee closes, and a voter publishes.
+    uninvited = (
+        sign(trustee, cast.nonce, cast),
+        sign(trustee, _UNUSED_NONCE, actions.Close(NAME)),
+        sign(voters[0], _UNUSED_NONCE, publish),
+    )
     return Script(steps, tuple(counts), uninvited)
