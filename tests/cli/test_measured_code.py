@@ -25,7 +25,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.protocols import MINING_RULES, PROTOCOLS, Protocol, find_protocol
 from raclette.protocols.kit import example
 from raclette.sim import attacks
-from raclette.sim.measured_code import _tell, measured_code
+from raclette.sim.measured_code import _warn_once, measured_code
 from raclette.system.interpreters import python_command
 
 pytestmark = pytest.mark.slow
@@ -61,7 +61,7 @@ def study(tmp_path, monkeypatch):
     monkeypatch.setattr(user_imports, "reached", set())
     for name, text in FILES.items():
         Path(name).write_text(text)
-    _tell.cache_clear()
+    _warn_once.cache_clear()
     yield
     for name in (*(Path(file).stem for file in FILES), "rival", "rival.knobs"):
         sys.modules.pop(name, None)

@@ -186,7 +186,7 @@ class Host:
     @property
     def is_idle(self) -> bool:
         """Whether the node runs, and no local event or effect of it is waiting."""
-        has_events = self._inbox or (self.processor is not None and self.processor.has_own_events)
+        has_events = self._inbox or (self.processor is not None and self.processor.has_local_events)
         return self.alive and not (has_events or self._held_emissions)
 
     def due_at(self, name: str) -> int | None:
@@ -253,8 +253,8 @@ class Host:
                 listener.heard(world, self, peer, parcel)
         elif event_class is Fired:
             # A timeout also tells the node whose frames are still queued or in transfer: their answers may yet come.
-            moving = world.network.moving(self.index)
-            busy = frozenset(world.hosts[peer].node_id for peer in moving) if moving else NO_PEERS
+            busy_indexes = world.network.busy_peers(self.index)
+            busy = frozenset(world.hosts[peer].node_id for peer in busy_indexes) if busy_indexes else NO_PEERS
             fields = (*fields, self._queued_peers(), busy)
         try:
             effects = self.node.handle(event_class(now, *fields))
@@ -268,7 +268,7 @@ class Host:
     def _queued_peers(self) -> frozenset[bytes]:
         """Return the peers with queued frames."""
         if self.processor is not None:
-            return self.processor.unheard()
+            return self.processor.queued_peers()
         # The fields of a `Delivered` are (peer, parcel).
         return frozenset(fields[0] for event, fields in self._inbox if event is Delivered) if self._inbox else NO_PEERS
 

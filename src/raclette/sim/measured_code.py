@@ -65,14 +65,14 @@ class MeasuredCode:
             return 1
         self.confirm_installation()
         if reason := self.tie_to_process():
-            _tell(f"All runs stay in this process, because {reason}.")
+            _warn_once(f"All runs stay in this process, because {reason}.")
             return 1
         return wanted
 
     def send_to(self, others: str) -> None:
         """Only warn the user if `others`, such as "the workers of dask", will not see the program's objects."""
         if reason := self.tie_to_process():
-            _tell(f"Although {reason}, {others} use only the files.")
+            _warn_once(f"Although {reason}, {others} use only the files.")
 
     def difference(self) -> str:
         """Say how this process's code differs, in memory or on disk; return "" if it is the same.
@@ -175,14 +175,14 @@ def _refuse_stale(sources: list[Source]) -> None:
                 f"and {_RESTART}"
             )
     if early := next((source for source in sources if source.module in user_imports.earlier), None):
-        _tell(f"{early.name} was imported before Raclette, which cannot notice an edit between the two imports.")
+        _warn_once(f"{early.name} was imported before Raclette, which cannot notice an edit between the two imports.")
 
 
 def _report_second_copies(extensions: Iterable[tuple[Kind, str]]) -> None:
     """Tell the user if the program has changed a copy of an extension that the runs do not use."""
     for kind, name in extensions:
         if (module := find(kind, name)) and (copy := second_copy_of(module, name)) and has_changed(copy):
-            _tell(
+            _warn_once(
                 f"The {kind.word} {name!r} was loaded twice, and its runs do not see the changes to the other copy. "
                 f"To assign values, `import {name}` before its first use."
             )
@@ -193,6 +193,6 @@ def _raclette_changed() -> ConfigError:
 
 
 @cache
-def _tell(sentence: str) -> None:
+def _warn_once(sentence: str) -> None:
     """Print a notice once."""
     print(sentence, file=sys.stderr, flush=True)

@@ -234,16 +234,16 @@ class Network:
         link = self._links.get((sender, receiver))
         return link is not None and link.up
 
-    def moving(self, node: int) -> set[int]:
+    def busy_peers(self, node: int) -> set[int]:
         """Return the peers whose link with `node` is busy with a transfer, in either direction."""
-        now, moving = self._kernel.now, set()
+        now, peers = self._kernel.now, set()
         for peer in tuple(self._maybe_busy_peers.get(node, ())):
             out, back = self.link(node, peer), self.link(peer, node)
             if out.is_busy(now) or back.is_busy(now):
-                moving.add(peer)
+                peers.add(peer)
             elif not (out.queued or back.queued):
                 self._maybe_busy_peers[node].remove(peer)
-        return moving
+        return peers
 
     def _mark_maybe_busy(self, sender: int, receiver: int) -> None:
         self._maybe_busy_peers[sender].add(receiver)

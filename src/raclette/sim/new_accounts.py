@@ -18,7 +18,7 @@ PAIR_ONE_IN = 4
 _GAS = 50_000
 
 
-def count_pairs(config: SimConfig) -> int:
+def count_newcomers(config: SimConfig) -> int:
     """Return the number of newcomers in this run."""
     load = config.workload
     # UTXO ledgers need no newcomers: each payment already spends the possibly unconfirmed change of the previous one.
@@ -28,7 +28,7 @@ def count_pairs(config: SimConfig) -> int:
 
 def newcomers(config: SimConfig, genesis: Genesis) -> list[bytes]:
     """Return two signed transactions for each newcomer: the payment to it, and its spending."""
-    pairs, accounts = count_pairs(config), config.accounts
+    pairs, accounts = count_newcomers(config), config.accounts
     # Ordinary transaction i has sender i % accounts and nonce i // accounts. The payments continue that sequence.
     ordinary_count = config.workload.count - 2 * pairs
     raws = []

@@ -100,7 +100,7 @@ class Processor:
         return wake
 
     @property
-    def has_own_events(self) -> bool:
+    def has_local_events(self) -> bool:
         """Whether local events, such as fired timers, are queued."""
         return bool(self._local_events)
 
@@ -123,7 +123,7 @@ class Processor:
         self._local_events.append(queued)
         self._process()
 
-    def unheard(self) -> frozenset[bytes]:
+    def queued_peers(self) -> frozenset[bytes]:
         """Return the peers with queued frames, as the live host's gate reports them."""
         senders = [sender for sender, count in self._frames_per_sender.items() if count]
         if self._opened is not None:

@@ -62,14 +62,14 @@ def search_work(target: int) -> int:
     return ((1 << 256) // (target + 1)) * SECOND
 
 
-def refuse(effect: Effect) -> None:
+def reject_unsupported(effect: Effect) -> None:
     """Raise Misuse for an unsupported effect. `Fetch` is ignored, since the relay delivers every block."""
     if not isinstance(effect, Fetch):
         raise Misuse(f"engine fidelity has no {type(effect).__name__}; this engine needs the full fidelity")
 
 
 @contextmanager
-def no_collection() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable the cycle collector: a run keeps millions of objects, and engines create no cycles."""
     was_on = gc.isenabled()
     gc.disable()
@@ -203,7 +203,7 @@ class Relay(Relayed):
 
     def run(self, blocks: int) -> None:
         self._blocks_wanted = blocks
-        with no_collection():
+        with gc_disabled():
             for node in range(len(self._engines)):
                 self._handle(node, Started(self._epoch))
             while (due := self._next_due()) <= self._end_time() and (due < NEVER or self.wires.pending):
@@ -307,7 +307,7 @@ class Relay(Relayed):
             elif isinstance(effect, Publish):
                 self._publish(node, effect)
             else:
-                refuse(effect)
+                reject_unsupported(effect)
         if imminent is not None:
             self._fire_now(node, imminent)
 

@@ -84,7 +84,7 @@ class Resets:
         """Return the resets in a node's data folder, oldest first."""
         return [made.border for made in self.made[: self._file_counts.get(index, 0)]]
 
-    def follow(self, index: int, node: Node) -> None:
+    def apply_files(self, index: int, node: Node) -> None:
         """Apply a node's reset files before it starts, as a real process does; then test that it refuses wrong ones."""
         files = self.files(index)
         for reset in files:

@@ -99,7 +99,7 @@ class Upkeep:
         if isinstance(host.node, Node) and not host.node.chain.head.number:  # its disk may have been wiped
             self.installed.pop(host.index, None)
 
-    def look(self, world: World) -> None:
+    def maintain(self, world: World) -> None:
         """Update the indexes and rescue stranded nodes. The simulation calls this after each slice of virtual time."""
         now = world.kernel.now
         for host, node in running_nodes(world):

@@ -137,7 +137,7 @@ class Clients:
         """Return whether a client made this transaction."""
         return raw in self._by_raw
 
-    def missing_in(self, raws: set[bytes]) -> int:
+    def count_missing(self, raws: set[bytes]) -> int:
         """Count the orders that are not in `raws`."""
         return sum(1 for raw in self._by_raw if raw not in raws)
 

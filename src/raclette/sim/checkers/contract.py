@@ -89,7 +89,7 @@ class RunChecker(Protocol):
         """Handle a notice of any node, honest or not."""
 
     def look(self, world: World) -> None:
-        """Sample the world; called every `simulate.LOOK_NS` of virtual time."""
+        """Sample the world; called every `simulate.SLICE_NS` of virtual time."""
 
     def finish(self, world: World) -> None:
         """Check the final state, after the network had time to settle."""

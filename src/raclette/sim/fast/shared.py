@@ -49,7 +49,7 @@ from raclette.sim.fast.pending import (
 from raclette.sim.fast.relay import FastRelay
 from raclette.sim.hash_rates import Rate, packed_search
 from raclette.sim.light import BlockRegistry, LightChain
-from raclette.sim.relay import Relayed, no_collection, refuse, search_work
+from raclette.sim.relay import Relayed, gc_disabled, reject_unsupported, search_work
 from raclette.sim.relay_network import NODE_MASK
 
 _EVENT_MASK = (1 << r.EVENT_BITS) - 1
@@ -108,7 +108,7 @@ class SharedRelay(Relayed):
 
     def run(self, blocks: int) -> None:
         self._arrays.meta[WANTED] = blocks
-        with no_collection():
+        with gc_disabled():
             kinds = {type(engine) for engine in self._engines}
             self._comparable = frozenset(kind for kind in kinds if issubclass(kind, Comparable))
             for node, (engine, chain) in enumerate(zip(self._engines, self._chains, strict=True)):
@@ -260,7 +260,7 @@ class SharedRelay(Relayed):
         if isinstance(effect, Publish):
             message = effect.message
             return (r.PUBLISH, self.register.slots[message.header.hash], 0) if carries_block(message) else None
-        refuse(effect)
+        reject_unsupported(effect)
         return None
 
     def _timer(self, name: str) -> int:
