@@ -219,12 +219,12 @@ class SimConfig:
             liar_kind = find_liar(behaviour.name, self.protocol, f"liars.{node}")
             liar_kind.read(dict(behaviour.parameters), f"liars.{node}")
             if liar_kind.ledgers and self.ledger not in liar_kind.ledgers:
-                problem = f"{liar_kind.name!r} makes no sense on the ledger {self.ledger}; accepted with"
+                problem = f"{liar_kind.name!r} does not work on the ledger {self.ledger}; use one of these ledgers:"
                 raise ConfigError(f"liars.{node}: {problem} {', '.join(liar_kind.ledgers)}")
         if self.hash_shares and (len(self.hash_shares) != self.nodes or min(self.hash_shares) < 0):
-            raise ConfigError(f"hash_shares: accepted is one share of at least 0 for each of the {self.nodes} nodes")
+            raise ConfigError(f"hash_shares: give one share, 0 or more, for each of the {self.nodes} nodes")
         if self.slowness and (len(self.slowness) != self.nodes or min(self.slowness) < 0):
-            raise ConfigError(f"slowness: accepted is one of at least 0 for each of the {self.nodes} nodes")
+            raise ConfigError(f"slowness: give one factor, 0 or more, for each of the {self.nodes} nodes")
         voters = self.parameters.get("validators")
         if isinstance(voters, int) and not 1 <= voters <= self.nodes - self.observers:
             raise ConfigError(f"parameters.validators: {voters}; accepted are 1 to {self.nodes - self.observers}")
@@ -233,7 +233,7 @@ class SimConfig:
         if not 0 <= self.workload.mischief <= attacks_max:
             raise ConfigError(f"workload.mischief: {self.workload.mischief}; accepted are 0 to {attacks_max}")
         if self.balances and (len(self.balances) != self.accounts or min(self.balances) < 0):
-            raise ConfigError(f"balances: accepted is one of at least 0 for each of the {self.accounts} accounts")
+            raise ConfigError(f"balances: give one balance, 0 or more, for each of the {self.accounts} accounts")
         for name, height in (("blocks", self.blocks), ("final_blocks", self.final_blocks)):
             if height < 0:
                 raise ConfigError(f"{name}: {height}; accepted are 0 and more")
@@ -242,7 +242,9 @@ class SimConfig:
         self.usage.check(self.ledger)
         if (self.rejoins or self.joins) and not has_terms(find_protocol(self.protocol)):
             key = "rejoins" if self.rejoins else "faults"
-            raise ConfigError(f"{key}: no node can join {self.protocol}; accepted are protocols with validator changes")
+            raise ConfigError(
+                f"{key}: no node can join {self.protocol}; use a protocol with validator changes, such as pbft"
+            )
         for restore in self.restores:
             if not 0 <= restore.source < self.nodes:
                 raise ConfigError(f"faults: a restore has source {restore.source}; accepted are 0 to {self.nodes - 1}")
@@ -297,7 +299,7 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
     if not has_terms(protocol):
         accepted = ", ".join(name for name in PROTOCOLS if has_terms(find_protocol(name)))
         problem = f"the validators of {protocol.name} cannot be changed by approvals"
-        raise ConfigError(f"changes: {problem}; accepted with {accepted} and protocols on the kit")
+        raise ConfigError(f"changes: {problem}; use {accepted} or a protocol built with the kit")
     genesis_terms = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
@@ -313,7 +315,9 @@ def _with_renewal_codes(change: ValidatorChange, config: SimConfig, path: str) -
     salts = {restore.node: salt_of(restore.random) for restore in config.restores if restore.at <= change.at}
     for node in change.renew:
         if node not in salts:
-            raise ConfigError(f"{path}.renew: node {node} has its record; accepted are nodes after a fault `restore`")
+            raise ConfigError(
+                f"{path}.renew: node {node} has not lost its voting record; add an earlier `restore` fault for it"
+            )
     renewal = ",".join(Code.of(salts[node], make_signers(config)[node].public_key).text for node in change.renew)
     return replace(change, parameters={**change.parameters, "renewal": renewal}) if renewal else change
 

@@ -43,7 +43,9 @@ class BlockRegistry:
         """Add a block that no node has yet and return its slot. Raises Misuse if events cannot address the slot."""
         slot = len(self.blocks)
         if slot > SLOT_MASK:
-            raise Misuse(f"block {slot:,} of the run; engine fidelity accepts at most {SLOT_MASK:,} blocks")
+            raise Misuse(
+                f"the run has reached block {slot:,}, but engine fidelity accepts at most {SLOT_MASK:,} blocks"
+            )
         self.blocks.append(block)
         self.slots[block.hash] = slot
         self.holders.append(bytearray(self.nodes + 1))

@@ -107,7 +107,7 @@ def make_miners(
     """
     nodes, seed = wiring.nodes, wiring.seed
     if len(hash_power) != nodes:
-        raise ConfigError(f"power: {len(hash_power)} figures for {nodes} nodes")
+        raise ConfigError(f"power: {len(hash_power)} hash rates for {nodes} nodes; give one for each node")
     difficulty = difficulty_for(hash_power, interval_ms)
     register = BlockRegistry(Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, difficulty=difficulty), nodes)
     seal = make_seal(seed)

@@ -128,11 +128,11 @@ class RegionTable:
         count = len(self.names)
         shapes = (len(self.latency_ms), len(self.download), len(self.upload), len(self.share))
         if not count or set(shapes) != {count} or any(len(row) != count for row in self.latency_ms):
-            raise ConfigError(f"network.latency: accepted is one row and one column for each of the {count} regions")
+            raise ConfigError(f"network.latency: give one row and one column for each of the {count} regions")
         lowest = min(latency for row in self.latency_ms for latency in row)
         if lowest < 0 or (not self.fixed and lowest <= PARETO_OFFSET_MS):
-            accepted = "0" if self.fixed else f"more than {PARETO_OFFSET_MS}"
-            raise ConfigError(f"network.latency: {float(lowest):g} ms; accepted are {accepted} ms and more")
+            accepted = "at least 0" if self.fixed else f"more than {PARETO_OFFSET_MS}"
+            raise ConfigError(f"network.latency: {float(lowest):g} ms is too low; it must be {accepted} ms")
 
 
 @lru_cache(maxsize=1)
@@ -275,5 +275,8 @@ def make_model(which: str | NetworkSpec, nodes: int, seed: int) -> NetworkModel:
     if table is None:
         raise ConfigError(f"network: {spec.name!r} is unknown; accepted are lan, wan, internet-2019")
     if spec.counts and (len(spec.counts) != len(table.names) or sum(spec.counts) != nodes or min(spec.counts) < 0):
-        raise ConfigError(f"network.nodes: {list(spec.counts)}; accepted are {len(table.names)} counts, {nodes} in all")
+        raise ConfigError(
+            f"network.nodes: {list(spec.counts)}; give a count for each of the {len(table.names)} regions, "
+            f"so that they add up to {nodes} nodes"
+        )
     return Regions(assign_regions(nodes, spec.counts or table.share, seed), table, spec.ports, spec.delays)

@@ -228,7 +228,7 @@ def run_model(
     from raclette.sim.fast import model
 
     if len(power) != wiring.nodes:
-        raise ConfigError(f"power: {len(power)} figures for {wiring.nodes} nodes")
+        raise ConfigError(f"power: {len(power)} hash rates for {wiring.nodes} nodes; give one for each node")
     work = search_work((1 << 256) // difficulty_for(power, interval_ms) - 1)
     mined = model.Model(wiring, [packed_search(work, rate) for rate in power], blocks)
     mined.run(heard)

@@ -144,27 +144,33 @@ class RelayNetwork:
         """Raise ConfigError for an invalid field."""
         nodes = len(self.graph)
         if not 1 <= nodes <= NODE_MASK or len(self.places) != nodes:
-            raise ConfigError(f"nodes: 1 to {NODE_MASK}, each with a place; {nodes} with {len(self.places)} places")
+            raise ConfigError(
+                f"nodes: the graph has {nodes} nodes and `places` has {len(self.places)} entries; "
+                f"both must be the same number, from 1 to {NODE_MASK}"
+            )
         for name in ("loss_ppm", "duplicate_ppm"):
             if not 0 <= getattr(self, name) <= LOSS_PPM_MAX:
                 raise ConfigError(f"faults.{name}: {getattr(self, name)}; 0 to {LOSS_PPM_MAX} is accepted")
         for key, row in (("delays", self.delays), ("transmit", self.transmit)):
             if not all(0 <= place < len(row) for place in set(self.places)):
-                raise ConfigError(f"network.{key}: places 0 to {max(self.places)} are in use")
+                raise ConfigError(f"network.{key}: give one row for each region from 0 to {max(self.places)}")
         check_choice("ports", self.ports, PORTS)
         check_choice("relay", self.relay, RELAYS)
         if self.is_pushed and self.stop_and_wait:
-            raise ConfigError("network.relay: 'pushed' with stop_and_wait; accepted with stop_and_wait is 'announced'")
+            raise ConfigError("network.relay: 'pushed' with stop_and_wait is not supported; use 'announced'")
         if (self.upload or self.download) and not len(self.upload) == len(self.download) == len(self.transmit):
             sizes = f"{len(self.upload)} and {len(self.download)} entries"
             raise ConfigError(f"network.upload, download: {sizes}; accepted are {len(self.transmit)} each, or none")
         if self.lookahead < 1:
-            raise ConfigError("network.latency: a message takes at least one nanosecond")
+            raise ConfigError("network.latency: a message must take at least one nanosecond")
         if self.retry < 1 or self.processing < 0:
-            raise ConfigError("network.retry: at least one nanosecond, and processing takes no negative time")
+            raise ConfigError("network.retry: must be at least one nanosecond, and `processing` must not be negative")
         for cut in self.cuts:
             if not (0 <= cut.a < nodes and cut.b in self.graph[cut.a] and 0 <= cut.start < cut.end):
-                raise ConfigError(f"faults.cuts: {tuple(cut)} is not a link of the graph and a span of time")
+                raise ConfigError(
+                    f"faults.cuts: {tuple(cut)} is not a link with a period; "
+                    "give (node, its neighbour, start, end), with 0 <= start < end"
+                )
 
     @property
     def nodes(self) -> int:

@@ -26,5 +26,5 @@ class RunawayTimerCheck:
         if count > FIRED_MAX:
             raise InvariantBroken(
                 f"node {node} sets its timer {name!r} again and again: {FIRED_MAX:,} times within virtual second "
-                f"{second}; delays are in nanoseconds, as 5 * MILLISECOND (raclette.primitives.units)"
+                f"{second}; delays are in nanoseconds, so write 5 ms as 5 * MILLISECOND (raclette.primitives.units)"
             )

@@ -17,8 +17,8 @@ from raclette.primitives.text import TextError, parse_json, parse_toml
 from raclette.store.table_files import read_table
 
 ACCEPTED = (
-    "accepted are pairs of node numbers: a list in JSON, a line each, a table with the columns source and target, "
-    "GraphML or GML"
+    "write the links as pairs of node numbers: a JSON list, one pair per line, a table with the columns source and "
+    "target, GraphML or GML"
 )
 # Names that programs give to the ends of a link, in pairs.
 _END_COLUMN_NAMES = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), ("u", "v"), ("src", "dst"))
@@ -74,7 +74,7 @@ def _from_graphml(text: str) -> Reading[Link]:
     try:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
-        raise TextError(f"no XML: {error}") from None
+        raise TextError(f"not valid XML: {error}") from None
     # Strip the "{namespace}" from each tag.
     elements = [(element.tag.rpartition("}")[2], element) for element in root.iter()]
     names = [element.get("id") for tag, element in elements if tag == "node"]
@@ -101,7 +101,7 @@ def _number_nodes(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attrib
         numbers = {name: int(name) for name in numbers}
     for end in (end for edge in edges for end in edge):
         if str(end) not in numbers:
-            raise TextError(f"a link has the end {end!r}, which is no node of this file")
+            raise TextError(f"a link has the end {end!r}, which is not a node of this file")
     if not edges:
         raise TextError("has names, but no links")
     return _distinct_links([(0, numbers[str(a)], numbers[str(b)]) for a, b in edges], _notes_on_ignored(attributes))

@@ -71,10 +71,10 @@ class ValidatorChange:
 
         def check(node: int, key: str, *, is_validator: bool) -> None:
             if not 0 <= node < voter_count:
-                accepted = f"0 to {voter_count - 1}, the nodes that are no observers"
+                accepted = f"0 to {voter_count - 1}, the nodes that are not observers"
                 raise ConfigError(f"{path}.{key}: node {node} cannot vote; accepted are {accepted}")
             if (node in result) != is_validator:
-                state = "no validator then" if is_validator else "a validator already"
+                state = "not a validator at that time" if is_validator else "a validator already"
                 raise ConfigError(f"{path}.{key}: node {node} is {state}; the validators are {list(result)}")
 
         for old, new in self.replace:
@@ -91,7 +91,9 @@ class ValidatorChange:
             check(node, "weights", is_validator=True)
             result[node] = weight
         for key in {"validators", "weights"}.intersection(self.parameters):
-            raise ConfigError(f"{path}.parameters.{key}: is set by add, remove, replace and weights")
+            raise ConfigError(
+                f"{path}.parameters.{key}: cannot be set here; use the keys add, remove, replace or weights"
+            )
         if result == seats and not (self.parameters or self.rules or self.reset or self.renew):
             raise ConfigError(f"{path}: changes nothing; accepted keys are add, remove, replace, weights, parameters")
         return result
@@ -124,24 +126,27 @@ class PlannedTerm(NamedTuple):
 def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorChange], voters: int) -> list[PlannedTerm]:
     """Return term 0 and the term of each change; the first `voters` nodes can vote. Raises ConfigError."""
     if not set(first.record.validators) <= set(ids):
-        raise ConfigError("changes: the validators of genesis are not nodes of this run; accepted is their number")
+        raise ConfigError(
+            "changes: the validators of genesis are not nodes of this run; "
+            "set the parameter `validators` to a count instead of a list of ids"
+        )
     plan = [PlannedTerm({ids.index(node_id): weight for node_id, weight in first.record.seats.items()})]
     term = first
     for index, change in enumerate(changes):
         path = f"changes[{index}]"
         if change.at < plan[-1].change.at:
-            raise ConfigError(f"{path}.at: lies before the change above; accepted are changes in the order of time")
+            raise ConfigError(f"{path}.at: is earlier than the previous change; list the changes in order of time")
         change.check_reset(len(ids), path)
         seats = change.apply(plan[-1].seats, voters, path)
         plan.append(PlannedTerm(seats, change))
         if lost := [node for planned in plan for node in planned.change.lost if node in seats]:
-            raise ConfigError(f"{path}: node {lost[0]} is lost and a validator; remove it with the reset")
+            raise ConfigError(f"{path}: node {lost[0]} is lost but still a validator; remove it with the reset")
         try:
             term = Term(first.protocol, plan[-1].record_after(term, ids), first.base, first.domain)
         except ConfigError as error:
             raise ConfigError(f"{path}: {error}") from None
     if term.record.rules > RULES_KNOWN:
-        raise ConfigError(f"changes: rules {term.record.rules} stop all nodes; accepted with a later reset")
+        raise ConfigError(f"changes: rules {term.record.rules} are unknown and would stop all nodes; add a later reset")
     return plan
 
 
