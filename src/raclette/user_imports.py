@@ -1,8 +1,11 @@
-"""Import hook that notes the hash of each of the user's modules when it is imported.
+"""Import hook that records the hash of each of the user's modules at the moment when it is imported.
 
-Python keeps no trace of the text that a module ran, so a later hash could be that of an edit. The hook also loads
-custom protocols and ledgers from source: Python trusts cached bytecode if its file has the same size and time. The
-program's own imports are only noted. Raclette, Python's library and installed libraries are left alone.
+`store.sources` uses the hashes to identify the code of *extensions*, which are user-written protocols and ledgers.
+Hashing a file later would not do: it may have been edited since Python ran it.
+
+The hook also loads extensions from source, because Python trusts cached bytecode whenever the source has the same size
+and modification time. Modules that the user's script imports itself are hashed, but loaded as usual. Raclette, the
+standard library and installed packages other than extensions are left alone.
 """
 
 import os
@@ -14,13 +17,14 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
 _LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
-_DIGITS = 16
+_DIGEST_HEX_DIGITS = 16
 
 # The hash at the latest import, by module name and file.
 digests: dict[tuple[str, str], str] = {}
 # The modules that were imported before Raclette. Their hashes are those at Raclette's import.
 earlier: set[str] = set()
-# The top-level names of the loaded extensions and their helpers, for imports that run after the load.
+# The top-level names of the loaded extensions and their helper modules; `store.extensions` fills it. Modules under
+# these names are loaded from source even outside `loading()`, such as by an import inside a function.
 reached: set[str] = set()
 _is_loading = ContextVar("is_loading", default=False)
 
@@ -35,7 +39,7 @@ class FromSource(SourceFileLoader):
         return self.source_to_code(text, self.path)
 
     def exec_module(self, module: ModuleType) -> None:
-        """Run the module, and remember its objects."""
+        """Run the module, and record its objects so that later changes to them can be detected."""
         from raclette.store.module_objects import note_imported
 
         super().exec_module(module)
@@ -45,13 +49,13 @@ class FromSource(SourceFileLoader):
 class _Finder:
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         """Return the spec of a module that an extension imports; leave any other to the next finder."""
-        is_reached = name.partition(".")[0] in reached
-        if is_given(name) or (not is_reached and any(map(is_library, path or ()))):
+        is_extension = name.partition(".")[0] in reached
+        if is_given(name) or (not is_extension and any(map(is_library, path or ()))):
             return None
         spec = PathFinder.find_spec(name, path, target)
-        if spec is None or not (file := _source_file(spec)) or (not is_reached and is_library(file)):
+        if spec is None or not (file := _source_file(spec)) or (not is_extension and is_library(file)):
             return None
-        if is_reached or _is_loading.get():
+        if is_extension or _is_loading.get():
             spec.loader = FromSource(name, file)
             return spec
         digests[name, file] = digest_of(file)
@@ -66,8 +70,8 @@ def install() -> None:
         if spec is not None and (file := _source_file(spec)) and not is_library(file):
             digests[name, file] = digest_of(file)
             earlier.add(name)
-    place = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
-    sys.meta_path.insert(place, _Finder())
+    index = sys.meta_path.index(PathFinder) if PathFinder in sys.meta_path else len(sys.meta_path)
+    sys.meta_path.insert(index, _Finder())
 
 
 @contextmanager
@@ -103,7 +107,7 @@ def digest_of(file: str | os.PathLike[str]) -> str:
 def _digest(text: bytes) -> str:
     from hashlib import sha256  # loads OpenSSL, which `import raclette` does not need
 
-    return sha256(text.replace(b"\r\n", b"\n")).hexdigest()[:_DIGITS]
+    return sha256(text.replace(b"\r\n", b"\n")).hexdigest()[:_DIGEST_HEX_DIGITS]
 
 
 def _source_file(spec: ModuleSpec) -> str:

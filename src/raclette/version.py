@@ -1,4 +1,4 @@
-"""The release number, and a fingerprint that tells apart all other states of the code.
+"""The release number, and a hash of the package's files that tells apart builds with the same number.
 
 Neither comes from the package's metadata, which is stale in an updated clone and absent in some images.
 """
@@ -11,7 +11,7 @@ from importlib.resources.abc import Traversable
 
 # Equal to the version in pyproject.toml and CITATION.cff, and to the newest section of CHANGELOG.md.
 VERSION = "0.23.0"
-# The only release that does not tell peers, clients and sweep folders its `software()`.
+# The only release that does not report `software()` to peers and clients, or store it with a sweep's results.
 UNIDENTIFIED = "0.1.0"
 # Code, pages and data. `.pyc` counts only outside `__pycache__`: in an installation without sources.
 _SUFFIXES = (".py", ".pyc", ".json", ".toml", ".js", ".html", ".css")

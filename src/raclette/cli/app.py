@@ -1,4 +1,8 @@
-"""The Typer application over the table in `commands`. It imports only the invoked command's module."""
+"""The Typer application, built from the table in `commands`. It imports only the invoked command's module.
+
+A *path* is the tuple of words that names a command or group, such as `("wallet", "new")`; the root's is empty.
+`below(path)` returns its subcommands. Click sets `resilient_parsing` during shell completion, which must not fail.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -85,12 +89,12 @@ class Group(TyperGroup):
         if not args or args[0].startswith("-"):
             with _one_line_usage_errors(self.path):
                 return super().parse_args(ctx, args)
-        own = self.params
+        saved_params = self.params
         self.params, self.add_help_option = [], False
         try:
             return super().parse_args(ctx, args)
         finally:
-            self.params, self.add_help_option = own, True
+            self.params, self.add_help_option = saved_params, True
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the name, the command and the checked arguments that `args` stand for."""
@@ -127,11 +131,11 @@ def load(path: Words) -> Any:
     single.command(path[-1], cls=Command)(getattr(import_module(f"raclette.cli.{module}"), name))
     command: Any = get_command(single)
     command.path = path
-    imported()
+    imported()  # turns garbage collection back on, which `main` paused for the imports
     return command
 
 
-def _refuse(message: str) -> NoReturn:
+def _exit_with_usage_error(message: str) -> NoReturn:
     from raclette.cli.output import USAGE, fail
 
     fail(message, USAGE)
@@ -142,19 +146,24 @@ def _see_help(path: Sequence[str]) -> str:
 
 
 def _refuse_unknown(path: Words, word: str) -> NoReturn:
-    """Exit with the closest command: one of the group, else one with such a last word or old spelling."""
+    """Exit with a usage error that suggests the command closest to the unknown `word`.
+
+    Within a group, the candidates are its subcommands. At the root, they also include the last word of every command
+    and old spelling, and words from other tools, so that "tally" can lead to "election tally".
+    """
     if not path and word in INSTEAD:
-        _refuse(f"unknown command {word!r}: {INSTEAD[word]}")
-    known = {name: entry.name for name, entry in below(path).items()}
+        _exit_with_usage_error(f"unknown command {word!r}: {INSTEAD[word]}")
+    command_by_word = {name: entry.name for name, entry in below(path).items()}
     if not path:
-        known = (
+        command_by_word = (
             {words[-1]: " ".join(new) for words, new in (*((one, one) for one in ENTRIES), *OLD.items())}
             | HABITS
-            | known
+            | command_by_word
         )
-    close = did_you_mean(word, known).partition('"')[2].partition('"')[0]
-    guess = f'did you mean "{known[close]}"? ' if close else ""
-    _refuse(f"unknown command {' '.join((*path, word))!r}: {guess}{_see_help(path)} lists the commands")
+    # `did_you_mean` returns a sentence; take the quoted word out of it.
+    closest = did_you_mean(word, command_by_word).partition('"')[2].partition('"')[0]
+    guess = f'did you mean "{command_by_word[closest]}"? ' if closest else ""
+    _exit_with_usage_error(f"unknown command {' '.join((*path, word))!r}: {guess}{_see_help(path)} lists the commands")
 
 
 @contextmanager
@@ -162,11 +171,11 @@ def _one_line_usage_errors(path: Words) -> Iterator[None]:
     try:
         yield
     except Misuse as error:
-        _refuse(str(error))
+        _exit_with_usage_error(str(error))
     except _UsageError as error:
         message = " ".join(error.format_message().split()).removesuffix(".")
         path = getattr(getattr(error.ctx, "command", None), "path", path)
-        _refuse(f"{message[:1].lower()}{message[1:]}; see {_see_help(path)}")
+        _exit_with_usage_error(f"{message[:1].lower()}{message[1:]}; see {_see_help(path)}")
 
 
 app = typer.Typer(

@@ -1,4 +1,8 @@
-"""What the running command has learnt of its node's horizon. Its JSON and its exported files carry that."""
+"""Per-command record of whether the node's data is up to date, so that JSON and exported files can carry a warning.
+
+A node's *horizon* is the range of blocks that it has. The node is *behind* if it knows of later blocks, and has a
+*doubt* if it cannot tell whether later blocks exist, or cannot get them. `lagging_nodes` fills the record.
+"""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -11,16 +15,18 @@ from raclette.node.horizon import Horizon
 
 @dataclass
 class CommandHorizon:
-    """Whether the command `signs`, the nodes that it has `asked`, and the horizon that it has `warned` of.
+    """What the running command knows about its node's lag."""
 
-    `doubted` is a horizon with a doubt, of which a signing command warns at its end. A command that succeeds omits
-    that warning if the doubt `is_outdated`: it has ended, or a block has the command's transaction.
-    """
-
+    # Whether the command signs a transaction. It then waits for a node that is behind.
     signs: bool = False
+    # The URLs of the nodes that have already been asked for their horizon.
     asked: set[str] = field(default_factory=set)
+    # The horizon about which a warning has been printed.
     warned: Horizon | None = None
+    # A horizon with a doubt. A signing command warns about it when it ends.
     doubted: Horizon | None = None
+    # Whether the doubt no longer matters, because it has ended or a block contains the command's transaction. A command
+    # that succeeds then omits the warning.
     is_outdated: bool = False
 
 
@@ -49,10 +55,10 @@ def lag_notes() -> list[str]:
 
 
 def with_horizon(answer: Any, *, has_own_keys: bool = False) -> Any:
-    """Add `horizon` to an object, or to each object of a list, if the command has warned of it.
+    """Add the key `horizon` to a JSON object, or to each object of a list, if the command has warned of a lag.
 
-    If users choose the keys (`has_own_keys`), programs iterate over them. Only an answer that is known to be old is
-    then changed.
+    `has_own_keys` means that the object's keys are user data, such as account names. Programs iterate over such keys,
+    so the extra key is added only if the node is known to be behind, not for a mere doubt.
     """
     horizon = command_horizon().warned
     if horizon is None or (has_own_keys and not horizon.is_behind):

@@ -35,7 +35,7 @@ HABITS = {
     "simulate": "sim",
     "version": "--version",
 }
-# Such words without a command here, and what to do instead.
+# Words from other tools that have no equivalent command here, and the advice that the error gives for each.
 _STOP = "Ctrl-C in its terminal stops `raclette up`, `dev` or `node`; `systemctl --user stop NAME` stops a service"
 INSTEAD = {
     "stop": _STOP,
@@ -213,6 +213,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
     ),
 }
 ENTRIES: Mapping[Words, Entry] = {tuple(one.name.split()): one for section in SECTIONS.values() for one in section}
+# Old spelling -> current path. A path is the tuple of a command's words.
 OLD: Mapping[Words, Words] = {tuple(entry.old.split()): path for path, entry in ENTRIES.items() if entry.old}
 # Groups that run their `list` when typed alone; the others show their help.
 LISTING = frozenset({("lab",), ("scenarios",)})
@@ -223,10 +224,10 @@ NOT_ON_WINDOWS = ("node backup", "node publish", "node restore", "db restore", "
 def find(words: Sequence[str]) -> tuple[Words, list[str]]:
     """Split `words`, in any spelling, into the path of a command or group and the rest. The root's path is empty."""
     path: Words = ()
-    for place, word in enumerate(words):
+    for index, word in enumerate(words):
         longer = OLD.get((*path, word), (*path, word))
         if longer not in ENTRIES:
-            return path, list(words[place:])
+            return path, list(words[index:])
         path = longer
     return path, []
 

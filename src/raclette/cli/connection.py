@@ -1,4 +1,4 @@
-"""A command's connection to a node."""
+"""Runs a command's asynchronous work with a JSON-RPC client of a node. Most commands call `at_node`."""
 
 import asyncio
 import re
@@ -19,16 +19,16 @@ from raclette.wallet.rpc_errors import FalseAnswer, RpcError, last_node
 R = TypeVar("R")
 Client = TypeVar("Client", bound=RpcClient)
 
-_TOO_LITTLE = re.compile(
+_INSUFFICIENT_FUNDS = re.compile(
     r"insufficient funds.*?(?:balance|have) (\d+),? (?:queued cost (\d+), )?(?:tx cost|want) (\d+)"
 )
 
 
 def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | None = None) -> R:
-    """Do `work` with a client of the node at `rpc`. Raises Unreachable, RpcError, and what `work` raises.
+    """Do `work` with a client of the node at the URL `rpc`. Raises Unreachable, RpcError, and what `work` raises.
 
-    `wallet` is the folder of the wallet that a reading command uses. It warns if it knows another chain at this
-    address; without a pin, it pins the node's chain.
+    Commands that only read pass their `wallet` folder. A warning is then printed if the wallet expects another chain at
+    this URL. A wallet that trusts no chain yet *pins* the node's chain: it stores the hash of its block 0.
     """
 
     async def work_and_pin(client: RpcClient) -> R:
@@ -41,9 +41,9 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | 
 
 
 def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
-    """Do `work`, then close the client. If its node has answered, `naming_the_node` knows it afterwards.
+    """Do `work` in a new event loop, then close the client.
 
-    A node that lags causes a warning, or a wait if the command signs: see `lagging_nodes`.
+    If the node is behind, a command that reads warns, and one that signs waits: see `lagging_nodes`.
     """
 
     async def run() -> R:
@@ -51,6 +51,7 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
             try:
                 await check_horizon(client)
                 result = await work(client)
+                # The node was unsure whether it is up to date. Ask again, so that no obsolete warning is printed.
                 if command_horizon().doubted is not None:
                     await update_doubt(client)
                 return result
@@ -59,7 +60,7 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
                 raise
             except RpcError as error:
                 raise _in_coins(error) from None
-            except FalseAnswer as error:
+            except FalseAnswer as error:  # the node's answer is malformed or provably wrong
                 error.node = client.url
                 raise
             except asyncio.CancelledError as interrupt:  # by Ctrl-C
@@ -71,14 +72,14 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
         return asyncio.run(run())
     finally:
         if client.has_answered:
-            last_node.set(client.url)
+            last_node.set(client.url)  # so that a later error about a malformed answer can name the node
 
 
 def _in_coins(error: RpcError) -> RpcError:
-    """Convert an insufficient-funds error from wei, which libraries parse, to coins."""
-    found = _TOO_LITTLE.search(str(error))
-    if found is None:
+    """Restate an insufficient-funds error in coins. The node writes it in wei, because libraries parse the text."""
+    match = _INSUFFICIENT_FUNDS.search(str(error))
+    if match is None:
         return error
-    held, queued, needed = (format_amount(int(wei or 0)) for wei in found.groups())
-    pending = f", of which pending transactions take {queued}" if int(found[2] or 0) else ""
-    return RpcError(error.code, f"insufficient funds: {held} at hand{pending}, {needed} needed", error.data)
+    balance, queued, needed = (format_amount(int(wei or 0)) for wei in match.groups())
+    pending = f", of which pending transactions take {queued}" if int(match[2] or 0) else ""
+    return RpcError(error.code, f"insufficient funds: {balance} at hand{pending}, {needed} needed", error.data)

@@ -1,4 +1,9 @@
-"""The chain for which a command signs: it must be the one that the wallet knows at the node's address."""
+"""Guards against signing for the wrong chain: the node must be on the chain that the wallet expects at its URL.
+
+A chain's *fingerprint* is the hash of its block 0. A wallet *pins* the chains that it trusts, and also remembers which
+chain it has used at each URL; `Pins` stores both. A *sample chain* is a test chain of `raclette up` or `dev`, and is
+not remembered. Below, `given` is the value of --fingerprint, which overrides the wallet for one command.
+"""
 
 from contextlib import suppress
 from pathlib import Path
@@ -13,46 +18,47 @@ from raclette.wallet.rpc_errors import RpcError
 
 
 async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Return the fingerprint of the node's chain. Raises OtherChain. A `given` one replaces the wallet's."""
-    pins, shown = Pins(wallet), await fingerprint_of(client)
+    """Return the fingerprint of the node's chain. Raises OtherChain if `given`, or else the wallet, names another."""
+    pins, node_chain = Pins(wallet), await fingerprint_of(client)
     if given is not None:
-        return pins.expect(shown, given, client.url).fingerprint
-    if (known := pins.chain_at(client.url)) is None or known == shown:
-        return shown
+        return pins.expect(node_chain, given, client.url).fingerprint
+    if (expected := pins.chain_at(client.url)) is None or expected == node_chain:
+        return node_chain
     node, option = node_of(client.url), f"--wallet {quote(str(wallet))}"
     if await is_sample_chain(client):
         kind, command = "the sample chain", f"raclette wallet pin --forget {node} {option}"
     else:
-        kind, command = "chain", f"raclette wallet pin 0x{shown.hex()} --node {node} {option}"
+        kind, command = "chain", f"raclette wallet pin 0x{node_chain.hex()} --node {node} {option}"
     raise OtherChain(
-        f"the node at {node} is on {kind} {short_chain(shown)}, but this wallet knows chain {short_chain(known)} "
-        f"there. For the known chain, start its node or add --rpc URL; to accept the new one: `{command}`"
+        f"the node at {node} is on {kind} {short_chain(node_chain)}, but this wallet knows chain "
+        f"{short_chain(expected)} there. For the known chain, start its node or add --rpc URL; "
+        f"to accept the new one: `{command}`"
     )
 
 
 async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Do `check_chain`, and expect the chain at this address from now on, unless it is a sample or `given`.
+    """Run `check_chain`, and remember the chain for this URL, unless it is a sample chain or `given`.
 
-    An accidental contact must not outrank a pin: beside pins, an unpinned chain only gets a note here. It gets the
-    address once it has accepted a transaction.
+    If the wallet pins only other chains, the user may have reached this node by accident, so only a note is printed.
+    `Sender.send` remembers such a chain later, once it has accepted a transaction.
     """
-    pins, shown = Pins(wallet), await check_chain(client, wallet, given)
+    pins, node_chain = Pins(wallet), await check_chain(client, wallet, given)
     if given is not None:
-        return shown
+        return node_chain
     await pin_first_use(client, wallet)
-    if pins.is_empty or pins.find(shown) is not None:
+    if pins.is_empty or pins.find(node_chain) is not None:
         if await is_new_destination(client, pins):
-            remember_chain(pins, client.url, shown)
+            remember_chain(pins, client.url, node_chain)
     elif pins.chain_at(client.url) is None:
         is_sample = await is_sample_chain(client)
-        chain = "a sample chain of `raclette up` or `dev`" if is_sample else f"chain {short_chain(shown)}"
-        said = f"{node_of(client.url)} has {chain}, not one that the wallet pins"
-        errors.print(f"note: {said}", markup=False, soft_wrap=True)
-    return shown
+        chain = "a sample chain of `raclette up` or `dev`" if is_sample else f"chain {short_chain(node_chain)}"
+        note = f"{node_of(client.url)} has {chain}, not one that the wallet pins"
+        errors.print(f"note: {note}", markup=False, soft_wrap=True)
+    return node_chain
 
 
 async def is_new_destination(client: RpcClient, pins: Pins) -> bool:
-    """Return whether the wallet knows no chain at the node's address, and the node's is no sample."""
+    """Return whether the wallet knows no chain at the node's URL, and the node's chain is not a sample chain."""
     return pins.chain_at(client.url) is None and not await is_sample_chain(client)
 
 
@@ -63,7 +69,7 @@ def remember_chain(pins: Pins, url: str, fingerprint: bytes) -> None:
 
 
 async def warn_of_other_chain(client: RpcClient, wallet: Path) -> None:
-    """Tell a command that only reads what `check_chain` would refuse. Raises Unreachable."""
+    """Print the error of `check_chain` as a warning, for commands that only read. Raises Unreachable."""
     with suppress(ConfigError, OSError, RpcError):
         try:
             if Pins(wallet).chain_at(client.url) is not None:

@@ -47,14 +47,14 @@ def docs(
     if search is not None:
         if topic is not None:
             raise Misuse(f"got both --search and the topic {topic!r}; quote several words: --search 'WORD WORD'")
-        _search(search.split(), as_json)
+        _print_matches(search.split(), as_json)
     elif topic is None:
-        _contents(as_json)
+        _print_contents(as_json)
     else:
-        _page(topic, as_json)
+        _print_page(topic, as_json)
 
 
-def _contents(as_json: bool) -> None:
+def _print_contents(as_json: bool) -> None:
     parts = manual.contents()
     if as_json:
         listed = [{"part": part, "topics": [one._asdict() for one in entries]} for part, entries in parts.items()]
@@ -70,7 +70,7 @@ def _contents(as_json: bool) -> None:
     _show(Group(Text("raclette docs TOPIC shows a page; raclette docs --search WORDS searches all.\n"), table))
 
 
-def _page(topic: str, as_json: bool) -> None:
+def _print_page(topic: str, as_json: bool) -> None:
     file, text = manual.read(topic)
     is_markdown = file.suffix == ".md"
     text = manual.with_topics(file, text) if is_markdown else text
@@ -86,7 +86,7 @@ def _page(topic: str, as_json: bool) -> None:
         sys.stdout.buffer.write(file.read_bytes())
 
 
-def _search(words: list[str], as_json: bool) -> None:
+def _print_matches(words: list[str], as_json: bool) -> None:
     if not words:
         raise Misuse("--search is empty; expected one or more words")
     matches = manual.search(words)

@@ -12,7 +12,7 @@ LAB = frozenset({"dask", "distributed", "matplotlib", "numpy", "psutil", "pyarro
 DRAWING = ("matplotlib",)
 
 
-def is_of_lab(module: str) -> bool:
+def is_lab_module(module: str) -> bool:
     """Return whether the extra provides this module's top-level package."""
     return module.partition(".")[0] in LAB
 
@@ -24,10 +24,11 @@ def missing(module: str) -> str:
 
 def why_unusable(error: Exception) -> str:
     """Return the message for an error from importing a package of the extra; empty for any other error."""
-    if isinstance(error, ModuleNotFoundError) and is_of_lab(error.name or ""):
+    if isinstance(error, ModuleNotFoundError) and is_lab_module(error.name or ""):
         return missing(error.name or "")
+    # The package is installed but broken if the traceback passes through the top-level code of one of its modules.
     frames = [frame for frame, _ in walk_tb(error.__traceback__) if frame.f_code.co_name == "<module>"]
-    if not (modules := [name for frame in frames if is_of_lab(name := frame.f_globals.get("__name__", ""))]):
+    if not (modules := [name for frame in frames if is_lab_module(name := frame.f_globals.get("__name__", ""))]):
         return ""
     cause = " ".join(str(error).split())
     return f"{modules[-1].partition('.')[0]} cannot be loaded: {cause}; see `raclette docs install#supported-systems`"

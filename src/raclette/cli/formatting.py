@@ -1,4 +1,4 @@
-"""Formatting of durations, timestamps and the current proposer."""
+"""Text for commands' output: durations, timestamps, the validator set and the next proposer."""
 
 import re
 from collections.abc import Mapping
@@ -14,9 +14,9 @@ _UNITS = (("day", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 def lasting(seconds: float) -> str:
     """Format a duration with its two largest units: "2 h 5 min"."""
-    left, parts = max(0, int(seconds)), []
-    for name, size in _UNITS:
-        count, left = divmod(left, size)
+    remaining_s, parts = max(0, int(seconds)), []
+    for name, unit_s in _UNITS:
+        count, remaining_s = divmod(remaining_s, unit_s)
         if count:
             parts.append(f"{count:,} {name}{'s' if name == 'day' and count > 1 else ''}")
         elif parts:
@@ -30,7 +30,11 @@ def moment(unix_s: int) -> str:
 
 
 def term_in_figures(term: Mapping[str, Any], *, with_links: bool = False) -> str:
-    """Describe the `term` of a status; `with_links`, also how many validators may be offline already."""
+    """Describe the current validator set in one line, from the field `term` of the RPC answer `raclette_status`.
+
+    A *term* is the period of one validator set, *seats* are voting weight, and *proposals* are pending changes that the
+    validators vote on. `with_links` adds how many validators this node is not connected to.
+    """
     seats = f" of {term['seats']} seats" if term["seats"] != term["validators"] else ""
     line = f"{term['number']}: validators {term['validators']}, quorum {term['quorum']}{seats}"
     if silent := term.get("silent"):
@@ -43,20 +47,23 @@ def term_in_figures(term: Mapping[str, Any], *, with_links: bool = False) -> str
         line += f"; open proposals {term['proposals']}: see `raclette validators`"
     # Nodes of earlier releases do not say what a proposal waits for.
     waiting = "".join(f"; waiting: {shortfall}" for shortfall in term.get("waiting", ()))
-    return line + re.sub(r"(0x[0-9a-f]{8})[0-9a-f]{56}", r"\1…", waiting)
+    return line + re.sub(r"(0x[0-9a-f]{8})[0-9a-f]{56}", r"\1…", waiting)  # abbreviates 32-byte ids
 
 
 def whose_turn(consensus: Mapping[str, Any], names: Mapping[str, str]) -> str:
-    """Describe the next proposer according to an engine's status. `names` maps node ids to names."""
-    term = next((f"{name} {consensus[name]}" for name in ("day", "view", "round") if name in consensus), "")
+    """Describe the next proposer according to a consensus engine's status. `names` maps node ids to names.
+
+    The status's keys depend on the protocol. A "day" is one committee's period in the protocol `hybrid`.
+    """
+    period = next((f"{name} {consensus[name]}" for name in ("day", "view", "round") if name in consensus), "")
     if "day" in consensus and consensus.get("own_seats") == 0:  # only its committee knows the leader
-        return f"{term}: no seat"
+        return f"{period}: no seat"
     if "leader" in consensus:
         leader = consensus["leader"]
         who = names.get(leader, short(leader)) if leader else "no leader"
-        return f"{term}: {who}" if term else who
+        return f"{period}: {who}" if period else who
     if "view" in consensus:
-        return f"{term}: all"
+        return f"{period}: all"
     if "difficulty" in consensus:
         return f"difficulty {consensus['difficulty']:,}"
     return ""

@@ -1,4 +1,7 @@
-"""Help of commands and groups, as data and as text for the terminal."""
+"""Help of commands and groups, as data and as text for the terminal.
+
+`app` uses it in place of Typer's own help. A `path` is the tuple of words that names a command; the root's is empty.
+"""
 
 import re
 import shutil
@@ -36,8 +39,8 @@ _PLACEHOLDERS = {
     }.items()
     for option in options.split()
 }
-_BY_TYPE = {int: "N", float: "NUMBER", Path: "FILE"}
-_ROOT_END = (
+_PLACEHOLDER_BY_TYPE = {int: "N", float: "NUMBER", Path: "FILE"}
+_ROOT_FOOTER = (
     "`raclette help COMMAND` shows a command's options and examples; `raclette docs` shows the manual.",
     "Exit codes: 0 done, 1 a check failed, 2 bad arguments or files, 3 bad database, 4 no node answers, 5 refused, "
     "6 sent and pending, 75 try later, 130 interrupted.",
@@ -62,9 +65,9 @@ def describe(path: Words, command: Any) -> Help:
     arguments, options = {}, {}
     for parameter in command.params:
         if parameter.param_type_name == "argument":
-            arguments[_argument(parameter)] = _about(parameter)
+            arguments[_argument(parameter)] = _describe_parameter(parameter)
         elif not parameter.hidden:
-            options[_option(parameter, types.get(parameter.name))] = _about(parameter)
+            options[_option(parameter, types.get(parameter.name))] = _describe_parameter(parameter)
     name = " ".join(("raclette", *path))
     text = command.help or ENTRIES[path].summary  # `python -OO` removes docstrings
     usage = [] if is_group else [" ".join((name, "[OPTIONS]", *arguments))]
@@ -94,10 +97,15 @@ def _placeholder(parameter: Any, annotation: Any) -> str:
     if isinstance(annotation, type) and issubclass(annotation, Enum):
         return "|".join(str(member.value) for member in annotation)
     name = max(parameter.opts, key=len)
-    return str(parameter.metavar or _PLACEHOLDERS.get(name) or _BY_TYPE.get(annotation) or name.split("-")[-1].upper())
+    return str(
+        parameter.metavar
+        or _PLACEHOLDERS.get(name)
+        or _PLACEHOLDER_BY_TYPE.get(annotation)
+        or name.split("-")[-1].upper()
+    )
 
 
-def _about(parameter: Any) -> str:
+def _describe_parameter(parameter: Any) -> str:
     """Return a parameter's description with its default and its environment variable."""
     default = parameter.default.value if isinstance(parameter.default, Enum) else parameter.default
     if isinstance(parameter.show_default, str):
@@ -120,24 +128,24 @@ def _about(parameter: Any) -> str:
 def help_of(path: Words, command: Any) -> str:
     """Return the help at the terminal's width, with styles that `typer.echo` removes for pipes."""
     width = max(WIDTH_MIN, min(shutil.get_terminal_size().columns, WIDTH_MAX))
-    told = describe(path, command)
-    parts = ["\n".join(_wrap(paragraph, width)) for paragraph in told["description"]]
-    usage = [line for one in told["usage"] for line in _wrap(one, width - len("Usage: "))]
+    content = describe(path, command)
+    parts = ["\n".join(_wrap(paragraph, width)) for paragraph in content["description"]]
+    usage = [line for one in content["usage"] for line in _wrap(one, width - len("Usage: "))]
     parts.append(f"{_heading('Usage')} " + "\n       ".join(usage))
     if path:
-        parts.append(_tables({"Commands": told["commands"]}, width))
+        parts.append(_tables({"Commands": content["commands"]}, width))
     else:
         listed = {
-            title: {one.name: one.summary for one in entries if one.name in told["commands"]}
+            title: {one.name: one.summary for one in entries if one.name in content["commands"]}
             for title, entries in SECTIONS.items()
         }
         parts.append(_tables(listed, width))
-    options = told["options"] | {"-h, --help": "Show this help."}
-    parts.append(_tables({"Arguments": told["arguments"], "Options": options}, width))
-    if told["examples"]:
-        parts.append("\n".join([_heading("Examples"), *(_example(line, width) for line in told["examples"])]))
+    options = content["options"] | {"-h, --help": "Show this help."}
+    parts.append(_tables({"Arguments": content["arguments"], "Options": options}, width))
+    if content["examples"]:
+        parts.append("\n".join([_heading("Examples"), *(_example(line, width) for line in content["examples"])]))
     if not path:
-        parts += ["\n".join(_wrap(paragraph, width)) for paragraph in _ROOT_END]
+        parts += ["\n".join(_wrap(paragraph, width)) for paragraph in _ROOT_FOOTER]
     return "\n\n".join(part for part in parts if part)
 
 
@@ -164,6 +172,7 @@ def _tables(tables: Mapping[str, Mapping[str, str]], width: int) -> str:
 
 
 def _row(name: str, about: str, column: int, width: int) -> Iterable[str]:
+    """Return a row's lines: two spaces, the name padded to `column`, two spaces, and the wrapped description."""
     lines = _wrap(about, width - column - 4)
     beside = " " * (column - len(name) + 2) + lines.pop(0) if lines and len(name) <= column else ""
     return [f"  {typer.style(name, fg='cyan')}{beside}", *(" " * (column + 4) + line for line in lines)]
@@ -172,6 +181,7 @@ def _row(name: str, about: str, column: int, width: int) -> Iterable[str]:
 def _example(line: str, width: int) -> str:
     """Format an example, continued with backslashes so that it can be pasted into a shell."""
     lines = ["  $"]
+    # The pattern keeps quoted text together, and an option together with a value of under 40 characters.
     for word in re.findall(r"""(?:-[\w-]+ (?!-|\S{40}))?(?:"[^"]*"|'[^']*'|\S)+""", line):
         if len(f"{lines[-1]} {word} \\") > width:
             lines.append("     ")

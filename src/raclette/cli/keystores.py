@@ -1,4 +1,8 @@
-"""A command's access to the wallet's accounts: choice of the account, and prompts for its passphrase."""
+"""A command's access to the wallet's accounts: choice of the account, and prompts for its passphrase.
+
+A *keystore* is a file with a passphrase-encrypted private key. The *sample accounts* are the test accounts of the local
+network `raclette up`; they share the publicly known SAMPLE_PASSPHRASE.
+"""
 
 import os
 from collections.abc import Callable
@@ -35,21 +39,22 @@ def ask_new_passphrase() -> str:
 
 
 def new_passphrase(imported: str | None = None) -> str:
-    """Get the passphrase for a new keystore; `imported` is that of the file from which its key comes.
+    """Get the passphrase for a new keystore. For an imported keystore, `imported` is its present passphrase.
 
-    Only a test account gets the public one by default. For other keys, a terminal asks for another, and a script gets
-    a warning. An empty one is allowed with a warning.
+    Only a test account gets the public passphrase by default. If a real key would inherit it from the environment or
+    from the imported file, the user is asked for another, or warned if there is no terminal. An empty passphrase is
+    allowed with a warning.
     """
     public = f'the public passphrase "{SAMPLE_PASSPHRASE}"'
     if makes_test_account.get():
-        said = f"this test account joins the sample accounts of `raclette up`, with {public}"
+        note = f"this test account joins the sample accounts of `raclette up`, with {public}"
         advice = "for an account of your own, run `raclette wallet new NAME --wallet ~/.raclette/wallet`"
-        errors.print(f"note: {said}; {advice}", markup=False, soft_wrap=True, style="dim")
+        errors.print(f"note: {note}; {advice}", markup=False, soft_wrap=True, style="dim")
         return SAMPLE_PASSPHRASE
     passphrase = passphrase_from(ask_new_passphrase) if imported is None else imported
-    is_exported = PASSPHRASE_VARIABLE in os.environ
-    if passphrase == SAMPLE_PASSPHRASE and (is_exported or imported) and prompts.is_terminal():
-        afterwards = f", and afterwards run `unset {PASSPHRASE_VARIABLE}`" if is_exported else ""
+    is_in_environment = PASSPHRASE_VARIABLE in os.environ
+    if passphrase == SAMPLE_PASSPHRASE and (is_in_environment or imported) and prompts.is_terminal():
+        afterwards = f", and afterwards run `unset {PASSPHRASE_VARIABLE}`" if is_in_environment else ""
         warn(f"this key would get {public} of the sample accounts. Choose your own{afterwards}")
         passphrase = typed_passphrase(ask_new_passphrase)
     if passphrase == SAMPLE_PASSPHRASE:
@@ -66,8 +71,8 @@ def ask_passphrase(prompt: str = "Passphrase") -> str:
 
 def accounts_of(user_wallet: Wallet) -> list[Account]:
     """Return the usable accounts, and report unusable keystore files on standard error."""
-    accounts, others = user_wallet.look()
-    for why in others:
+    accounts, problems = user_wallet.look()
+    for why in problems:
         errors.print(f"skipped: {readable(why)}", markup=False, soft_wrap=True)
     return accounts
 
@@ -77,12 +82,12 @@ def acting_account(user_wallet: Wallet, name: str | None) -> Account:
     if name:
         return user_wallet.find(name)
     if not user_wallet.has_choice:
-        accounts_of(user_wallet)  # names what is skipped, which may be the account that was meant
+        accounts_of(user_wallet)  # prints the unusable keystores, since the user may have meant one of them
     return user_wallet.default()
 
 
-def _opened(user_wallet: Wallet, account: Account, ask: Callable[[], str]) -> AccountKey:
-    """Do `Wallet.opened`; a terminal is asked again after a wrong passphrase."""
+def _unlock_with_retries(user_wallet: Wallet, account: Account, ask: Callable[[], str]) -> AccountKey:
+    """Decrypt the account's key. At a terminal, ask again after a wrong passphrase."""
     is_typed = prompts.is_terminal() and PASSPHRASE_VARIABLE not in os.environ
     for _ in range(PASSPHRASE_TRIES - 1 if is_typed else 0):
         try:
@@ -95,27 +100,30 @@ def _opened(user_wallet: Wallet, account: Account, ask: Callable[[], str]) -> Ac
 def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
     """Return an account's key for a use that sends nothing to a node. Raises as `Wallet.opened`."""
     account = acting_account(user_wallet, name)
-    return _opened(user_wallet, account, lambda: ask_passphrase(f"Passphrase of {readable(account.name)}"))
+    return _unlock_with_retries(user_wallet, account, lambda: ask_passphrase(f"Passphrase of {readable(account.name)}"))
 
 
 def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: bytes | None = None) -> AccountKey:
-    """Return the key that signs for the node at `rpc`. Raises as `Wallet.opened`, `at_node` and `check_chain`.
+    """Unlock the key with which a command will sign for the node at `rpc`.
 
-    The chain and the node's lag are checked before a prompt, and again afterwards, since a prompt may wait for long.
+    The node must be up to date and on the expected chain. Both are checked before a passphrase prompt, and again
+    afterwards, since a prompt may stay open for long. Raises the errors of unlocking, of `at_node` and of
+    `check_chain`.
     """
     account, folder = acting_account(user_wallet, name), user_wallet.folder
 
-    def described(chain: bytes) -> str:
+    def describe_signer(chain: bytes) -> str:
         return f"{readable(account.name)} on chain {short_chain(chain)} at {node_of(rpc)}"
 
     def ask() -> str:
         require_current_node()
         chain = at_node(rpc, lambda client: check_chain(client, folder, fingerprint))
-        return ask_passphrase(f"Passphrase of {described(chain)}")
+        return ask_passphrase(f"Passphrase of {describe_signer(chain)}")
 
-    key = _opened(user_wallet, account, ask)
+    key = _unlock_with_retries(user_wallet, account, ask)
     require_current_node()
     chain = at_node(rpc, lambda client: accept_chain(client, folder, fingerprint))
+    # `raclette up` is running, but the default URL belongs to another node, which the user may not expect.
     if rpc == DEFAULT_RPC and (networks := running_networks()) and not any(one.has(rpc) for one in networks):
-        errors.print(f"note: signing as {described(chain)}, not on `raclette up`", markup=False, soft_wrap=True)
+        errors.print(f"note: signing as {describe_signer(chain)}, not on `raclette up`", markup=False, soft_wrap=True)
     return key

@@ -1,4 +1,7 @@
-"""The addresses in invitation links: the page with which they begin, and the node that they name."""
+"""URLs for the links that invite a member to a community or a voter to an election.
+
+Such a link begins with the URL of the *wallet page*, a web app that a node serves. That URL also answers JSON-RPC.
+"""
 
 import re
 
@@ -9,12 +12,12 @@ from raclette.primitives.spelling import bare
 
 
 def page_of(text: str | None) -> str:
-    """Return the address with which links begin. Raises ConfigError."""
-    found = re.fullmatch(r"(https?://[^\s/?#@]+[^\s?#]*?)(?:/elections)?/*", bare(text or ""))
-    if found is None:
-        said = "links need --page" if text is None else f"--page {text!r}"
-        raise ConfigError(f"{said}; accepted: the wallet page's address, such as https://vote.example.org")
-    return found[1]
+    """Return the wallet page's URL from --page, without a trailing "/elections" or slash. Raises ConfigError."""
+    match = re.fullmatch(r"(https?://[^\s/?#@]+[^\s?#]*?)(?:/elections)?/*", bare(text or ""))
+    if match is None:
+        problem = "links need --page" if text is None else f"--page {text!r}"
+        raise ConfigError(f"{problem}; accepted: the wallet page's address, such as https://vote.example.org")
+    return match[1]
 
 
 def node_of(context: typer.Context, page: str, rpc: str) -> str:

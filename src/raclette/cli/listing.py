@@ -1,4 +1,4 @@
-"""Output of lists with thousands of rows."""
+"""Output of lists with thousands of rows, to the terminal or to a CSV file."""
 
 from collections.abc import Collection, Sequence
 from pathlib import Path
@@ -16,15 +16,18 @@ _NAME_COLUMNS = ("name", "member")
 
 
 def print_rows(columns: Sequence[str], rows: Rows, *, numbers: Collection[str] = ()) -> None:
-    """Print one unwrapped line for each row, without empty columns. `print_table` takes seconds for long lists."""
-    padded = []
-    for place, heading in enumerate(columns):
-        cells = ["" if row[place] is None else readable(row[place]) for row in rows]
+    """Print one unwrapped line for each row. Empty columns are omitted, and those in `numbers` are right-aligned.
+
+    This replaces `output.print_table` for long lists, for which that function takes seconds.
+    """
+    padded_columns = []
+    for index, heading in enumerate(columns):
+        cells = ["" if row[index] is None else readable(row[index]) for row in rows]
         if any(cells):
             width = max(map(cell_len, (heading, *cells)))
             align = str.rjust if heading in numbers else str.ljust
-            padded.append([align(cell, width + len(cell) - cell_len(cell)) for cell in (heading, *cells)])
-    console.out("\n".join("  ".join(line).rstrip() for line in zip(*padded, strict=True)))
+            padded_columns.append([align(cell, width + len(cell) - cell_len(cell)) for cell in (heading, *cells)])
+    console.out("\n".join("  ".join(line).rstrip() for line in zip(*padded_columns, strict=True)))
 
 
 def write_rows(
@@ -36,9 +39,10 @@ def write_rows(
     decimal_comma: bool = False,
     notes: Sequence[str] = (),
 ) -> None:
-    """Write a CSV file, for its owner alone if `is_secret`. Members' names stay text. Raises OSError.
+    """Write a CSV file, which only its owner can read if `is_secret`. Raises OSError.
 
-    The file ends with the `notes`, and with the node's lag.
+    Names are marked as text, so that a spreadsheet does not convert them. The file ends with the `notes`, and with a
+    warning if the node was behind the chain.
     """
 
     def cell(column: str, value: object) -> object:

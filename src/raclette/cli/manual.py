@@ -1,6 +1,7 @@
-"""The manual's files by topic: table of contents, sections, links and search.
+"""Finds, splits and searches the manual's files for the command `raclette docs`.
 
-A page's topic is its file stem in lower case, a folder's README has the folder's name, and an example its file name.
+A *topic* is the name under which the user asks for a file: a page's file stem in lower case, the folder's name for a
+README, or an example's whole file name.
 """
 
 import os
@@ -81,7 +82,9 @@ def contents() -> dict[str, list[Entry]]:
     """Return the entries of each part of the front page, which is also the site's navigation."""
     index = topics()["index"]
     return {
-        part.title: [Entry(topic_of(_beside(index, target)), about) for target, about in _ENTRY.findall(part.text)]
+        part.title: [
+            Entry(topic_of(_resolve_link(index, target)), about) for target, about in _ENTRY.findall(part.text)
+        ]
         for part in sections(index.read_text("utf-8"))
         if _ENTRY.search(part.text)
     }
@@ -91,12 +94,12 @@ def sections(text: str) -> list[Section]:
     """Split Markdown at its headings. Anchors are those of GitHub and of the site."""
     headings = [found for found in _HEADING.finditer(text) if found["level"]]
     ends = [found.start() for found in headings[1:]] + [len(text)]
-    found, seen = [], Counter[str]()
+    found, slug_counts = [], Counter[str]()
     for heading, end in zip(headings, ends, strict=False):
         title = _labels_only(heading["title"]).replace("`", "").strip()
         slug = re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-")
-        anchor = f"{slug}-{seen[slug]}" if seen[slug] else slug
-        seen[slug] += 1
+        anchor = f"{slug}-{slug_counts[slug]}" if slug_counts[slug] else slug
+        slug_counts[slug] += 1
         found.append(Section(anchor, len(heading["level"]), title, text[heading.start() : end]))
     return found
 
@@ -105,13 +108,14 @@ def read(name: str) -> tuple[Path, str]:
     """Return the file and the text of `TOPIC` or `TOPIC#ANCHOR`. Raises Misuse with similar names."""
     topic, _, anchor = name.lower().partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
+    # Resolve aliases twice: first the page's name, then "page#section", since a section may have moved on its own.
     stem, _, section = OTHER_NAMES.get(re.sub("[ _]", "-", stem), stem).partition("#")
-    place = f"{stem}#{section or anchor}"
-    stem, _, anchor = OTHER_NAMES.get(place, place).partition("#")
+    location = f"{stem}#{section or anchor}"
+    stem, _, anchor = OTHER_NAMES.get(location, location).partition("#")
     file = topics().get(folders[-1] if stem == "readme" and folders and folders[-1] in topics() else stem)
     if file is None:
         raise Misuse(
-            f"unknown topic {topic!r}; {_similar(topic, list(topics()))}`raclette docs` lists the topics, and "
+            f"unknown topic {topic!r}; {_suggest_similar(topic, list(topics()))}`raclette docs` lists the topics, and "
             "`raclette docs --search WORDS` searches their text"
         )
     text = file.read_text("utf-8")
@@ -121,13 +125,14 @@ def read(name: str) -> tuple[Path, str]:
     anchors = [part.anchor for part in parts]
     if anchor not in anchors:
         main = ", ".join(part.anchor for part in parts if part.level == 2) or "none"
-        raise Misuse(f"{topic} has no section {anchor!r}; {_similar(anchor, anchors)}its main sections: {main}")
+        raise Misuse(f"{topic} has no section {anchor!r}; {_suggest_similar(anchor, anchors)}its main sections: {main}")
     first = anchors.index(anchor)
+    # A section includes its subsections.
     end = next((i for i in range(first + 1, len(parts)) if parts[i].level <= parts[first].level), len(parts))
     return file, "".join(part.text for part in parts[first:end])
 
 
-def _similar(name: str, known: Sequence[str]) -> str:
+def _suggest_similar(name: str, known: Sequence[str]) -> str:
     close = get_close_matches(name, known, cutoff=0.7) + [one for one in known if name and name in one]
     return f"did you mean {' or '.join(list(dict.fromkeys(close))[:4])}? " if close else ""
 
@@ -137,7 +142,7 @@ def links(file: Path, text: str) -> Iterator[tuple[Path, str]]:
     for found in _LINK.finditer(text):
         if found["target"] and ":" not in found["target"]:
             path, _, anchor = found["target"].partition("#")
-            yield _beside(file, path), anchor
+            yield _resolve_link(file, path), anchor
 
 
 def with_topics(file: Path, text: str) -> str:
@@ -147,7 +152,7 @@ def with_topics(file: Path, text: str) -> str:
         if not found["target"] or ":" in found["target"]:
             return "" if found["comment"] else found[0]
         label, (path, mark, anchor) = found["label"], found["target"].partition("#")
-        target = _beside(file, path)
+        target = _resolve_link(file, path)
         if found["picture"]:
             return f"Picture: {label} (`{target}`)"
         if target not in topics().values():
@@ -171,8 +176,8 @@ def search(words: Sequence[str]) -> list[Match]:
             counts = [plain.lower().count(word) for word in wanted]
             if all(counts):
                 name = topic if part.level == 1 else f"{topic}#{part.anchor}"
-                named = sum(word in f"{topic} {part.title}".lower() for word in wanted)
-                rank = (-named, " ".join(wanted) not in plain.lower(), -min(counts))
+                title_hits = sum(word in f"{topic} {part.title}".lower() for word in wanted)
+                rank = (-title_hits, " ".join(wanted) not in plain.lower(), -min(counts))
                 ranked.append((rank, Match(name, part.title, _excerpt(plain, wanted))))
     return [match for _, match in sorted(ranked)]
 
@@ -188,8 +193,9 @@ def _excerpt(text: str, words: Sequence[str]) -> str:
 
 
 def _labels_only(text: str) -> str:
+    """Replace each Markdown link by its label, and drop comments."""
     return _LINK.sub(lambda found: found["label"] or ("" if found["comment"] else found[0]), text)
 
 
-def _beside(file: Path, path: str) -> Path:
+def _resolve_link(file: Path, path: str) -> Path:
     return Path(os.path.normpath(file.parent / path)) if path else file

@@ -1,7 +1,7 @@
-"""Further names that `raclette docs` accepts, and the topic or section that has the subject of each."""
+"""Aliases for `raclette docs NAME`. `manual.read` maps each to a page of the manual, or to "page#section"."""
 
 OTHER_NAMES = {
-    # The designs' own names.
+    # The original names of the five systems that Raclette reproduces (docs/project/five-designs.md).
     "hybrid-vote": "five-designs#a-hybrid-vote",
     "tracker-and-peers": "five-designs#b-tracker-and-peers",
     "raclettecheese": "five-designs#b-tracker-and-peers",

@@ -1,4 +1,8 @@
-"""How commands resolve a name with several accounts: a terminal asks, and a script gets a warning."""
+"""Resolves account names for commands, and handles a name that stands for several accounts.
+
+A name can come from the wallet, the chain's directory or a peer; each candidate account is a `Meaning`. At a terminal
+the user chooses one. A script gets the one with the highest precedence, and a warning.
+"""
 
 from collections.abc import Sequence
 

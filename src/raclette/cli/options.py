@@ -9,7 +9,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.system.shell import command_line
 
 # Option spellings that differ from their parameter names.
-_WRITTEN = {"put": "set", "start": "from", "stop": "to", "simulate": "sim"}
+_OPTION_BY_PARAMETER = {"put": "set", "start": "from", "stop": "to", "simulate": "sim"}
 
 
 def given(context: typer.Context) -> set[str]:
@@ -28,11 +28,11 @@ def typed(context: typer.Context) -> str:
         if parameter.name in names:
             value = context.params[parameter.name]
             for one in value if isinstance(value, list | tuple) else [value]:
-                words += _typed(parameter, one)
+                words += _as_words(parameter, one)
     return command_line(words)
 
 
-def _typed(parameter: Any, value: Any) -> list[str]:
+def _as_words(parameter: Any, value: Any) -> list[str]:
     """Format a value as on the command line: arguments without a name, flags without a value."""
     if parameter.param_type_name == "argument":
         return [str(value)]
@@ -42,7 +42,7 @@ def _typed(parameter: Any, value: Any) -> list[str]:
 
 
 def refuse(names: Collection[str], why: str) -> None:
-    """Raise ConfigError for the first of `names`, if there is any."""
+    """Raise ConfigError "--OPTION why" for the alphabetically first of the parameters `names`, if there is any."""
     if names:
         name = min(names)
-        raise ConfigError(f"--{_WRITTEN.get(name, name).replace('_', '-')} {why}")
+        raise ConfigError(f"--{_OPTION_BY_PARAMETER.get(name, name).replace('_', '-')} {why}")

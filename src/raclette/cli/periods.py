@@ -1,4 +1,4 @@
-"""The options that name a period of whole days in a time zone."""
+"""The options --year, --since, --until and --zone, which limit a report to whole days in a time zone."""
 
 import os
 import re
@@ -33,7 +33,7 @@ class Period(NamedTuple):
 
     @property
     def seconds(self) -> range:
-        """The times of its blocks."""
+        """The Unix times that fall within the period."""
         start = 0 if self.first is None else self._midnight(self.first)
         return range(start, _NEVER if self.last is None else self._midnight(self.last + timedelta(days=1)))
 
@@ -54,13 +54,13 @@ def period_of(year: int | None, since: str | None, until: str | None, zone: str 
         if since or until or year not in _YEARS:
             raise ConfigError(f"--year {year}: accepted: a year such as 2026, without --since and --until")
         since, until = f"{year}-01-01", f"{year}-12-31"
-    period = Period(_day("--since", since), _day("--until", until), _zone(zone))
+    period = Period(_parse_day("--since", since), _parse_day("--until", until), _parse_zone(zone))
     if not period.seconds:
         raise ConfigError(f"--until {until} lies before --since {since}")
     return period
 
 
-def _day(option: str, text: str | None) -> date | None:
+def _parse_day(option: str, text: str | None) -> date | None:
     if text is None:
         return None
     try:
@@ -71,20 +71,20 @@ def _day(option: str, text: str | None) -> date | None:
     raise ConfigError(f"{option} {text!r}: accepted: year, month and day, such as 2026-12-31")
 
 
-def _own_zone() -> str:
+def _local_zone_name() -> str:
     """Return the name of this machine's time zone. Raises ConfigError if its file is a copy, as in a container."""
-    own = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
-    if not own.startswith("/"):
-        return own
-    if found := re.search("/zoneinfo[^/]*/(.+)", os.path.realpath(own)):
+    setting = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
+    if not setting.startswith("/"):
+        return setting
+    if found := re.search("/zoneinfo[^/]*/(.+)", os.path.realpath(setting)):
         return found[1]
     if time.timezone or time.altzone:
-        raise ConfigError(f"the time zone in {own} has no name; add --zone, such as --zone Europe/Zurich")
+        raise ConfigError(f"the time zone in {setting} has no name; add --zone, such as --zone Europe/Zurich")
     return "UTC"
 
 
-def _zone(name: str | None) -> tzinfo:
-    name = name or _own_zone()
+def _parse_zone(name: str | None) -> tzinfo:
+    name = name or _local_zone_name()
     try:
         return UTC if name in ("UTC", "Etc/UTC") else ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):

@@ -1,7 +1,8 @@
-"""Output folders and files: checked before the work, and never mixed with older results.
+"""Output folders and files of commands: checked before the work begins, and never mixed with older results.
 
-A new report deletes the files that the old report's page names. Unrelated files stay, and a folder in which they would
-be overwritten is refused.
+A *report* is the folder that a simulation command writes for --out: an HTML page with figures and data. A *sweep* is a
+series of simulations that can be resumed from its folder. A new report first deletes the old report's files. Unrelated
+files stay, and a folder in which they would be overwritten is refused.
 """
 
 import re
@@ -29,10 +30,10 @@ NUMBERS = (
 SCENARIO = "scenario.toml"
 # The file from which a sweep resumes.
 SWEEP = "sweep.json"
-# Pictures have a tenth of a megabyte each, records of long runs some megabytes.
+# The free space that a report needs: a tenth of a megabyte per picture, and some megabytes for records of long runs.
 REPORT_BYTES = 8 * MEBIBYTE
-# Every page of ours says how to run it again.
-_OURS = b"raclette "
+# Identifies a page that Raclette wrote: each contains the command that reproduces it.
+_PAGE_MARKER = b"raclette "
 _FIGURES = re.compile(rb"figures/([\w.-]+\.(?:png|svg|pdf|csv))")
 _RECORD = re.compile(r"seed-\d+\.json")
 
@@ -41,25 +42,28 @@ def folder_for(path: Path | None, option: str = "--out") -> Path | None:
     """Return `path` if files can be created there, without creating it. Raises ConfigError otherwise."""
     if path is None:
         return None
-    _check_room(path, f"{option} {path}", path)
+    _check_writable(path, f"{option} {path}", path)
     return path
 
 
 def report_for(path: Path | None, *, scenario: str = "", sweep: bool = False) -> Path | None:
-    """Check a report's folder like `folder_for`, and refuse to overwrite unrelated files. `scenario` is its text."""
+    """Check a report's folder like `folder_for`, and refuse to overwrite unrelated files.
+
+    `scenario` is the text of the scenario file that will be saved there. `sweep` allows a folder that holds a sweep.
+    """
     folder = folder_for(path)
     if folder is None:
         return None
-    page, kept = folder / PAGE, folder / SCENARIO
-    strange = ""
+    page, scenario_file = folder / PAGE, folder / SCENARIO
+    conflict = ""
     if not sweep and (folder / SWEEP).exists():
-        strange = "a sweep"
-    elif page.exists() and _OURS not in page.read_bytes():
-        strange = f"a {PAGE} that Raclette did not write"
-    elif scenario and not page.exists() and kept.exists() and kept.read_bytes() != scenario.encode():
-        strange = f"another {SCENARIO}"
-    if strange:
-        raise ConfigError(f"--out {path}: holds {strange}; accepted is another folder")
+        conflict = "a sweep"
+    elif page.exists() and _PAGE_MARKER not in page.read_bytes():
+        conflict = f"a {PAGE} that Raclette did not write"
+    elif scenario and not page.exists() and scenario_file.exists() and scenario_file.read_bytes() != scenario.encode():
+        conflict = f"another {SCENARIO}"
+    if conflict:
+        raise ConfigError(f"--out {path}: holds {conflict}; accepted is another folder")
     return folder
 
 
@@ -72,24 +76,24 @@ def file_for(path: Path | None, option: str) -> Path | None:
     if not path.parent.is_dir():
         raise ConfigError(f"{path}: No such file or directory")
     if not path.exists() or path.is_file():  # not a pipe, nor a device
-        _check_room(path.parent, f"{option} {path}", path)
+        _check_writable(path.parent, f"{option} {path}", path)
     return path
 
 
-def _check_room(folder: Path, said: str, target: Path) -> None:
+def _check_writable(folder: Path, error_prefix: str, target: Path) -> None:
     """Raise ConfigError unless the folder, or its nearest existing parent, is writable and has free space."""
     try:
-        there = next(place for place in (folder, *folder.absolute().parents) if place.exists())
-        if not there.is_dir():
-            raise ConfigError(f"{said}: {there} is a file; accepted is a folder")
-        with tempfile.TemporaryFile(dir=there):
-            free = shutil.disk_usage(there).free
+        existing = next(candidate for candidate in (folder, *folder.absolute().parents) if candidate.exists())
+        if not existing.is_dir():
+            raise ConfigError(f"{error_prefix}: {existing} is a file; accepted is a folder")
+        with tempfile.TemporaryFile(dir=existing):
+            free = shutil.disk_usage(existing).free
         if target.is_file():
             target.open("ab").close()
     except OSError as error:
-        raise ConfigError(f"{said}: {error.strerror}") from None
+        raise ConfigError(f"{error_prefix}: {error.strerror}") from None
     if free < REPORT_BYTES:
-        raise ConfigError(f"{said}: the disk is full: {free // MEBIBYTE} MiB are free, a report takes up to 8")
+        raise ConfigError(f"{error_prefix}: the disk is full: {free // MEBIBYTE} MiB are free, a report takes up to 8")
 
 
 def write_report(folder: Path, make: Callable[[], object], *, again: bool = False) -> str:
@@ -114,8 +118,8 @@ def _old_report(folder: Path) -> Iterator[Path]:
     page, records = folder / PAGE, folder / "records"
     if not page.is_file():
         return
-    named = {found.decode() for found in _FIGURES.findall(page.read_bytes())}
-    yield from (file for name in sorted(named) if (file := folder / "figures" / name).is_file())
+    figure_names = {found.decode() for found in _FIGURES.findall(page.read_bytes())}
+    yield from (file for name in sorted(figure_names) if (file := folder / "figures" / name).is_file())
     if records.is_dir():
         yield from (file for file in sorted(records.iterdir()) if _RECORD.fullmatch(file.name))
     yield from (file for name in NUMBERS if (file := folder / name).is_file())

@@ -1,4 +1,12 @@
-"""The choice of a command's node and wallet while `raclette up` runs. A default needs a single candidate."""
+"""Makes commands use a running local test network by default, so that a beginner needs no --rpc or --wallet.
+
+`raclette up` starts such a network, with a *sample wallet* of test accounts whose passphrase is public. `app` wraps
+each command that takes a node or a wallet in `sample_defaults`. A node or wallet of the user's own takes precedence. If
+several networks fit, the user must choose one.
+
+Below, `command` is a command's name and `parameters` are its parsed options. The *console* is the interactive prompt
+`raclette console`, which runs each line as a nested command.
+"""
 
 import os
 import re
@@ -18,15 +26,15 @@ from raclette.system.shell import quote
 from raclette.wallet.folder import SAMPLE_PASSPHRASE, UnknownAccount, default_folder, keystores_in
 
 RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
-# What these store must outlast a temporary network, and must not get its public passphrase.
-_OF_OWN_WALLET = ("wallet import", "wallet pin")
-_MAKE_KEYS = ("wallet new", "join", "treasury join")
+# These commands never default to the sample wallet: their data must outlast the network, and their keys stay secret.
+_OWN_WALLET_COMMANDS = ("wallet import", "wallet pin")
+_KEY_CREATING_COMMANDS = ("wallet new", "join", "treasury join")
 # Whether a key that the running command makes joins the sample accounts.
 makes_test_account: ContextVar[bool] = ContextVar("makes a test account", default=False)
-# The network of the open console. Only those of its lines that take defaults get the sample wallet and passphrase.
-_of_console: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
+# The network that the open console uses. Each line decides separately whether it gets the sample wallet.
+_console_network: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
 # The node that the console got by default, and passes to its lines.
-_node_of_console: ContextVar[str] = ContextVar("node of the console", default="")
+_console_node: ContextVar[str] = ContextVar("node of the console", default="")
 
 
 def has_own_wallet() -> bool:
@@ -44,34 +52,38 @@ def has_own_wallet() -> bool:
 
 @contextmanager
 def sample_defaults(command: str, context: Any) -> Iterator[None]:
-    """Give the command the node and wallet of the running network, if it should have them. Raises Misuse."""
+    """Give the command the node and wallet of the running network, if it should have them. Raises Misuse.
+
+    The node is written into the Click context's parameter `rpc`. The wallet and its passphrase are set as environment
+    variables until the block ends.
+    """
     parameters = context.params
     is_chosen = "rpc" in parameters and context.get_parameter_source("rpc").name != "DEFAULT"
     rpc = (parameters["rpc"] if is_chosen else os.environ.get(RPC)) or ""
-    if rpc == _node_of_console.get():
-        rpc = ""
+    if rpc == _console_node.get():
+        rpc = ""  # the console passed on its default, so the user did not choose it
     wallet = str(parameters.get("wallet") or os.environ.get(WALLET, ""))
     network = _network_for(command, parameters, rpc, wallet)
     if network is None:
-        with _explained(parameters.get("rpc") or rpc, wallet):
+        with _advising_on_error(parameters.get("rpc") or rpc, wallet):
             yield
         return
-    url = rpc or _node_for(command, parameters, network, is_named=bool(wallet or _of_console.get()))
+    url = rpc or _node_for(command, parameters, network, is_named=bool(wallet or _console_network.get()))
     if "rpc" in parameters:
         parameters["rpc"] = url
-    if not wallet and _of_console.get() is None and command != "wallet new":
+    if not wallet and _console_network.get() is None and command != "wallet new":
         accounts = " and its sample accounts" if command == "join" or "wallet" in parameters else ""
         errors.print(f"note: using `raclette up` at {url}{accounts}", markup=False, soft_wrap=True, style="dim")
     # With --wallet and no passphrase in the variable, a new key's passphrase is asked for, as in any wallet.
-    is_test = command in _MAKE_KEYS and (SECRET in os.environ or not parameters.get("wallet"))
+    is_test = command in _KEY_CREATING_COMMANDS and (SECRET in os.environ or not parameters.get("wallet"))
     with ExitStack() as stack:
         if command == "console":  # it keeps the network, even if another starts or the user gets a wallet
-            stack.callback(_of_console.reset, _of_console.set(network))
-            stack.callback(_node_of_console.reset, _node_of_console.set("" if rpc else url))
+            stack.callback(_console_network.reset, _console_network.set(network))
+            stack.callback(_console_node.reset, _console_node.set("" if rpc else url))
         elif not wallet:
-            stack.enter_context(_variables({WALLET: str(network.wallet), SECRET: SAMPLE_PASSPHRASE}))
+            stack.enter_context(_environment({WALLET: str(network.wallet), SECRET: SAMPLE_PASSPHRASE}))
         stack.callback(makes_test_account.reset, makes_test_account.set(is_test))
-        stack.enter_context(_explained(rpc, str(network.wallet)))
+        stack.enter_context(_advising_on_error(rpc, str(network.wallet)))
         yield
 
 
@@ -79,17 +91,19 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: 
     """Return the network whose defaults apply; `rpc` and `wallet` are what the user has chosen, if anything."""
     if not _takes_defaults(command, parameters, rpc):
         return None
-    kept = _of_console.get()
-    networks = running_networks() if kept is None else [kept]
+    of_console = _console_network.get()
+    networks = running_networks() if of_console is None else [of_console]
     if command == "join":
         networks = [one for one in networks if parameters["node"] == one.tracker]
-    elif rpc and (kept is None or "rpc" in parameters):
+    elif rpc and (of_console is None or "rpc" in parameters):
         networks = [one for one in networks if one.has(rpc)]
-    elif command == "treasury join" and kept is None:  # a key for another community must not get the public passphrase
+    elif (
+        command == "treasury join" and of_console is None
+    ):  # a key for another community must not get the public passphrase
         networks = [one for one in networks if one.has(parameters["link"].partition("/#")[0])]
     if wallet:
         return next((one for one in networks if _is_wallet_of(one, wallet)), None)
-    if not networks or (kept is None and has_own_wallet()):
+    if not networks or (of_console is None and has_own_wallet()):
         return None
     if len(networks) == 1:
         return networks[0]
@@ -103,7 +117,11 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: 
 
 
 def _node_for(command: str, parameters: Mapping[str, Any], network: RunningNetwork, *, is_named: bool) -> str:
-    """Return a node that answers. Unless the network `is_named`, raise Misuse if another has the default address."""
+    """Return the URL of a node of the network, preferably one that answers.
+
+    Raises Misuse if another chain answers at the default URL, since the user could mean either. That check is skipped
+    if the network `is_named`, that is, already selected by its wallet or by the console.
+    """
     if "rpc" not in parameters or command == "treasury join" or _works_offline(command, parameters):
         return network.urls[0]
     import asyncio
@@ -139,7 +157,7 @@ def _wallet_option(network: RunningNetwork) -> str:
 
 
 @contextmanager
-def _explained(rpc: str, wallet: str) -> Iterator[None]:
+def _advising_on_error(rpc: str, wallet: str) -> Iterator[None]:
     """After an error that the node or wallet of a running network would have avoided, print their options."""
     try:
         yield
@@ -157,26 +175,27 @@ def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wall
 
     if rpc not in ("", DEFAULT_RPC) and not network.has(rpc):
         return ""
-    is_of_account = isinstance(error, (UnknownAccount, OtherChain)) or "insufficient funds" in str(error)
-    is_of_node = bool(rpc) and isinstance(error, Unreachable) and not error.may_have_arrived
-    if is_of_account and not _is_wallet_of(network, wallet):
+    is_account_error = isinstance(error, (UnknownAccount, OtherChain)) or "insufficient funds" in str(error)
+    is_node_error = bool(rpc) and isinstance(error, Unreachable) and not error.may_have_arrived
+    if is_account_error and not _is_wallet_of(network, wallet):
         return f"your wallet takes precedence; for the sample accounts of `raclette up`, add {_wallet_option(network)}"
-    if is_of_node and (url := _answering_node(network)):
+    if is_node_error and (url := _answering_node(network)):
         return f"`raclette up` is running; for a node of it that answers, add --rpc {url}"
     return ""
 
 
 def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bool:
     """Return whether the command needs a node or a wallet that a running network may provide."""
-    if command in _OF_OWN_WALLET:
+    if command in _OWN_WALLET_COMMANDS:
         return False
-    if command in _MAKE_KEYS and os.environ.get(SECRET, SAMPLE_PASSPHRASE) != SAMPLE_PASSPHRASE:
+    if command in _KEY_CREATING_COMMANDS and os.environ.get(SECRET, SAMPLE_PASSPHRASE) != SAMPLE_PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
     if command.startswith("validators"):  # its subcommands use the node whose key signs
         return command == "validators" and not (rpc or parameters["config"])
     if command == "db stats" and parameters["path"]:
         return False
-    # A link names its node, and a voter's credential belongs into the own wallet.
+    # These work with an election's links. A link names its own node, and a voter's secret belongs in the user's own
+    # wallet. The pattern below matches a link, or "-" for a link on standard input.
     if command in ("election ceremony", "election mail"):
         return False
     if command == "election vote" and re.search("^-$|[/#]", parameters["election"]):
@@ -186,12 +205,13 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
 
 def _works_offline(command: str, parameters: Mapping[str, Any]) -> bool:
     """Return whether the command only reads local files, so that it needs no choice between networks."""
-    is_record = command == "election verify" and re.search("[./]", parameters["election"])
-    return bool(is_record or any(map(parameters.get, ("check", "receipt", "lists"))))
+    is_file_name = command == "election verify" and re.search("[./]", parameters["election"])
+    # The parameters are those of `chain receipt --check`, `file verify --receipt` and `file unshare --list`.
+    return bool(is_file_name or any(map(parameters.get, ("check", "receipt", "lists"))))
 
 
 @contextmanager
-def _variables(values: Mapping[str, str]) -> Iterator[None]:
+def _environment(values: Mapping[str, str]) -> Iterator[None]:
     """Set environment variables within the block."""
     before = {name: os.environ[name] for name in values if name in os.environ}
     os.environ.update(values)

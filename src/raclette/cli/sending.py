@@ -1,4 +1,16 @@
-"""Submission of a command's transactions, and the report of their outcome."""
+"""Submits a command's transactions, waits for their blocks, and prints the outcome.
+
+Repeating an interrupted command must not pay twice. A command therefore consists of *steps*, each of which submits one
+transaction, and the wallet keeps a record of what each step has sent: see `wallet.sending`.
+
+An *outcome* is the dictionary that --json prints. Besides `hash`, it may have these keys:
+
+- `block`, `succeeded`: the transaction is in this block, with this result.
+- `waits`: the wait ended without a block; the value says why.
+- `unanswered`: the node stopped answering during the wait.
+- `halted`: present if the node makes no progress or may be behind; true if it reports a halt.
+- `sent_before`: an earlier run of the command sent the transaction.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -53,12 +65,14 @@ R = TypeVar("R")
 
 @dataclass
 class Sender:
-    """The options of a command that signs, and its only way to send: see `wallet.sending`. Raises ConfigError."""
+    """Sends the transactions of one command, according to its options. Raises ConfigError if they conflict."""
 
     command: str
     wallet: Path | None
     wait: bool
+    # --again: send a new transaction even if an earlier run has sent an equal one.
     again: bool
+    # --id: an idempotency key.
     payment_id: str | None
     # Whether --fingerprint names the chain, which holds for this command only.
     is_chain_given: bool = False
@@ -68,7 +82,11 @@ class Sender:
             raise ConfigError("--id sends once and --again sends a second one; accepted: one of them")
 
     def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
-        """Do `work` as `at_node` does. If an equal transaction is pending, ask; without a terminal raise Refused."""
+        """Run `work` with a client of the node at `rpc`.
+
+        If an equal transaction is already pending, ask the user whether to send a second one, or raise Refused if there
+        is no terminal.
+        """
         try:
             return at_node(rpc, work)
         except AlreadyPending as earlier:
@@ -83,23 +101,27 @@ class Sender:
     async def send(
         self, client: RpcClient, key: AccountKey, contents: Sequence[object], *steps: Step, asks: bool = False
     ) -> dict[str, Any]:
-        """Run the steps that earlier attempts have left, and wait for their blocks.
+        """Run the steps that earlier runs of this command have not done, and wait for their blocks.
 
-        `contents` is what makes two commands equal; it must not depend on the time, the chain's state or chance.
-        If an earlier attempt is pending, the command waits for it, or with `asks` leaves the choice to `run`.
-        Returns the outcome of the first transaction that failed or is pending, else of the first; {} without any.
+        `contents` identifies a repetition of the command, so it must not depend on the time, the chain's state or
+        chance. If an earlier run's transaction is pending, this waits for it; with `asks`, it raises AlreadyPending so
+        that `run` asks the user.
+
+        Returns the outcome of the first transaction that failed or is pending, else that of the first transaction, or
+        {} if there is none.
         """
         request = await request_of(client, key.address, self.command, contents)
         folder = Wallet(self.wallet).folder
         pins = Pins(folder)
+        # Once a node at a new URL accepts a transaction, the wallet expects the same chain there: see `destination`.
         is_new = not (self.is_chain_given or pins.is_empty) and await is_new_destination(client, pins)
 
-        def remember() -> None:
+        def remember_destination() -> None:
             if is_new:
                 remember_chain(pins, client.url, parse_fingerprint(request.genesis))
 
         async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
-            remember()  # before the wait: an interrupted command must not be repeated on another chain
+            remember_destination()  # before the wait: an interrupted command must not be repeated on another chain
             return await awaited(client, sent) if self.wait else sent
 
         with Record(folder, request, self.payment_id, warn) as record:
@@ -125,7 +147,7 @@ class Sender:
                 note_sent(one["hash"] for one in record.transactions.values())
         note_sent(one["hash"] for one in results if "hash" in one)
         if results:
-            remember()  # also if none needed a wait
+            remember_destination()  # also if none needed a wait
         unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
         result = next(unfinished, results[0] if results else {})
         if not all("sent_before" in one for one in results):
@@ -134,7 +156,7 @@ class Sender:
 
 
 async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keeper) -> dict[str, Any] | None:
-    """Run a step. If its transaction would release older ones, say so first, and ask in a terminal."""
+    """Run a step. If its nonce fills a gap that holds back older transactions, warn first, and ask at a terminal."""
     if released := await released_by_next(client, account):
         warn(
             "this command also releases older transactions of the account, which wait for its nonce and will then be "
@@ -146,11 +168,14 @@ async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keepe
 
 
 def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
-    """Return a function for the bid in wei per gas: `fee`, or the node's gas price. Raises ConfigError at once."""
-    said = None if fee is None else parse_amount(fee, unit="wei")
+    """Return a function that gives the price in wei per gas: the option `fee`, or else the node's gas price.
+
+    `fee` is parsed now, so an invalid one raises ConfigError before anything is sent.
+    """
+    fixed_price = None if fee is None else parse_amount(fee, unit="wei")
 
     async def bid(client: RpcClient) -> int:
-        return await operations.gas_price(client) if said is None else said
+        return await operations.gas_price(client) if fixed_price is None else fixed_price
 
     return bid
 
@@ -170,7 +195,7 @@ async def awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool =
 
 
 async def _diagnose(client: RpcClient) -> dict[str, bool]:
-    """Note the node's doubt after a wait in vain. Return the field `halted` if the node stalls or doubts."""
+    """Ask the node why no block came. Return the outcome's key `halted`, or {} if the node reports no problem."""
     await update_doubt(client)
     with suppress(RpcError, Unreachable):
         if stall := await stall_of(client):
@@ -188,31 +213,36 @@ async def _mines_on_request(client: RpcClient) -> bool:
 
 
 def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
-    """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
+    """Print an outcome under the description `what`, followed by `notes` unless the output is JSON.
+
+    Exits with the code REFUSED if the transaction failed, and with WAITS if the wait ended without a block.
+    """
     if "block" in result and "waits" not in result:
-        command_horizon().is_outdated = True
+        command_horizon().is_outdated = True  # suppresses the warning that the node may be behind
     else:
         warn_of_doubt()
     if result.get("succeeded", True):
-        for line in () if json else (*_told(result, what), *notes):
+        for line in () if json else (*_outcome_lines(result, what), *notes):
             console.print(line, soft_wrap=True, markup=False)
     if json:
         print_json(result)
     if not result.get("succeeded", True):
         why = result.get("reason", "nothing was moved")
-        said = f"block {result['block']} contains {result['hash']}, but there it failed: {why}"
-        before = ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
-        fail(said + before if "sent_before" in result else said, REFUSED)
+        message = f"block {result['block']} contains {result['hash']}, but there it failed: {why}"
+        retry_note = (
+            ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
+        )
+        fail(message + retry_note if "sent_before" in result else message, REFUSED)
     if "waits" in result:
         raise typer.Exit(WAITS)
 
 
-def _told(result: dict[str, Any], what: str) -> list[str]:
+def _outcome_lines(result: dict[str, Any], what: str) -> list[str]:
     if "waits" not in result:
         where = f"in block {result['block']}" if "block" in result else "pending"
-        second = "another --id" if "id" in result else "--again"
-        before = [f"It was sent before; nothing was sent now. To send a second one, use {second}."]
-        return [f"{what}: {where}", result["hash"], *(before if "sent_before" in result else ())]
+        option = "another --id" if "id" in result else "--again"
+        repeat_note = [f"It was sent before; nothing was sent now. To send a second one, use {option}."]
+        return [f"{what}: {where}", result["hash"], *(repeat_note if "sent_before" in result else ())]
     if "unanswered" in result:
         return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
     # Without an id, a repetition pays again with --again, or in a script after a long pause.

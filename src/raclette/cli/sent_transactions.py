@@ -1,4 +1,7 @@
-"""The transactions that the running command has sent. An error after them must not read as if nothing was paid."""
+"""Tracks the transactions that the running command has sent, so that a later error message can mention them.
+
+Otherwise the user could conclude from the error that nothing was paid.
+"""
 
 from collections.abc import Iterable
 from contextvars import ContextVar

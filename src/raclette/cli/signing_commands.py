@@ -1,4 +1,9 @@
-"""The declaration that a command signs. It is apart from `lagging_nodes`, which help need not import."""
+"""The decorator `signs`, which keeps a command that signs transactions from acting on a node's stale data.
+
+It only sets flags in the command's record (`command_horizon`). `lagging_nodes` does the waiting, and is a separate
+module so that --help need not import it. A node's *horizon* is the range of blocks that it has, and a *doubt* is its
+report that it cannot tell whether it is up to date.
+"""
 
 from collections.abc import Callable
 from functools import wraps
@@ -13,9 +18,10 @@ R = TypeVar("R")
 
 
 def signs(command: Callable[P, R]) -> Callable[P, R]:
-    """Declare that a command signs: it then reads nothing from a node that is behind, not even a name.
+    """Make a command wait until its node has caught up before it reads anything, even an account's name.
 
-    Unless it succeeds with a block, it prints its node's doubt.
+    The node's doubt is printed at the end, unless the command succeeds and the doubt `is_outdated`: it has ended, or a
+    block contains the transaction.
     """
 
     @wraps(command)

@@ -1,4 +1,4 @@
-"""Output of what a command has read from the user's tables."""
+"""Prints remarks that accompany a command's result, such as summaries and previews."""
 
 from collections.abc import Iterable
 
@@ -6,6 +6,6 @@ from raclette.cli.output import errors, readable
 
 
 def tell_summary(lines: Iterable[str]) -> None:
-    """Print a table's summary on standard error, so that the command's result stays alone on standard output."""
+    """Print lines on standard error, so that the command's result stays alone on standard output."""
     for line in lines:
         errors.print(readable(line), markup=False, soft_wrap=True)

@@ -1,4 +1,7 @@
-"""Parsing of typed values: settings as KEY=VALUE, and data that is signed with exactly the typed characters."""
+"""Parses command-line values: KEY=VALUE settings, durations, and the data of transactions.
+
+Data gets signed, so it must keep exactly what the user typed: JSON that would lose digits or keys is refused.
+"""
 
 import re
 from collections.abc import Sequence
@@ -13,17 +16,17 @@ from raclette.primitives.spelling import bare, parse_number
 from raclette.primitives.text import TextError, parse_json, parse_toml, repeated_key
 
 # First characters of JSON values other than numbers and literals, which could also be plain text.
-_STARTS = ("{", "[", '"')
+_JSON_STARTS = ("{", "[", '"')
 # Levels of lists and objects that orjson writes.
 _DEPTH_MAX = 254
 _INTEGER = re.compile(r"-?\d+")
-_INTEGERS = range(-(2**63), 2**64)
-# A JSON number or literal that a ledger action takes as such; one with an exponent may be a hash.
+_INTEGER_RANGE = range(-(2**63), 2**64)
+# The arguments that `argument_of` reads as JSON scalars. Exponents are excluded, since "12e34" may be a hex hash.
 _SCALAR = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null")
 # Line ends and marks that a file or an editor adds around a line.
 _ENDS = "\r\n\ufeff"
-_LASTING = re.compile(r"(\d{1,9})\s*(s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
-_SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+_DURATION = re.compile(r"(\d{1,9})\s*(s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
+_SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 def data_of(text: str) -> Any:
@@ -31,38 +34,38 @@ def data_of(text: str) -> Any:
 
     Raises ConfigError for invalid JSON, or JSON that would lose digits or keys.
     """
-    plain = bare(text)
-    if not plain.startswith(_STARTS):
+    stripped = bare(text)
+    if not stripped.startswith(_JSON_STARTS):
         return text.strip(_ENDS)
     try:
-        return _parsed(plain)
-    except TextError as wrong:
-        as_text = orjson.dumps(plain[:40] + ("…" if len(plain) > 40 else "")).decode()
+        return _parse_exactly(stripped)
+    except TextError as error:
+        as_text = orjson.dumps(stripped[:40] + ("…" if len(stripped) > 40 else "")).decode()
         raise ConfigError(
-            f"{wrong.said}; text that begins with {plain[0]} is written as JSON, in double quotes: {as_text}"
+            f"{error.said}; text that begins with {stripped[0]} is written as JSON, in double quotes: {as_text}"
         ) from None
 
 
 def argument_of(text: str) -> Any:
     """Parse an argument of an action or query like `data_of`; a lone number, true, false or null is also JSON."""
-    plain = bare(text)
+    stripped = bare(text)
     try:
-        return _parsed(plain) if _SCALAR.fullmatch(plain) else data_of(text)
+        return _parse_exactly(stripped) if _SCALAR.fullmatch(stripped) else data_of(text)
     except ConfigError:
-        if plain.startswith(_STARTS):
+        if stripped.startswith(_JSON_STARTS):
             raise
-        return plain  # a number that JSON would round: with all its digits
+        return stripped  # JSON would round this number, so keep it as text
 
 
 def text_of(value: Any) -> str:
     """Format a value so that `data_of` reads it back."""
-    is_plain = isinstance(value, str) and not value.startswith(_STARTS)
+    is_plain = isinstance(value, str) and not value.startswith(_JSON_STARTS)
     return value if is_plain else orjson.dumps(value).decode()
 
 
-def _parsed(text: str) -> Any:
+def _parse_exactly(text: str) -> Any:
     """Parse JSON. Raises TextError if it is invalid, ConfigError if it cannot be kept exactly."""
-    value = parse_json(text, _object, _DEPTH_MAX, _number, _constant)
+    value = parse_json(text, _dict_without_duplicates, _DEPTH_MAX, _exact_number, _refuse_constant)
     try:
         orjson.dumps(value)
     except TypeError:  # half a character, as "\ud83d"
@@ -70,17 +73,18 @@ def _parsed(text: str) -> Any:
     return value
 
 
-def _object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+def _dict_without_duplicates(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         raise ConfigError(f"the key {repeated_key(pairs)!r:.60} is given twice in one object")
     return found
 
 
-def _number(digits: str) -> int | float:
+def _exact_number(digits: str) -> int | float:
     """Parse a number. Raises ConfigError if it would lose digits."""
     if _INTEGER.fullmatch(digits):
-        if len(digits) < 25 and int(digits) in _INTEGERS:
+        # The length check keeps huge inputs away from `int`; a 64-bit integer has at most 20 characters.
+        if len(digits) < 25 and int(digits) in _INTEGER_RANGE:
             return int(digits)
     else:
         with suppress(InvalidOperation):  # an exponent that even Decimal does not hold
@@ -89,7 +93,7 @@ def _number(digits: str) -> int | float:
     raise ConfigError(f"the number {digits:.60} would lose digits: write it as text, in double quotes")
 
 
-def _constant(name: str) -> Any:
+def _refuse_constant(name: str) -> Any:
     raise ConfigError(f"{name} is not a JSON number")
 
 
@@ -124,5 +128,5 @@ def read_value(text: str) -> Any:
 
 def seconds_in(text: str) -> int | None:
     """Return the seconds of a time such as "90min" or "7days"; None for any other text."""
-    found = _LASTING.fullmatch(text.strip().lower())
-    return int(found[1]) * _SECONDS[found[2][0]] if found else None
+    found = _DURATION.fullmatch(text.strip().lower())
+    return int(found[1]) * _SECONDS_PER_UNIT[found[2][0]] if found else None

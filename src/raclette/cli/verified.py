@@ -1,4 +1,9 @@
-"""The options --verify and --fingerprint of commands that read the state, and the line that names the proven block."""
+"""The options --verify and --fingerprint, with which a command checks a node's answers as a light client.
+
+With --verify, the command trusts only the chain's *fingerprint*, the hash of block 0. That comes from --fingerprint or
+from the wallet's *pins*, its list of trusted chains. A `ProvenClient` follows the *terms* (the periods of each
+validator set) from there to a final block, and checks each answer against that block.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -43,7 +48,7 @@ def warn(line: str) -> None:
 
 @dataclass
 class Reader:
-    """The options of a command that reads the state. After a verified `run`, `proven` describes the block."""
+    """Runs a command's reads and prints its result. After a verified `run`, `proven` describes the block."""
 
     rpc: str
     wallet: Path | None
@@ -59,16 +64,16 @@ class Reader:
             return at_node(self.rpc, work, Wallet(self.wallet).folder)
 
         async def verified(client: "ProvenClient") -> R:
-            await client.anchor()
-            found, header = await work(client), client.header
+            await client.anchor()  # selects and verifies the block
+            result, header = await work(client), client.header
             self.proven = {
-                "fingerprint": client.chain.terms.all[0].base.hash,
+                "fingerprint": client.chain.terms.all[0].base.hash,  # the first term starts from block 0
                 "term": client.chain.terms.at(header.number).number,
                 "block": header.number,
                 "blockHash": header.hash,
                 "timestamp": header.timestamp,
             }
-            return found
+            return result
 
         return with_client(proven_client(self.rpc, self.wallet, self.fingerprint), verified)
 

@@ -1,4 +1,9 @@
-"""Commands `raclette ledger send` and `query`: actions and queries of custom ledgers (`ledgers.kit`)."""
+"""Commands `raclette ledger send` and `query`: actions and queries of custom ledgers (`ledgers.kit`).
+
+A *ledger* is the application that a chain runs. An *action* is a transaction that calls a ledger's method by name; it
+is sent to the reserved address `ACTIONS`. A *query* only reads. `LEDGERS` holds the built-in ledgers. `Sender` keeps a
+repeated command from sending twice.
+"""
 
 from typing import Annotated, Any
 
@@ -25,7 +30,7 @@ from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
-_ADDRESS_AT = {
+_ADDRESS_ARGUMENT_INDEX = {
     **dict.fromkeys(("account", "balance", "largest", "nonce", "outputs", "public_key"), 0),
     "ballot": 1,
 }
@@ -49,24 +54,25 @@ def do_action(
     """Sign an action of a custom ledger (`raclette new ledger NAME`) and submit it."""
     sending = Sender("do", wallet, wait, again, payment_id)
     key = signing_key(Wallet(wallet), sender, rpc)
-    said = [action, *map(argument_of, arguments or ())]
+    action_call = [action, *map(argument_of, arguments or ())]
 
     async def work(client: RpcClient) -> dict[str, Any]:
         ledger = await operations.ledger_of(client)
         if ledger in LEDGERS:
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
-        chain = await operations.chain_id(client)
+        chain_id = await operations.chain_id(client)
 
-        async def act(keep: Keeper) -> Sent:
+        async def submit(keep: Keeper) -> Sent:
             return await operations.send_next(
                 client,
                 key.address,
-                lambda nonce: sign_action(UniqueSigner(key), chain_id=chain, nonce=nonce, action=said),
-                None if keep.again else equal_request(ACTIONS, 0, encode_action(said)),
+                lambda nonce: sign_action(UniqueSigner(key), chain_id=chain_id, nonce=nonce, action=action_call),
+                # Unless a second one is wanted, detect a pending transaction with this recipient, value (0) and data.
+                None if keep.again else equal_request(ACTIONS, 0, encode_action(action_call)),
                 keep,
             )
 
-        return await sending.send(client, key, (said,), act, asks=True)
+        return await sending.send(client, key, (action_call,), submit, asks=True)
 
     tell(sending.run(rpc, work), action, json)
 
@@ -85,19 +91,21 @@ def ask(
     json: bool = Json,
 ) -> None:
     """Run a named query of the chain's ledger. Account names can be used in place of addresses."""
-    place = _ADDRESS_AT.get(question)
+    address_index = _ADDRESS_ARGUMENT_INDEX.get(question)
 
     async def work(client: RpcClient) -> Any:
-        said = [argument_of(text) for text in arguments or ()]
-        if place is not None and place < len(said) and await operations.ledger_of(client) in LEDGERS:
-            said[place] = checksum_address((await names_at(client, Wallet(wallet)).resolve(str(said[place]))).address)
-        return await client.call("raclette_query", question, said)
+        values = [argument_of(text) for text in arguments or ()]
+        if address_index is not None and address_index < len(values) and await operations.ledger_of(client) in LEDGERS:
+            values[address_index] = checksum_address(
+                (await names_at(client, Wallet(wallet)).resolve(str(values[address_index]))).address
+            )
+        return await client.call("raclette_query", question, values)
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found = reader.run(work)
+    answer = reader.run(work)
     if json:
-        reader.print_json(found, has_own_keys=True)
+        reader.print_json(answer, has_own_keys=True)
     else:
-        for line in found if isinstance(found, list) else [found]:
+        for line in answer if isinstance(answer, list) else [answer]:
             console.print(readable(text_of(line)), markup=False, soft_wrap=True)
         reader.print_block()

@@ -1,6 +1,9 @@
 """Command `raclette console`: an interactive prompt over the command line's commands.
 
 A line is split as in a shell, and runs as that command with the console's node and wallet.
+
+A *path* is the tuple of words that names a command, such as `("wallet", "new")`. `find` splits a line's words into a
+path and the rest, `below` lists a path's subcommands, and `load` returns its Click command; `load(())` is the root.
 """
 
 import re
@@ -42,13 +45,19 @@ HISTORY_LINES_MAX = 1_000
 
 # Words that only the console has, with the commands that they stand for.
 SHORTCUTS = {"accounts": "wallet list", "new": "wallet new", "use": "wallet use"}
-# The words of design A (docs/project/five-designs.md), which `help` does not list.
-_OF_DESIGN_A: dict[Words, str] = {("get", "balance"): "balance", ("transfer",): "send"}
+# Aliases that `help` does not list. They are the commands of "design A" in docs/project/five-designs.md.
+_HIDDEN_ALIASES: dict[Words, str] = {("get", "balance"): "balance", ("transfer",): "send"}
 # Besides the commands of accounts and applications, `help` lists these, which need only a running node.
 _LISTED = ("status", "chain", "node enroll", "help")
 # The capability of a ledger without which `help` omits a command.
-_NEEDS = {"send": PAYMENTS, "balance": PAYMENTS, "inbox": MESSAGES, "contract": CONTRACTS, "election": ELECTIONS}
-# Commands that run until they are stopped, and keep the process's signal handlers and logging afterwards.
+_REQUIRED_CAPABILITY = {
+    "send": PAYMENTS,
+    "balance": PAYMENTS,
+    "inbox": MESSAGES,
+    "contract": CONTRACTS,
+    "election": ELECTIONS,
+}
+# The console refuses these commands: they run until stopped, and leave signal handlers and logging changed.
 _SERVERS = ("up", "dev", "node", "node tracker", "join")
 _QUIT = ("quit", "exit")
 # A part of a word: quoted text, an escaped character or a plain one. An unclosed quote is left for `shlex` to refuse.
@@ -80,14 +89,14 @@ def _unescaped(part: re.Match[str]) -> str:
 
 def joined_lines(lines: Iterable[str]) -> Iterator[str]:
     """Yield a script's lines. As in a shell, a backslash at the end of one continues it on the next."""
-    begun = ""
+    unfinished = ""
     for line in lines:
-        whole = begun.removesuffix("\\") + line.removesuffix("\n")
-        begun = whole if _PART.findall(_without_comment(whole))[-1:] == ["\\"] else ""
-        if not begun:
+        whole = unfinished.removesuffix("\\") + line.removesuffix("\n")
+        unfinished = whole if _PART.findall(_without_comment(whole))[-1:] == ["\\"] else ""
+        if not unfinished:
             yield whole
-    if begun:
-        yield begun  # `split_line` refuses it, since the script may be truncated
+    if unfinished:
+        yield unfinished  # `split_line` refuses it, since the script may be truncated
 
 
 def has_message(line: str) -> bool:
@@ -110,19 +119,19 @@ class Prompt:
                 check_typed(line)
                 words = split_line(line)
             except TextError as error:
-                self.code = self._wrong(f"that line is {error}")
+                self.code = self._report_error(f"that line is {error}")
                 continue
             except ValueError as error:
-                self.code = self._wrong(f"cannot parse that line: {str(error).lower()}")
+                self.code = self._report_error(f"cannot parse that line: {str(error).lower()}")
                 continue
             if words and words[0] in _QUIT:
                 return
             if words:
-                self.code = self._do(words) or self.code
+                self.code = self._run_command(words) or self.code
             if is_script and self.code == INTERRUPTED:
                 return
 
-    def _do(self, words: list[str]) -> int:
+    def _run_command(self, words: list[str]) -> int:
         """Run a command and return its exit code."""
         if words[0] == "raclette":
             words = words[1:] or ["help"]
@@ -130,34 +139,39 @@ class Prompt:
             return self._help()
         path, rest = find(["help", *_expanded(words[1:])] if words[0] == "help" else _expanded(words))
         if path == ("console",):
-            return self._wrong("the console is already open; `quit` leaves it")
+            return self._report_error("the console is already open; `quit` leaves it")
         if " ".join(path) in _SERVERS and not {"-h", "--help"} & set(rest):
-            return self._wrong(f"`raclette {' '.join(path)}` cannot run in the console; start it in another terminal")
+            return self._report_error(
+                f"`raclette {' '.join(path)}` cannot run in the console; start it in another terminal"
+            )
         if path in LISTING and not rest:
             path = (*path, "list")
         try:
-            return load(()).main([*path, *self._given(path, rest), *rest], "raclette", standalone_mode=False) or OK
+            return (
+                load(()).main([*path, *self._inherited_options(path, rest), *rest], "raclette", standalone_mode=False)
+                or OK
+            )
         except (typer.Abort, KeyboardInterrupt):
-            self._wrong("interrupted")
+            self._report_error("interrupted")
             return INTERRUPTED
 
-    def _given(self, path: Words, rest: list[str]) -> list[str]:
+    def _inherited_options(self, path: Words, rest: list[str]) -> list[str]:
         """Return the console's options that a command takes; those on the line come later and take precedence."""
         if not path or (below(path) and rest and not rest[0].startswith("-")):
             return []
-        taken = {one.opts[0] for one in load(path).params}
-        given = [f"{option}={value}" for option, value in self._options.items() if value and option in taken]
-        return [*given, "--json"] if self._json and "--json" in taken else given
+        supported = {one.opts[0] for one in load(path).params}
+        options = [f"{option}={value}" for option, value in self._options.items() if value and option in supported]
+        return [*options, "--json"] if self._json and "--json" in supported else options
 
     def _help(self) -> int:
-        usual = [*SECTIONS["Accounts"], *SECTIONS["Applications"]]
-        usual += [entry for entry in ENTRIES.values() if entry.name.startswith(_LISTED)]
+        entries = [*SECTIONS["Accounts"], *SECTIONS["Applications"]]
+        entries += [entry for entry in ENTRIES.values() if entry.name.startswith(_LISTED)]
         # Programs get every command. A screen has room only for the groups.
         if self._json:
-            listed = [one for one in usual if one.function]
+            listed = [one for one in entries if one.function]
         else:
-            lacking = self._lacking()
-            listed = [one for one in usual if " " not in one.name and one.name not in lacking]
+            lacking = self._unsupported_commands()
+            listed = [one for one in entries if " " not in one.name and one.name not in lacking]
         rows = [(one.name, _arguments(one.name), one.summary) for one in listed if one.name != "console"]
         rows += [(word, _arguments(name), f"Short for `{name}`") for word, name in SHORTCUTS.items()]
         rows.append(("quit", "", "Leave the console (also Ctrl-D)"))
@@ -169,26 +183,31 @@ class Prompt:
             console.print("The rest of `raclette --help` works here too, except what starts nodes.")
         return OK
 
-    def _lacking(self) -> set[str]:
+    def _unsupported_commands(self) -> set[str]:
         """Return the commands that the node's ledger does not support; none if the node does not say."""
         try:
             offered = at_node(self._rpc, lambda client: client.call("raclette_status"))["capabilities"]
-            return {name for name, capability in _NEEDS.items() if capability not in offered}
+            return {name for name, capability in _REQUIRED_CAPABILITY.items() if capability not in offered}
         except (RacletteError, LookupError, TypeError):
             return set()
 
     @staticmethod
-    def _wrong(message: str) -> int:
+    def _report_error(message: str) -> int:
+        """Print an error without leaving the console, and return the exit code of a usage error."""
         with suppress(typer.Exit):
             fail(message.replace("\n", " "))
         return USAGE
 
 
 def _expanded(words: list[str]) -> list[str]:
-    """Replace a shortcut by its command. `new ledger` creates an account, `new ledger NAME` a ledger."""
-    for own, command in _OF_DESIGN_A.items():
-        if tuple(words[: len(own)]) == own:
-            return [command, *words[len(own) :]]
+    """Replace an alias or shortcut by its command.
+
+    `new` is both a shortcut and a group: `new ledger` creates an account called "ledger", whereas `new ledger NAME` is
+    the group's command.
+    """
+    for alias, command in _HIDDEN_ALIASES.items():
+        if tuple(words[: len(alias)]) == alias:
+            return [command, *words[len(alias) :]]
     path, rest = find(words)
     if words[0] not in SHORTCUTS or (len(path) > 1 and rest and not rest[0].startswith("-")):
         return words
@@ -217,14 +236,14 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
         if sys.stdin.isatty():
             console.print(f"node {rpc}; `help` lists the commands", markup=False, soft_wrap=True)
             with _history(user_wallet.default_folder().parent / "history") as remember:
-                prompt.run(_typed(remember))
+                prompt.run(_terminal_lines(remember))
         else:
-            prompt.run(joined_lines(_piped(sys.stdin)), is_script=True)
+            prompt.run(joined_lines(_piped_lines(sys.stdin)), is_script=True)
             if prompt.code:
                 raise typer.Exit(prompt.code)
 
 
-def _piped(stream: TextIO) -> Iterator[str]:
+def _piped_lines(stream: TextIO) -> Iterator[str]:
     """Yield lines as they arrive, decoded as in `primitives.text`. Invalid UTF-8 affects only its own line."""
     if isinstance(stream, TextIOWrapper):
         encoding = encoding_of(_beginning(stream.buffer))
@@ -244,7 +263,7 @@ def _beginning(stream: BinaryIO) -> bytes:
     return data
 
 
-def _typed(remember: Callable[[str], None]) -> Iterator[str]:
+def _terminal_lines(remember: Callable[[str], None]) -> Iterator[str]:
     """Yield typed lines. Ctrl-C discards a line, Ctrl-D ends input."""
     while True:
         try:
@@ -289,8 +308,8 @@ def _history(file: Path) -> Iterator[Callable[[str], None]]:
 
 def completion(line: str, index: int) -> str | None:
     """Return the completion of the last word of `line` with this index, or None after the last one."""
-    *before, begun = line.split(" ")
+    *before, prefix = line.split(" ")
     path, rest = find([word for word in before if word not in ("", "help")])
     names = () if rest else below(path) if path else {*below(path), *SHORTCUTS, "quit"}
-    found = sorted(f"{name} " for name in names if name.startswith(begun))
-    return found[index] if index < len(found) else None
+    matches = sorted(f"{name} " for name in names if name.startswith(prefix))
+    return matches[index] if index < len(matches) else None

@@ -1,4 +1,8 @@
-"""Commands `raclette ledger add` and `entries`, for the signed records of the ledgers `data` and `community`."""
+"""Commands `raclette ledger add` and `entries`, for the signed records of the ledgers `data` and `community`.
+
+A *ledger* is the application that a chain runs. An *entry* is a JSON value that an account has signed and appended to
+the chain. `Sender` keeps a repeated command from sending twice, and `Reader` implements --verify.
+"""
 
 from typing import Annotated, Any
 
@@ -23,7 +27,8 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 
 
-async def _require_data(client: RpcClient) -> None:
+async def _require_entries(client: RpcClient) -> None:
+    """Raise an error unless the chain's ledger stores entries. The text becomes part of its message."""
     await operations.require_capability(client, ENTRIES, "entries are kept")
 
 
@@ -48,7 +53,7 @@ def add(
     key = signing_key(Wallet(wallet), sender, rpc)
 
     async def work(client: RpcClient) -> dict[str, Any]:
-        await _require_data(client)
+        await _require_entries(client)
         # Canonical, so that programs (`Peer.get_data`) read the value.
         text = orjson.dumps(data_of(data), option=orjson.OPT_SORT_KEYS)
         return await sending.send(client, key, (text,), lambda keep: operations.add_entry(client, key, text, keep))
@@ -69,22 +74,26 @@ def entries(
     """Show what has been added to a chain with entries, oldest first."""
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
-        await _require_data(client)
+        await _require_entries(client)
         count = await client.call("raclette_query", "count", [])
         first = max(0, count - last)
-        found = await client.call("raclette_query", "entries", [first, last])
-        return [{"number": first + place, **_read(entry)} for place, entry in enumerate(found)]
+        records = await client.call("raclette_query", "entries", [first, last])
+        return [{"number": first + offset, **_decode_entry(entry)} for offset, entry in enumerate(records)]
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found = reader.run(work)
+    records = reader.run(work)
     if json:
-        reader.print_json(found)
+        reader.print_json(records)
         return
-    if found:
+    if records:
         names = {checksum_address(account.address).lower(): account.name for account in Wallet(wallet).accounts()}
         rows = (
-            (one["number"], names.get(one["author"].lower(), short(one["author"])), readable(_shown(one["data"])))
-            for one in found
+            (
+                one["number"],
+                names.get(one["author"].lower(), short(one["author"])),
+                readable(_format_value(one["data"])),
+            )
+            for one in records
         )
         print_table("", ("number", "author", "data"), rows, numbers=("number",))
     else:
@@ -92,7 +101,7 @@ def entries(
     reader.print_block()
 
 
-def _read(entry: dict[str, str]) -> dict[str, Any]:
+def _decode_entry(entry: dict[str, str]) -> dict[str, Any]:
     """Decode an entry's JSON. Data that is not JSON, or nested too deeply to serialise, stays 0x text."""
     data = bytes.fromhex(entry["data"][2:])
     try:
@@ -103,7 +112,7 @@ def _read(entry: dict[str, str]) -> dict[str, Any]:
     return {"author": entry["author"], "data": value}
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     """Format a value for a table; a shared file is shown as its summary."""
     try:
         return SharedFile.decode(orjson.dumps(value)).summary

@@ -1,7 +1,8 @@
-"""The request of `raclette register --fund` to a faucet.
+"""Asks a node's faucet for coins, for `raclette register --fund`.
 
-The faucets of an open sample network share accounts, so a payment can lose its nonce or coin to another node's. The
-request is then repeated: a faucet signs a second payment only after a block has made the first invalid.
+On a test network that others can join, the faucets of several nodes pay from the same accounts. Another node's payment
+can therefore use up the nonce or the unspent output that ours needs. The request is then repeated. This cannot pay
+twice: a faucet signs a second payment only after a block has made the first invalid.
 """
 
 import asyncio
@@ -16,13 +17,17 @@ from raclette.wallet.pending_transactions import stall_of
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.submission import has_rival
 
-# How long requests are repeated, and the pause between two. A shared coin pays one laptop of a class per block.
+# How long requests are repeated, and the pause between two. Faucets that share an unspent output make only one payment
+# per block, so a classroom of users needs many blocks.
 COMPETING_S, PAUSE_S = 300.0, 0.5
 _BUSY = "other payments use the faucet's account"
 
 
 async def get_funds(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
-    """Request funds and wait for their block, as `awaited` does. Raises Refused, RpcError."""
+    """Request funds, wait for their block, and return the outcome (see `cli.sending`). Raises Refused, RpcError.
+
+    The outcome's key `again` is true if the faucet had already paid before this command.
+    """
     now = asyncio.get_running_loop().time
     deadline, is_repeating = now() + COMPETING_S, False
     dropped: set[str] = set()
@@ -30,13 +35,14 @@ async def get_funds(client: RpcClient, address: bytes, wei: int, name: str) -> d
         try:
             grant = await operations.fund(client, address, wei, name)
         except RpcError as error:
-            if not has_rival(error):
+            if not has_rival(error):  # a rival is a transaction with the same nonce or output
                 raise
         else:
             try:
                 return await awaited(client, grant | {"again": grant["again"] and not is_repeating}, is_funding=True)
             except Refused as error:
-                # The faucet keeps to a payment that a pruned block may contain.
+                # If the faucet returns the same dropped payment twice, give up: it does not replace a payment that a
+                # pruned block may contain.
                 if error.reason != "dropped" or grant["hash"] in dropped:
                     raise
                 dropped.add(grant["hash"])

@@ -1,4 +1,9 @@
-"""Command `raclette wallet history`: an account's payments, fees and token transfers."""
+"""Command `raclette wallet history`: an account's payments, fees and token transfers.
+
+An *entry* is a row of the RPC method `raclette_history`; lists of entries are newest first. An entry of the kind "note"
+carries a remark instead of a payment. On a chain with a community's own currency, a *recovery* moves the account of a
+lost key to a new key, and *retires* the old address.
+"""
 
 import time
 from collections.abc import Callable
@@ -31,10 +36,10 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.token_units import TokenUnit, show_tokens, unit_of
 
-_METHOD, _PAGE = "raclette_history", 100
-# About the rows of a spreadsheet; it also ends the pages of a node that lies.
+_METHOD, _PAGE = "raclette_history", 100  # entries per call
+# About as many rows as a spreadsheet holds. The limit also stops a malicious node from sending pages for ever.
 ROWS_MAX = 1_000_000
-# Most tokens that are asked for their unit, the newest first; any contract can add one to a history.
+# The symbol and decimals are fetched for at most this many tokens, since anyone can add tokens to a history.
 UNITS_MAX = 100
 
 
@@ -68,11 +73,11 @@ def history(
     async def work(client: RpcClient) -> list[dict[str, Any]]:
         address = (await names_at(client, Wallet(wallet)).resolve(name)).address
         entries = await read_entries(client, address)
-        if await currency_of(client) is not None:
+        if await currency_of(client) is not None:  # only such chains have recoveries
             await _warn_if_retired(client, address)
             entries = await _across_recoveries(client, entries)
         await _add_depths(client, entries)
-        removed = [_note(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
+        removed = [_removal_entry(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
         if not (period.first or period.last):
             return entries + removed
         tell_summary([str(period)])
@@ -83,6 +88,7 @@ def history(
     entries = at_node(rpc, work, Wallet(wallet).folder)
     currency = at_node(rpc, currency_of)
     notes = [entry["note"] for entry in entries if entry.get("note")]
+    # If the node may be behind the chain, the warning becomes the newest entry, so that exports contain it.
     if (horizon := command_horizon().warned) is not None:
         entries.insert(0, note_entry(horizon.note, horizon.head, int(time.time())) | {"depth": None})
     content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
@@ -97,6 +103,7 @@ def history(
         console.print("no transactions")
     else:
         units = at_node(rpc, lambda client: _units_in(client, entries))
+        # Hide fees of zero, unless there is nothing else.
         shown = [entry for entry in entries if entry["kind"] != "fee" or int(entry["amount"])] or entries
         newest_first = sorted(shown, key=lambda entry: -entry["block"])
         rows = [_row(entry, currency, units, period.zone) for entry in reversed(newest_first)]
@@ -116,8 +123,8 @@ async def _add_depths(client: RpcClient, entries: list[dict[str, Any]]) -> None:
         entry["depth"] = None if entry["final"] else max(0, head - entry["block"])
 
 
-def _note(notice: Notice) -> dict[str, Any]:
-    """Return the entry of a removed transaction. Without `amount` and `transaction`, no script takes it for paid."""
+def _removal_entry(notice: Notice) -> dict[str, Any]:
+    """Return a note about a transaction that a fork removed. It names no amount, so no script counts it as paid."""
     removal = notice.removal
     entry = note_entry(notice.text, removal["block"], removal["time"])
     return entry | {"final": False, "depth": None, "removed": removal["transaction"]["hash"]}
@@ -126,13 +133,16 @@ def _note(notice: Notice) -> dict[str, Any]:
 async def _warn_if_retired(client: RpcClient, address: bytes) -> None:
     from raclette.wallet.treasury import successors_of
 
-    if later := await successors_of(client, address):
-        said = f"{checksum_address(address)} is retired, so this history ends at its recovery"
-        tell_summary([f"{said}; the whole history is that of {checksum_address(later[-1])}."])
+    if successors := await successors_of(client, address):
+        note = f"{checksum_address(address)} is retired, so this history ends at its recovery"
+        tell_summary([f"{note}; the whole history is that of {checksum_address(successors[-1])}."])
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Add the entries of the account's earlier keys. A recovery's money has one entry, of the direction `self`."""
+    """Add the entries of the account's earlier keys, going back one recovery at a time.
+
+    The transfer of the balance is in the histories of both keys. It is kept once, with the direction `self`.
+    """
     from raclette.wallet.treasury import RECOVERIES_MAX, predecessor_in
 
     earlier = entries
@@ -140,13 +150,13 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
         if (old := await predecessor_in(client, earlier)) is None:
             break
         tell_summary([f"The account was recovered from {checksum_address(old)}, whose history is included."])
-        earlier, known = await read_entries(client, old), {entry["transaction"] for entry in entries}
+        earlier, known_hashes = await read_entries(client, old), {entry["transaction"] for entry in entries}
         entries = [
             entry | {"kind": "recovery", "direction": "self"} if _is_recovery(entry, old) else entry
             for entry in entries
         ]
         others = (entry for entry in earlier if not _is_recovery(entry, old))
-        entries += [entry for entry in others if entry["direction"] or entry["transaction"] not in known]
+        entries += [entry for entry in others if entry["direction"] or entry["transaction"] not in known_hashes]
     return sorted(entries, key=lambda entry: -entry["block"])
 
 
@@ -164,7 +174,8 @@ async def read_entries(
         bar = progress.add_task("reading entries", total=None)
         while True:
             page = await client.call(_METHOD, f"0x{address.hex()}", cursor, _PAGE)
-            # The command names a lag itself: the node's note is of the last page only, and older nodes have none.
+            # Skip the node's own note that it is behind. The command adds that warning itself, since the node's note
+            # describes only the last page, and older nodes send none.
             entries += [entry for entry in page["entries"] if "horizon" not in entry]
             progress.update(bar, completed=len(entries))
             if page["next"] is None or is_enough(entries):
@@ -184,7 +195,7 @@ def _row(
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     if entry["kind"] == "note":
         kind, amount = "removed by a fork" if "removed" in entry else kind, ""
-    other = entry["to"] if entry["direction"] == "out" else entry["from"]
-    moment = format_time(entry["time"], WITHOUT_ZONE, zone)
+    counterparty = entry["to"] if entry["direction"] == "out" else entry["from"]
+    time_text = format_time(entry["time"], WITHOUT_ZONE, zone)
     depth = "" if entry["depth"] is None else f"{entry['depth']:,}"
-    return entry["block"], moment, kind, entry["direction"] or "", other or "", amount, depth
+    return entry["block"], time_text, kind, entry["direction"] or "", counterparty or "", amount, depth

@@ -1,4 +1,10 @@
-"""Commands `raclette send`, `inbox`, `balance` and `register`."""
+"""Commands `raclette send`, `inbox`, `balance` and `register`.
+
+The *directory* is the chain's table of account names, and a *faucet* is a node's service that funds new accounts.
+`at_node` runs an async function with an RPC client. `Sender` keeps a repeated command from paying twice: the tuple
+passed to its `send` identifies the command, and `keep` records the signed transaction. It returns an outcome, which has
+the key `waits` if the transaction is still pending: see `cli.sending`.
+"""
 
 import re
 from contextlib import suppress
@@ -99,7 +105,7 @@ def send(
         try:
             wei = _read_amount(" ".join(amount), rpc)
         except ConfigError as error:
-            _check_order([name, *amount])
+            _refuse_swapped_arguments([name, *amount])
             if message and len(amount) > 1:
                 raise ConfigError(f'{error}. A message of several words needs quotes: --message "…"') from None
             raise
@@ -130,7 +136,7 @@ def _ask_recipient(rpc: str, user_wallet: Wallet) -> Recipient:
 
 
 async def _recipient(user_wallet: Wallet, who: recipients.Payee | str, client: RpcClient) -> Recipient:
-    """Resolve typed text. A chosen row keeps its own address and key, whatever else its name means."""
+    """Resolve a typed name or address. A `Payee` chosen from the list keeps its address, even if its name is shared."""
     names = names_at(client, user_wallet)
     if isinstance(who, str):
         return await names.resolve(who)
@@ -140,15 +146,15 @@ async def _recipient(user_wallet: Wallet, who: recipients.Payee | str, client: R
 
 def _ask_amount(rpc: str) -> int:
     """Ask until the answer is an amount."""
-    own = at_node(rpc, currency_of)
+    currency = at_node(rpc, currency_of)
     while True:
         try:
-            return _read_amount(prompts.ask_amount(own.symbol if own else "coins"), rpc)
+            return _read_amount(prompts.ask_amount(currency.symbol if currency else "coins"), rpc)
         except ConfigError as error:
             errors.print(str(error), markup=False, soft_wrap=True)
 
 
-def _check_order(words: list[str]) -> None:
+def _refuse_swapped_arguments(words: list[str]) -> None:
     """Raise ConfigError if the words look like an amount and then a recipient."""
     first, *middle, last = words
     if _NUMBER_START.match(first) and not _NUMBER_START.match(last):
@@ -157,7 +163,7 @@ def _check_order(words: list[str]) -> None:
 
 
 def _read_amount(text: str, rpc: str) -> int:
-    """Parse an amount; the node is asked only for a unit that may be its currency. Raises ConfigError."""
+    """Parse an amount into wei. For an unknown unit, ask the node for the chain's currency. Raises ConfigError."""
     try:
         return parse_amount(text)
     except ConfigError:
@@ -211,10 +217,11 @@ def register(
         prompts.confirm(f"Register {name} for {checksum_address(key.address)} permanently?")
 
     async def work(client: RpcClient) -> dict[str, Any]:
+        """Get the faucet's payment if --fund asks for it, then register the name unless the account has it already."""
         if wei is None:
             return await publish(client)
         registered = await operations.is_registered(client, key.address, name)  # before anything is paid
-        funded = await get_funds(client, key.address, wei, name)  # the registration pays its fee from them
+        funded = await get_funds(client, key.address, wei, name)  # first, since the registration costs a fee
         if "waits" in funded:
             return funded | {"funded": funded}
         if not json:
@@ -235,14 +242,17 @@ def register(
     except Refused as error:
         if error.reason != "has-a-name" or sender is not None:
             raise
-        has = at_node(rpc, lambda client: operations.name_of(client, checksum_address(key.address)))
-        if has == name:
+        current_name = at_node(rpc, lambda client: operations.name_of(client, checksum_address(key.address)))
+        if current_name == name:
             raise
         advice = f"create the account with `raclette wallet new {name}`, then repeat this command"
-        raise Refused(error.reason, f"the default account is called {has} already on the chain; {advice}") from None
+        raise Refused(
+            error.reason, f"the default account is called {current_name} already on the chain; {advice}"
+        ) from None
     if result.get("registered") == "before" and not json:
         console.print(f"{name} is {checksum_address(key.address)} already", markup=False, soft_wrap=True)
         return
+    # The faucet's payment is still pending, so nothing was registered. Reporting a pending outcome exits.
     if "waits" in result and result.get("funded", {}).get("hash") == result["hash"]:
         tell(result, "first money from the faucet", json, ["Then type this command again: the faucet pays once."])
     tell(result, f"{name} is {checksum_address(key.address)}", json)
@@ -285,39 +295,42 @@ def inbox(
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
     labels: dict[str, str] = {}
-    firsts: list[int] = []
-    removed: list[str] = []
+    # If the node has pruned old blocks, this receives the number of the first block that could be read.
+    first_blocks: list[int] = []
+    removal_notes: list[str] = []
 
     async def work(client: RpcClient) -> tuple[list[operations.DecryptedMemo], Heights]:
         await operations.capabilities_for(client, "inbox")
         heights = await heights_of(client)
-        found = await operations.letters(client, key, firsts.append)
+        memos = await operations.letters(client, key, first_blocks.append)
         for removal, text in await notices_of(client, user_wallet, key.address):
-            removed.append(text)
+            removal_notes.append(text)
             if memo := await operations.removed_letter(client, key, removal):
-                removed.append(f"  {memo.text}")
+                removal_notes.append(f"  {memo.text}")
         names = names_at(client, user_wallet, is_bulk=True)
-        for who in () if json else sorted({who for letter in found for who in letter[:2]}):
+        for who in () if json else sorted({who for letter in memos for who in (letter.sender, letter.receiver)}):
             address = parse_address(who)
-            called = await names.name_of(address)
-            labels[who] = readable(await names.label(called, address)) if called else who
-        return found, heights
+            known_name = await names.name_of(address)
+            labels[who] = readable(await names.label(known_name, address)) if known_name else who
+        return memos, heights
 
-    found, heights = at_node(rpc, work, user_wallet.folder)
-    if firsts:
-        errors.print(f"Only messages from block {firsts[-1]:,} on{unless_pruned(firsts[-1])}.", soft_wrap=True)
+    memos, heights = at_node(rpc, work, user_wallet.folder)
+    if first_blocks:
+        errors.print(
+            f"Only messages from block {first_blocks[-1]:,} on{unless_pruned(first_blocks[-1])}.", soft_wrap=True
+        )
     if json:
-        print_json([one._asdict() | {"value": str(one.value), "depth": heights.depth(one.block)} for one in found])
-    elif not found:
+        print_json([one._asdict() | {"value": str(one.value), "depth": heights.depth(one.block)} for one in memos])
+    elif not memos:
         console.print("no messages")
     else:
         currency = at_node(rpc, currency_of)
-        for letter in found:
+        for letter in memos:
             sender_name, receiver_name = (labels[who] for who in (letter.sender, letter.receiver))
             line = f"block {letter.block}: {sender_name} to {receiver_name}, {show_money(letter.value, currency)}"
             console.print(line + show_depth(heights.depth(letter.block)), style="dim", soft_wrap=True, markup=False)
             console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
-    tell_summary(removed)
+    tell_summary(removal_notes)
 
 
 @examples("raclette balance", "raclette balance bob sample-7 --json")
@@ -333,25 +346,25 @@ def balance(
 ) -> None:
     """Show balances."""
     user_wallet = Wallet(wallet)
-    own = [] if names else accounts_of(user_wallet)
-    shown: dict[str, str] = {}
+    own_accounts = [] if names else accounts_of(user_wallet)
+    labels: dict[str, str] = {}
 
     async def work(client: RpcClient) -> tuple[dict[str, int], Currency | None]:
         lookup = names_at(client, user_wallet)
-        wanted = {account.name: Recipient(account.address, None, account.name) for account in own}
-        wanted |= {name: await lookup.resolve(name) for name in names or ()}
-        found = {}
-        for name, to in wanted.items():
-            shown[name] = to.name
-            found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
-        return found, await currency_of(client) if found and not json else None
+        accounts = {account.name: Recipient(account.address, None, account.name) for account in own_accounts}
+        accounts |= {name: await lookup.resolve(name) for name in names or ()}
+        balances = {}
+        for name, to in accounts.items():
+            labels[name] = to.name
+            balances[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
+        return balances, await currency_of(client) if balances and not json else None
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found, currency = reader.run(work)
+    balances, currency = reader.run(work)
     if json:
-        reader.print_json({name: str(wei) for name, wei in found.items()}, has_own_keys=True)
-    elif found:
-        rows = ((shown[name], show_money(wei, currency)) for name, wei in found.items())
+        reader.print_json({name: str(wei) for name, wei in balances.items()}, has_own_keys=True)
+    elif balances:
+        rows = ((labels[name], show_money(wei, currency)) for name, wei in balances.items())
         title = "balance" if currency else "coins"
         print_table("", ("account", title), rows, numbers=(title,))
         reader.print_block()

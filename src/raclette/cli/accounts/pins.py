@@ -1,4 +1,8 @@
-"""Command `raclette wallet pin`: the chains from which a wallet verifies answers and receipts."""
+"""Command `raclette wallet pin`: lists and adds the chains that a wallet trusts.
+
+A *pin* stores a chain's *fingerprint*, the hash of its block 0, from which nodes' answers and receipts are verified. A
+*reset* is a replacement of the validators without a vote. The chain cannot prove it, so the user supplies its file.
+"""
 
 from pathlib import Path
 from typing import Annotated
@@ -49,17 +53,17 @@ def pin(
 
     No node is asked. To remove a pin, delete its file.
     """
-    pins, rules = Pins(Wallet(wallet).folder), None
-    given = None if fingerprint is None else parse_fingerprint(fingerprint)
+    pins, parsed_genesis = Pins(Wallet(wallet).folder), None
+    chain_hash = None if fingerprint is None else parse_fingerprint(fingerprint)
     if genesis is not None:
         from raclette.live.open_database import chain_identity, read_genesis
 
-        rules = read_genesis(genesis)
-        if given not in (None, made := chain_identity(rules).genesis_hash):
-            raise ConfigError(f"{genesis} has the fingerprint 0x{made.hex()}, not {fingerprint}")
-        given = made
-    if given is not None:
-        pins.add(given, rules, [node] if node else [], read_resets(reset, given))
+        parsed_genesis = read_genesis(genesis)
+        if chain_hash not in (None, genesis_hash := chain_identity(parsed_genesis).genesis_hash):
+            raise ConfigError(f"{genesis} has the fingerprint 0x{genesis_hash.hex()}, not {fingerprint}")
+        chain_hash = genesis_hash
+    if chain_hash is not None:
+        pins.add(chain_hash, parsed_genesis, [node] if node else [], read_resets(reset, chain_hash))
     elif reset or node:
         raise ConfigError("--reset and --node need their chain; accepted: with HASH or --genesis")
     if forget:
@@ -67,23 +71,23 @@ def pin(
             warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")
         else:
             pins.forget_address(forget)
-    found = [
+    rows = [
         {
             "fingerprint": f"0x{one.fingerprint.hex()}",
             "chainId": one.rules and one.rules.chain_id,
-            "term": len(one.borders),
+            "term": len(one.borders),  # a term is one validator set's period, and a border is its last block
             "nodes": list(one.nodes),
             "file": str(pins.file(one.fingerprint)),
         }
         for one in pins.all()
-        if given in (None, one.fingerprint)
+        if chain_hash in (None, one.fingerprint)
     ]
     if json:
-        print_json(found)
+        print_json(rows)
         return
-    for place, one in enumerate(found):
-        if place:
+    for index, one in enumerate(rows):
+        if index:
             console.print()
         print_pairs("", one)
-    if not found:
+    if not rows:
         console.print(f"no chain is pinned in {pins.folder.parent}", markup=False, soft_wrap=True)

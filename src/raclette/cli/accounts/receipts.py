@@ -1,4 +1,9 @@
-"""Command `raclette chain receipt`: a file that proves a transaction offline, and its check."""
+"""Command `raclette chain receipt`: a file that proves a transaction offline, and its check.
+
+The file proves that a final block contains the transaction. The check starts from a *pin*: the trusted hash of block 0
+(the chain's *fingerprint*), plus any *resets*, which are replacements of the validators without a vote. It yields a
+`ProvenTransaction`, whose `rules` are the chain's genesis and whose `term` numbers the validator set.
+"""
 
 from dataclasses import replace
 from functools import partial
@@ -54,21 +59,24 @@ def receipt(
     from raclette.wallet.proven_client import fetch_receipt
     from raclette.wallet.receipts import check_receipt, read_receipt, write_receipt
 
-    wanted = None if transaction is None else read_hash(transaction)
+    transaction_hash = None if transaction is None else read_hash(transaction)
     if check is not None and out is None:
         given = None if fingerprint is None else parse_fingerprint(fingerprint)
 
-        def expect(shown: bytes) -> Pin:
-            pin = Pins(Wallet(wallet).folder).expect(shown, given)
-            return replace(pin, resets=(*pin.resets, *read_resets(reset, shown)))
+        def trusted_pin(receipt_chain: bytes) -> Pin:
+            """Return the pin of the chain that the receipt names. Raises OtherChain if that chain is not trusted."""
+            pin = Pins(Wallet(wallet).folder).expect(receipt_chain, given)
+            return replace(pin, resets=(*pin.resets, *read_resets(reset, receipt_chain)))
 
-        proven = check_receipt(read_receipt(check), expect)
-        if wanted not in (None, found := f"0x{keccak256(proven.raw).hex()}"):
-            fail(f"{check} proves transaction {found}, not {wanted}")
-    elif check is None and wanted is not None and out is not None:
+        proven = check_receipt(read_receipt(check), trusted_pin)
+        if transaction_hash not in (None, proven_hash := f"0x{keccak256(proven.raw).hex()}"):
+            fail(f"{check} proves transaction {proven_hash}, not {transaction_hash}")
+    elif check is None and transaction_hash is not None and out is not None:
         client = proven_client(rpc, wallet, fingerprint)
         try:
-            document, proven = with_client(client, lambda _: fetch_receipt(client, wanted, partial(read_resets, reset)))
+            document, proven = with_client(
+                client, lambda _: fetch_receipt(client, transaction_hash, partial(read_resets, reset))
+            )
         except Refused as refused:
             if refused.reason != "not-final":
                 raise
@@ -76,16 +84,17 @@ def receipt(
         write_receipt(out, document)
     else:
         raise ConfigError("accepted: HASH --out FILE to write a receipt, or --check FILE to check one")
-    described = _described(proven) | {"file": str(out or check)}
+    described = _json_fields(proven) | {"file": str(out or check)}
     if json:
         print_json(described)
     else:
+        # A chain with a treasury has a currency of its own, in which the amount is shown.
         has_treasury = TREASURY in proven.rules.ledger_parameters and described["amount"] is not None
         currency = optional_members(ledger_of(proven.rules)).own_currency if has_treasury else None
-        print_pairs("", _for_people(described, currency))
+        print_pairs("", _display_fields(described, currency))
 
 
-def _described(proven: "ProvenTransaction") -> dict[str, Any]:
+def _json_fields(proven: "ProvenTransaction") -> dict[str, Any]:
     header = proven.header
     return {
         "hash": f"0x{keccak256(proven.raw).hex()}",
@@ -98,42 +107,42 @@ def _described(proven: "ProvenTransaction") -> dict[str, Any]:
         "timestamp": header.timestamp,
         "index": proven.position,
         **dict.fromkeys(("from", "to", "amount", "data", "outputs")),
-        **_contents(proven),
+        **_decoded_fields(proven),
         "logs": [log._asdict() for log in proven.receipt.logs],
         "raw": proven.raw,
     }
 
 
-def _contents(proven: "ProvenTransaction") -> dict[str, Any]:
+def _decoded_fields(proven: "ProvenTransaction") -> dict[str, Any]:
     """Decode the transaction with this machine's ledger; without one, only its bytes are known."""
     try:
         decoded, traits = ledger_of(proven.rules).decode(proven.raw), traits_of(proven.rules.ledger)
     except (ConfigError, DecodeError, Refused) as error:
         warn(f"the transaction is proven, but not decoded: {error}")
         return {}
-    if OUTPUTS in traits.capabilities:
+    if OUTPUTS in traits.capabilities:  # a UTXO ledger
         return {key: value for key, value in of_outputs(proven.raw, proven.rules.chain_id).items() if key != "fee"}
     detail = decoded.detail
-    found = {"from": checksum_address(decoded.sender), "data": getattr(detail, "data", None) or None}
+    fields = {"from": checksum_address(decoded.sender), "data": getattr(detail, "data", None) or None}
     if isinstance(detail, EthereumTransaction):
-        found |= {"to": detail.to and checksum_address(detail.to), "amount": str(detail.value)}
-    return found
+        fields |= {"to": detail.to and checksum_address(detail.to), "amount": str(detail.value)}
+    return fields
 
 
-def _for_people(found: dict[str, Any], currency: Currency | None) -> dict[str, Any]:
-    data, has_failed = found["data"], found["status"] == "failed"
+def _display_fields(fields: dict[str, Any], currency: Currency | None) -> dict[str, Any]:
+    data, has_failed = fields["data"], fields["status"] == "failed"
     shown = {
-        "receipt": f"{found['file']} is valid",
-        "hash": found["hash"],
-        "status": found["status"],
-        "chain": f"id {found['chainId']}, fingerprint {found['fingerprint']}",
-        "block": f"{found['block']:,} of {moment(found['timestamp'])}, final",
-        "from": found["from"],
-        "to": found["to"],
-        "amount": found["amount"] and show_money(int(found["amount"]), currency) + " (not transferred)" * has_failed,
+        "receipt": f"{fields['file']} is valid",
+        "hash": fields["hash"],
+        "status": fields["status"],
+        "chain": f"id {fields['chainId']}, fingerprint {fields['fingerprint']}",
+        "block": f"{fields['block']:,} of {moment(fields['timestamp'])}, final",
+        "from": fields["from"],
+        "to": fields["to"],
+        "amount": fields["amount"] and show_money(int(fields["amount"]), currency) + " (not transferred)" * has_failed,
         "data": f"0x{data[:_DATA_SHOWN].hex()}{'…' * (len(data) > _DATA_SHOWN)}" if isinstance(data, bytes) else None,
-        "logs": len(found["logs"]) or None,
+        "logs": len(fields["logs"]) or None,
     }
-    for place, output in enumerate(found["outputs"] or (), 1):
-        shown[f"output {place}"] = f"{format_amount(int(output['amount']))} to {output['to']}"
+    for number, output in enumerate(fields["outputs"] or (), 1):
+        shown[f"output {number}"] = f"{format_amount(int(output['amount']))} to {output['to']}"
     return {name: value for name, value in shown.items() if value is not None}

@@ -1,4 +1,8 @@
-"""What `chain tx`, `inbox` and `wallet history` say of payments that a fork has removed or may still remove."""
+"""What `chain tx`, `inbox` and `wallet history` say of payments that a fork has removed or may still remove.
+
+A *removal* is a node's record of a transaction whose block left the chain in a reorganisation. It has the
+`transaction`, the former `block`, and `pending`, which says whether the transaction waits for a block again.
+"""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -16,7 +20,7 @@ from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.signed_payments import payments_in
 from raclette.wallet.status_reasons import say_removal
 
-_OF_ACCOUNT = "raclette_removalsOf"
+_ACCOUNT_METHOD = "raclette_removalsOf"
 
 
 class Heights(NamedTuple):
@@ -38,12 +42,12 @@ class Notice(NamedTuple):
 
 
 async def heights_of(client: RpcClient) -> Heights:
-    """Read the heights. Call this before reading payments, so that none of a replaced block counts as final."""
+    """Read the heights. Call this before reading payments, or a payment in a replaced block could count as final."""
     return Heights((await status_of(client))["finalized"]["number"], await height_of(client))
 
 
 def show_depth(depth: int | None) -> str:
-    """Return what follows the number of a block."""
+    """Return the suffix for a block's number: a remark if the block is not final, else nothing."""
     return "" if depth is None else f" (not final yet, depth {depth:,})"
 
 
@@ -53,13 +57,13 @@ async def explain(client: RpcClient, removal: Mapping[str, Any]) -> str:
 
 
 async def removal_of(client: RpcClient, transaction_hash: str) -> dict[str, Any] | None:
-    """Return a transaction's removal; None if there is none, or after a warning if the node does not tell."""
-    return await _ask(client, "raclette_removal", transaction_hash)
+    """Return a transaction's removal; None if it has none, or if the node does not report removals."""
+    return await _call_or_warn(client, "raclette_removal", transaction_hash)
 
 
 async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[Notice]:
     """Describe the removed transactions of an account, oldest first. Warns if the node does not list all."""
-    answer = await _ask(client, _OF_ACCOUNT, checksum_address(address))
+    answer = await _call_or_warn(client, _ACCOUNT_METHOD, checksum_address(address))
     if answer is None or not answer["removals"]:
         return []
     if omitted := answer["total"] - len(answer["removals"]):
@@ -74,7 +78,7 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
     for removal in answer["removals"]:
         payments = [
             f"{await label(payer)} to {await label(payee)}, {show_money(wei, currency)}"
-            for payer, payee, wei in await payments_in(client, removal["transaction"], _OF_ACCOUNT)
+            for payer, payee, wei in await payments_in(client, removal["transaction"], _ACCOUNT_METHOD)
             if address in (payer, payee)
         ]
         what = removal["transaction"]["hash"] + (f" ({'; '.join(payments)})" if payments else "")
@@ -82,11 +86,12 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
     return notices
 
 
-async def _ask(client: RpcClient, method: str, subject: str) -> dict[str, Any] | None:
+async def _call_or_warn(client: RpcClient, method: str, subject: str) -> dict[str, Any] | None:
+    """Call an RPC method about removals. If it fails, return None, and warn if the node has non-final blocks."""
     try:
         answer: dict[str, Any] | None = await client.call(method, subject)
     except RpcError as error:
-        status = await status_of(client)  # one answer, since blocks arrive between two
+        status = await status_of(client)  # both heights from one answer, so that they are consistent
         if status["finalized"]["number"] < status.get("height", 0):
             cause = "it needs a release after 0.20" if error.is_unknown_method else error
             tell_summary([f"This node does not report payments that a fork has removed: {cause}."])

@@ -1,4 +1,9 @@
-"""Commands `raclette file share`, `get` and `unshare`: off-chain files whose hash and link are on the chain."""
+"""Commands `raclette file share`, `get` and `unshare`: off-chain files whose hash and link are on the chain.
+
+The chain holds a `SharedFile` record. The bytes are in this machine's `SharedFolder`, which its nodes serve, unless a
+*direct* link points to a copy elsewhere. With --for, the file is encrypted with a file key, and the record holds that
+key encrypted for each reader.
+"""
 
 from pathlib import Path
 from typing import Annotated, Any
@@ -76,7 +81,7 @@ def share(
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
     if readers and not names:  # as from a variable that is not set: the file must not become public
         raise ConfigError("--for names no account; accepted: names, addresses or public keys, with commas between them")
-    if len(names) >= KEYS_MAX:
+    if len(names) >= KEYS_MAX:  # one key is the author's
         raise ConfigError(f"--for has {len(names)} readers; accepted: at most {KEYS_MAX - 1}")
     is_direct = bool(link) and not link.endswith("/")
     if names and is_direct:
@@ -87,30 +92,32 @@ def share(
     key = signing_key(user_wallet, sender, rpc)
 
     async def work(client: RpcClient) -> dict[str, Any]:
+        """Store the file, encrypted if it has readers, then publish its record on the chain."""
         await sharing.require_ledger(client)
         lookup = names_at(client, user_wallet)
         public_keys = [await sharing.reader_key(lookup, name) for name in names]
         chain_id, (digest, size), is_new = await operations.chain_id(client), sharing.hash_of(file), False
         file_key = sharing.file_key(key, chain_id, public_keys, file, digest) if names else None
         if not is_direct:
+            # From here on, hash and size describe the stored bytes, which may be encrypted.
             digest, size, is_new = folder.add(sharing.stored_bytes(file, digest, file_key))
         try:
-            where = link + digest if link.endswith("/") else link
-            record = SharedFile(digest, size, where, "" if file_key else sendable(file.name))
+            url = link + digest if link.endswith("/") else link
+            record = SharedFile(digest, size, url, "" if file_key else sendable(file.name))
             if file_key:
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
             price = await bid(client)
             sent = await sending.send(
                 client, key, (record.encode(),), lambda keep: sharing.publish(client, key, record, price, keep)
             )
-        except (Refused, RpcError, ConfigError):  # a repeated command stores the same bytes again
+        except (Refused, RpcError, ConfigError):  # safe to delete: a retry stores the same bytes again
             if is_new:
                 folder.delete(digest)
             raise
         stored = folder.find(digest)
-        more = {"sha256": digest, "size": size, "link": where, "stored": None if stored is None else str(stored)}
+        file_fields = {"sha256": digest, "size": size, "link": url, "stored": None if stored is None else str(stored)}
         addresses = {name: checksum_address(address_of(one)) for name, one in zip(names, public_keys, strict=True)}
-        return sent | more | {"readers": addresses}
+        return sent | file_fields | {"readers": addresses}
 
     result = at_node(rpc, work)
     hint = "" if link else "; readers on other machines need a link (--link)"
@@ -150,28 +157,28 @@ def get(
     """
     destination = Destination(out, overwrites=force)
 
-    async def look(client: RpcClient) -> sharing.SignedRecord:
+    async def find_record(client: RpcClient) -> sharing.SignedRecord:
         return await sharing.find(client, entry)
 
-    found = at_node(rpc, look)
-    places = sharing.sources(found.file, rpc, link)
+    record = at_node(rpc, find_record)
+    sources = sharing.sources(record.file, rpc, link)
     key = None
-    if found.file.keys:
-        key = found.file.open_key(unlocked(Wallet(wallet), sender), chain_id=found.chain_id, author=found.author)
+    if record.file.keys:
+        key = record.file.open_key(unlocked(Wallet(wallet), sender), chain_id=record.chain_id, author=record.author)
 
-    async def work(_: RpcClient) -> tuple[Path, str]:
-        return await sharing.fetch(found.file, key, destination, places, Downloader(allows_private=private))
+    async def download(_: RpcClient) -> tuple[Path, str]:
+        return await sharing.fetch(record.file, key, destination, sources, Downloader(allows_private=private))
 
-    path, source = at_node(rpc, work)
-    author = checksum_address(found.author)
+    path, source = at_node(rpc, download)
+    author = checksum_address(record.author)
     if json:
-        origin = {"author": author, "verified": found.is_verified, "source": source}
-        print_json({"file": str(path), "sha256": found.file.sha256} | origin)
-    elif found.is_verified:
+        origin = {"author": author, "verified": record.is_verified, "source": source}
+        print_json({"file": str(path), "sha256": record.file.sha256} | origin)
+    elif record.is_verified:
         console.print(f"{readable(path)}: as {author} shared it", markup=False, soft_wrap=True)
     else:
-        said = f"the node names {author} as its author; to verify that, give the hash instead of the number"
-        console.print(f"{readable(path)}: {said}", markup=False, soft_wrap=True)
+        caveat = f"the node names {author} as its author; to verify that, give the hash instead of the number"
+        console.print(f"{readable(path)}: {caveat}", markup=False, soft_wrap=True)
 
 
 @examples("raclette file unshare 12", "raclette file unshare --list")
@@ -198,11 +205,11 @@ def unshare(
         _list_stored(folder, json)
         return
 
-    async def look(client: RpcClient) -> str:
+    async def find_digest(client: RpcClient) -> str:
         return (await sharing.find(client, entry)).file.sha256
 
     stored = folder.find(bare(entry).lower())
-    digest = stored.name if stored else at_node(rpc, look)
+    digest = stored.name if stored else at_node(rpc, find_digest)
     if not folder.delete(digest):
         raise ConfigError(f"{folder.path} has no file {digest}")
     if json:
@@ -214,9 +221,9 @@ def unshare(
 def _list_stored(folder: SharedFolder, json: bool) -> None:
     rows = []
     for path in folder.files():
-        found = path.stat()
-        time = format_time(found.st_mtime, ISO_UTC)
-        rows.append({"sha256": path.name, "size": found.st_size, "time": time})
+        stat = path.stat()
+        time = format_time(stat.st_mtime, ISO_UTC)
+        rows.append({"sha256": path.name, "size": stat.st_size, "time": time})
     if json:
         print_json(rows)
     else:

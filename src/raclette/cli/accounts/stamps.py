@@ -1,4 +1,9 @@
-"""Commands `raclette file stamp` and `verify`: proof that an account had a file at a time."""
+"""Commands `raclette file stamp` and `verify`: proof that an account had a file at a time.
+
+A *stamp* is a transaction that records a file's SHA-256. A *receipt* is a file that proves this transaction without a
+node. It is checked against a *pin*, the trusted hash of the chain's block 0 (its *fingerprint*). Only chains with
+*terms*, periods of a known validator set, have receipts. `cli.sending` lists the keys of a sent transaction's result.
+"""
 
 import glob
 import os
@@ -87,10 +92,11 @@ def stamp(
     key = signing_key(Wallet(wallet), sender, rpc, given)
 
     async def work(client: RpcClient) -> dict[str, Any]:
+        """Send the stamp, or return the account's earlier stamp of this file."""
         if wait:
             await _check_receipt_chain(client, Pins(Wallet(wallet).folder), given)
         earlier = await stamps.own_stamp(client, key, digest)
-        if out is not None and not _is_free(out, earlier["hash"] if earlier else None):
+        if out is not None and not _may_write_receipt(out, earlier["hash"] if earlier else None):
             raise ConfigError(f"{out} exists and is not this stamp's receipt; accepted: another --out")
 
         async def submit(keep: Keeper) -> dict[str, Any] | None:
@@ -125,13 +131,13 @@ def stamp(
 async def _check_receipt_chain(client: RpcClient, pins: Pins, given: bytes | None) -> None:
     """Raise OtherChain if the chain has receipts, and the wallet would refuse them."""
     with suppress(RpcError):
-        await client.call("raclette_terms")
+        await client.call("raclette_terms")  # fails on a chain without receipts
         pins.expect(await fingerprint_of(client), given, client.url)
 
 
 def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, Any]) -> None:
     """Warn if the chain's protocol has no receipts; for any other cause, exit with an error."""
-    from raclette.rpc.errors import PRUNED  # not where a command only prints its help
+    from raclette.rpc.errors import PRUNED  # imported late to keep --help fast
 
     reason = error.reason if isinstance(error, Refused) else ""
     if reason == "no-terms":
@@ -140,8 +146,8 @@ def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, An
     if isinstance(error, RpcError) and error.code == PRUNED:
         fail(f"block {result['block']} has the stamp {result['hash']}, but no receipt: {error}", exit_code(error))
     cause, code = (said_by(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
-    said = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
-    fail(f"{said}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
+    message = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
+    fail(f"{message}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
 
 
 def _hash_of(file: Path) -> bytes:
@@ -157,7 +163,7 @@ def _hash_of(file: Path) -> bytes:
     return digest.digest()
 
 
-def _is_free(path: Path, transaction: str | None) -> bool:
+def _may_write_receipt(path: Path, transaction: str | None) -> bool:
     """Return whether the receipt of `transaction` may be written to `path`: nothing else is there."""
     from raclette.wallet.receipts import read_receipt
 
@@ -173,7 +179,7 @@ def _is_free(path: Path, transaction: str | None) -> bool:
 def _receipt_path(file: Path, transaction: str) -> Path:
     """Return the first of FILE.receipt.json, FILE.receipt-2.json and so on that holds no other receipt."""
     names = (f"{file.name}.receipt{f'-{number}' * (number > 1)}.json" for number in count(1))
-    return next(path for path in map(file.with_name, names) if _is_free(path, transaction))
+    return next(path for path in map(file.with_name, names) if _may_write_receipt(path, transaction))
 
 
 @examples("raclette file verify contract.pdf", "raclette file verify photo.jpg --receipt proof.json --json")
@@ -198,37 +204,39 @@ def verify(
     digest, user_wallet = _hash_of(file), Wallet(wallet)
     given = None if fingerprint is None else parse_fingerprint(fingerprint)
 
-    def expect(shown: bytes) -> Pin:
-        pin = Pins(user_wallet.folder).expect(shown, given)
-        return replace(pin, resets=(*pin.resets, *read_resets(reset, shown)))
+    def trusted_pin(receipt_chain: bytes) -> Pin:
+        """Return the pin of the chain that a receipt names. Raises OtherChain if that chain is not trusted."""
+        pin = Pins(user_wallet.folder).expect(receipt_chain, given)
+        return replace(pin, resets=(*pin.resets, *read_resets(reset, receipt_chain)))
 
-    beside = sorted(file.parent.glob(f"{glob.escape(file.name)}.receipt*.json"))
-    proven, others = _check_receipts([receipt] if receipt else beside, digest, expect)
-    reader, found = Reader(rpc, wallet, proves, fingerprint), None
-    # Without --verify, a node's list says nothing about the chain of --fingerprint.
-    if receipt is None and (proves or given is None or not beside):
+    receipt_files = sorted(file.parent.glob(f"{glob.escape(file.name)}.receipt*.json"))
+    proven, unrelated = _check_receipts([receipt] if receipt else receipt_files, digest, trusted_pin)
+    reader, node_stamps = Reader(rpc, wallet, proves, fingerprint), None
+    # Also ask the node, unless --receipt is given. With --fingerprint but no --verify, receipts beside the file are
+    # used alone, since an unverified list could come from any chain.
+    if receipt is None and (proves or given is None or not receipt_files):
         try:
-            found = reader.run(lambda client: _find(client, digest))
+            node_stamps = reader.run(lambda client: _fetch_stamps(client, digest))
         except (Unreachable, RpcError, Refused, FalseAnswer) as error:
-            if not (proven or others) or proves:
+            if not (proven or unrelated) or proves:
                 raise
             warn(f"the chain was not searched for other stamps: {error}")
-    is_stamped = bool(proven or found)
+    is_stamped = bool(proven or node_stamps)
     if json:
-        reader.print_json({"stamped": is_stamped, "sha256": digest.hex(), "receipts": proven, "stamps": found})
+        reader.print_json({"stamped": is_stamped, "sha256": digest.hex(), "receipts": proven, "stamps": node_stamps})
     elif is_stamped:
-        _show(file, digest, proven, found, user_wallet, is_verified=proves)
+        _print_stamps(file, digest, proven, node_stamps, user_wallet, is_verified=proves)
         reader.print_block()
-    changed = [f"{path} is the receipt of another file, or this one has changed" for path in others]
+    changed = [f"{path} is the receipt of another file, or this one has changed" for path in unrelated]
     if not is_stamped:
-        absent = [] if found is None else [f"the chain has no stamp of {file} (SHA-256 {digest.hex()})"]
+        absent = [] if node_stamps is None else [f"the chain has no stamp of {file} (SHA-256 {digest.hex()})"]
         fail("; ".join((*changed, *absent)))
     for line in () if proven else changed:
         warn(line)
 
 
 def _check_receipts(
-    paths: Sequence[Path], digest: bytes, expect: Callable[[bytes], Pin]
+    paths: Sequence[Path], digest: bytes, trusted_pin: Callable[[bytes], Pin]
 ) -> tuple[list[dict[str, Any]], list[Path]]:
     """Return the stamps of this file that the receipts prove, earliest first, and the receipts of other files.
 
@@ -237,26 +245,26 @@ def _check_receipts(
     from raclette.wallet.receipts import FalseReceipt, check_receipt, read_receipt
     from raclette.wallet.stamps import stamp_in
 
-    proven, others, faults = [], [], []
+    proven, unrelated, faults = [], [], []
     for path in paths:
         try:
-            checked = check_receipt(read_receipt(path), expect)
+            checked = check_receipt(read_receipt(path), trusted_pin)
             found = stamp_in(checked, digest)
         except (FalseReceipt, OtherChain) as error:
             faults.append(f"{path}: {error}")
             continue
         if found is None:
-            others.append(path)
+            unrelated.append(path)
         else:
             proven.append(found | {"receipt": str(path), "fingerprint": f"0x{checked.fingerprint.hex()}"})
     if faults and not proven:
         fail(faults[0])
     for fault in faults:
         warn(fault)
-    return sorted(proven, key=lambda one: (one["time"], one["block"])), others
+    return sorted(proven, key=lambda one: (one["time"], one["block"])), unrelated
 
 
-async def _find(client: RpcClient, digest: bytes) -> list[dict[str, Any]]:
+async def _fetch_stamps(client: RpcClient, digest: bytes) -> list[dict[str, Any]]:
     """Return the file's stamps at the node, the first ones with their authors' registered names."""
     from raclette.wallet.stamps import FOUND_MAX, find
 
@@ -265,34 +273,37 @@ async def _find(client: RpcClient, digest: bytes) -> list[dict[str, Any]]:
         found = await find(client, digest, lambda done, total: progress.update(bar, completed=done, total=total))
     if len(found) == FOUND_MAX:
         warn(f"only the first {FOUND_MAX:,} stamps are listed")
-    named = _NAMED_MAX if NAMES in await operations.capabilities_of(client) else 0
-    for place, one in enumerate(found):
-        one["name"] = await operations.name_of(client, one["author"]) if place < named else None
+    name_limit = _NAMED_MAX if NAMES in await operations.capabilities_of(client) else 0
+    for index, one in enumerate(found):
+        one["name"] = await operations.name_of(client, one["author"]) if index < name_limit else None
     return found
 
 
-def _show(
+def _print_stamps(
     file: Path,
     digest: bytes,
     proven: list[dict[str, Any]],
-    found: list[dict[str, Any]] | None,
+    node_stamps: list[dict[str, Any]] | None,
     wallet: Wallet,
     *,
     is_verified: bool,
 ) -> None:
     """Print the stamps. A receipt proves no name, so its author has only the name in this wallet."""
-    own = {checksum_address(account.address): account.name for account in wallet.accounts()}
+    wallet_names = {checksum_address(account.address): account.name for account in wallet.accounts()}
 
-    def told(one: dict[str, Any]) -> str:
+    def format_stamp(one: dict[str, Any]) -> str:
         when = f"entry {one['entry']}" if "entry" in one else f"{moment(one['time'])}, block {one['block']}"
-        name = own.get(one["author"]) or (one.get("name") and f"registered as {one['name']}")
+        name = wallet_names.get(one["author"]) or (one.get("name") and f"registered as {one['name']}")
         return f"  {when}, by {one['author']}" + (f" ({name})" if name else "")
 
     lines = [f"{file.name} is stamped", f"SHA-256 {digest.hex()}"]
     for one in proven:
-        lines += [f"{one['receipt']} proves, on chain {one['fingerprint'][:18]}…:", told(one)]
-    if found is not None:
-        lines += ["the node lists, earliest first:" if found else "the node lists no stamp", *map(told, found)]
-    if found and not is_verified:
+        lines += [f"{one['receipt']} proves, on chain {one['fingerprint'][:18]}…:", format_stamp(one)]
+    if node_stamps is not None:
+        lines += [
+            "the node lists, earliest first:" if node_stamps else "the node lists no stamp",
+            *map(format_stamp, node_stamps),
+        ]
+    if node_stamps and not is_verified:
         lines.append("this list is unverified; --verify checks it")
     console.print("\n".join(map(readable, lines)), markup=False, soft_wrap=True)

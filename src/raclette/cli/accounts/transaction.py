@@ -1,4 +1,8 @@
-"""Command `raclette chain tx`: the status, parties, amount and fee of a transaction on any ledger."""
+"""Command `raclette chain tx`: the status, parties, amount and fee of a transaction on any ledger.
+
+A *ledger* is the application that a chain runs. Its *capabilities* decide how a transaction is decoded: PAYMENTS (it
+has money), OUTPUTS (it uses UTXOs, as the ledger `coins` does) and CONTRACTS (it runs the EVM).
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -51,22 +55,22 @@ def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: b
     The parties and the amount are checked against the hash. The status, the block, the gas fee and the sender of a
     transaction in a custom format are as the node reports them.
     """
-    wanted = read_hash(transaction)
+    tx_hash = read_hash(transaction)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], dict[str, str]]:
         with refusing_malformed("the request for a transaction", DecodeError, Refused):
-            found = await _look_up(client, wanted)
-        return found, {} if json else await _names(client, Wallet(wallet), found)
+            fields = await _look_up(client, tx_hash)
+        return fields, {} if json else await _names(client, Wallet(wallet), fields)
 
-    found, names = at_node(rpc, work)
+    fields, names = at_node(rpc, work)
     if json:
-        print_json(found)
-    if found["status"] == "unknown":
-        pruned = unless_pruned(found.get("first", 0))
-        fail(f"unknown transaction {wanted}: it is neither in the node's chain nor in its mempool{pruned}", REFUSED)
+        print_json(fields)
+    if fields["status"] == "unknown":
+        pruned = unless_pruned(fields.get("first", 0))
+        fail(f"unknown transaction {tx_hash}: it is neither in the node's chain nor in its mempool{pruned}", REFUSED)
     if not json:
-        print_pairs("", _for_people(found, names, at_node(rpc, currency_of)))
-    raise typer.Exit(_EXIT_CODES.get(found["status"], 0))
+        print_pairs("", _display_fields(fields, names, at_node(rpc, currency_of)))
+    raise typer.Exit(_EXIT_CODES.get(fields["status"], 0))
 
 
 def read_hash(typed: str) -> str:
@@ -77,74 +81,84 @@ def read_hash(typed: str) -> str:
     return f"0x{digits}"
 
 
-async def _look_up(client: RpcClient, wanted: str) -> dict[str, Any]:
+async def _look_up(client: RpcClient, tx_hash: str) -> dict[str, Any]:
+    """Return the fields that --json prints for a transaction.
+
+    First find the transaction: in a block, in the mempool, or among those that a fork has removed. Then decode its
+    parties and amount, and finally determine its status.
+    """
     # Finality is read first: a block at or below that height cannot be replaced before the receipt is read.
-    node = await client.call("raclette_status")
-    sent = await client.call(_BY_HASH, wanted)
-    found = {"hash": wanted, **_EMPTY, "outputs": None, "depth": None, "removedFrom": None}
-    receipt = None if sent is None else await client.call("eth_getTransactionReceipt", wanted)
-    removal = await removal_of(client, wanted) if receipt is None else None
+    node_status = await client.call("raclette_status")
+    tx_json = await client.call(_BY_HASH, tx_hash)
+    fields = {"hash": tx_hash, **_EMPTY, "outputs": None, "depth": None, "removedFrom": None}
+    receipt = None if tx_json is None else await client.call("eth_getTransactionReceipt", tx_hash)
+    removal = await removal_of(client, tx_hash) if receipt is None else None
     if removal is not None:
-        sent = removal["transaction"]
-    if sent is None:
-        return found | {"status": "unknown"} | ({"first": first} if (first := first_in(node)) else {})
-    found |= {"status": "pending", "final": False, "from": _address(sent["from"])}
-    # A custom ledger's module may not be on this machine.
-    offered = capabilities_in(node) if node["ledger"] in BUILT_IN else None
-    if "input" not in sent:
-        found |= _of_raw(bytes.fromhex(sent["raw"][2:]), offered, node["chainId"])
-        if found["from"] != _address(sent["from"]):
-            raise FalseAnswer(_BY_HASH, f"{found['from']} has signed the transaction, not {_address(sent['from'])}")
-    elif offered is None:
-        found |= _of_custom(sent)
-    elif PAYMENTS in offered:
-        found |= _of_account(sent, receipt)
+        tx_json = removal["transaction"]
+    if tx_json is None:
+        # `first` is the oldest block of a node that has pruned its history.
+        return fields | {"status": "unknown"} | ({"first": first} if (first := first_in(node_status)) else {})
+    fields |= {"status": "pending", "final": False, "from": _address(tx_json["from"])}
+    # None stands for a custom ledger, whose module may not be on this machine.
+    capabilities = capabilities_in(node_status) if node_status["ledger"] in BUILT_IN else None
+    if "input" not in tx_json:  # the ledger's own format instead of Ethereum's
+        fields |= _raw_fields(bytes.fromhex(tx_json["raw"][2:]), capabilities, node_status["chainId"])
+        if fields["from"] != _address(tx_json["from"]):
+            raise FalseAnswer(_BY_HASH, f"{fields['from']} has signed the transaction, not {_address(tx_json['from'])}")
+    elif capabilities is None:
+        fields |= _custom_ledger_fields(tx_json)
+    elif PAYMENTS in capabilities:
+        fields |= _ethereum_fields(tx_json, receipt)
     if removal is not None:
         status = "pending" if removal["pending"] else "removed"
-        return found | {"status": status, "reason": await explain(client, removal), "removedFrom": removal["block"]}
+        return fields | {"status": status, "reason": await explain(client, removal), "removedFrom": removal["block"]}
     if receipt is None:
-        return found | {"reason": await gap_before(client, sent)}
+        # The transaction is pending, perhaps because an earlier nonce is missing.
+        return fields | {"reason": await gap_before(client, tx_json)}
     block = int(receipt["blockNumber"], 16)
-    depth = Heights(node["finalized"]["number"], node["height"]).depth(block)
+    depth = Heights(node_status["finalized"]["number"], node_status["height"]).depth(block)
     is_final = depth is None
-    found |= {"block": block, "blockHash": receipt["blockHash"], "final": is_final, "depth": depth}
+    fields |= {"block": block, "blockHash": receipt["blockHash"], "final": is_final, "depth": depth}
     if receipt["status"] == "0x1":
-        return found | {"status": "final" if is_final else "included"}
-    has_traces = offered is not None and CONTRACTS in offered
-    reason = await _traced_reason(client, wanted) if has_traces else UNRECORDED
-    return found | {"status": "failed", "contract": None, "reason": reason}
+        return fields | {"status": "final" if is_final else "included"}
+    has_traces = capabilities is not None and CONTRACTS in capabilities
+    reason = await _traced_reason(client, tx_hash) if has_traces else UNRECORDED
+    return fields | {"status": "failed", "contract": None, "reason": reason}
 
 
 def _address(text: str | None) -> str | None:
     return None if text in (None, "0x") else checksum_address(bytes.fromhex(str(text)[2:]))
 
 
-def _of_account(sent: Mapping[str, Any], receipt: Mapping[str, Any] | None) -> dict[str, Any]:
+def _ethereum_fields(tx_json: Mapping[str, Any], receipt: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return the fields of an Ethereum transaction. Its fee is known once a block contains it."""
-    found = {"to": _address(sent["to"]), "amount": str(int(sent["value"], 16))}
+    fields = {"to": _address(tx_json["to"]), "amount": str(int(tx_json["value"], 16))}
     if receipt is None:
-        return found
+        return fields
     paid = (("gasUsed", "effectiveGasPrice"), ("blobGasUsed", "blobGasPrice"))
     fee = sum(int(receipt[gas], 16) * int(receipt[price], 16) for gas, price in paid if gas in receipt)
     if fee < 0:
         raise ValueError("negative fee")
-    return found | {"fee": str(fee), "contract": _address(receipt["contractAddress"])}
+    return fields | {"fee": str(fee), "contract": _address(receipt["contractAddress"])}
 
 
-def _of_custom(sent: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the signed recipient and amount, except for an action. Only the ledger knows if it charges a fee."""
+def _custom_ledger_fields(tx_json: Mapping[str, Any]) -> dict[str, Any]:
+    """Return recipient and amount on a custom ledger. The fee is omitted, since only the ledger knows it.
+
+    A transaction to the address `ACTIONS` calls a method of the ledger, and has neither recipient nor amount.
+    """
     from raclette.ledgers.kit import ACTIONS
 
-    return {} if _address(sent["to"]) == checksum_address(ACTIONS) else _of_account(sent, None)
+    return {} if _address(tx_json["to"]) == checksum_address(ACTIONS) else _ethereum_fields(tx_json, None)
 
 
-def _of_raw(raw: bytes, offered: tuple[str, ...] | None, chain_id: int) -> dict[str, Any]:
+def _raw_fields(raw: bytes, capabilities: tuple[str, ...] | None, chain_id: int) -> dict[str, Any]:
     """Return what the bytes of a transaction in the ledger's own format prove. Raises DecodeError, Refused."""
     from raclette.ledgers.data.entry import decode_entry
 
-    if offered is None:
+    if capabilities is None:
         return {}
-    if OUTPUTS in offered:
+    if OUTPUTS in capabilities:
         return of_outputs(raw, chain_id)
     return {"from": checksum_address(decode_entry(raw, chain_id).author)}
 
@@ -166,26 +180,26 @@ def of_outputs(raw: bytes, chain_id: int) -> dict[str, Any]:
     }
 
 
-async def _traced_reason(client: RpcClient, wanted: str) -> str:
+async def _traced_reason(client: RpcClient, tx_hash: str) -> str:
     try:
-        call = await client.call("debug_traceTransaction", wanted, {"tracer": "callTracer"})
+        call = await client.call("debug_traceTransaction", tx_hash, {"tracer": "callTracer"})
     except RpcError as error:
         return f"not available from this node: {error}"
     return ": ".join(call[key] for key in ("error", "revertReason") if call.get(key))
 
 
-async def _names(client: RpcClient, wallet: Wallet, found: Mapping[str, Any]) -> dict[str, str]:
+async def _names(client: RpcClient, wallet: Wallet, fields: Mapping[str, Any]) -> dict[str, str]:
     """Return the parties' names: each is shown beside its address."""
     names = {checksum_address(account.address): account.name for account in wallet.accounts()}
     lookup = names_at(client, wallet)
     with suppress(RpcError):
-        for address in (found["from"], found["to"]) if found["amount"] is not None else ():
+        for address in (fields["from"], fields["to"]) if fields["amount"] is not None else ():
             if address and address not in names and (name := await lookup.name_of(parse_address(address))):
                 names[address] = name
     return names
 
 
-def _for_people(found: Mapping[str, Any], names: Mapping[str, str], currency: Currency | None) -> dict[str, Any]:
+def _display_fields(fields: Mapping[str, Any], names: Mapping[str, str], currency: Currency | None) -> dict[str, Any]:
     def party(address: str | None) -> str | None:
         return f"{address} ({names[address]})" if address and address in names else address
 
@@ -193,19 +207,19 @@ def _for_people(found: Mapping[str, Any], names: Mapping[str, str], currency: Cu
         return wei and show_money(int(wei), currency)
 
     shown = {
-        "hash": found["hash"],
-        "status": found["status"],
-        "reason": found["reason"],
-        "block": found["block"] and f"{found['block']:,}{show_depth(found['depth'])}",
-        "from": party(found["from"]),
-        "to": party(found["to"]),
-        "new contract": found["contract"],
-        "amount": coins(found["amount"]),
-        "fee": coins(found["fee"]),
+        "hash": fields["hash"],
+        "status": fields["status"],
+        "reason": fields["reason"],
+        "block": fields["block"] and f"{fields['block']:,}{show_depth(fields['depth'])}",
+        "from": party(fields["from"]),
+        "to": party(fields["to"]),
+        "new contract": fields["contract"],
+        "amount": coins(fields["amount"]),
+        "fee": coins(fields["fee"]),
     }
-    if found["status"] in ("failed", "removed") and found["amount"] not in (None, "0"):
+    if fields["status"] in ("failed", "removed") and fields["amount"] not in (None, "0"):
         shown["amount"] += " (not transferred)"
-    for place, output in enumerate(found["outputs"] or (), 1):
-        change = ", change" if output["to"] == found["from"] else ""
-        shown[f"output {place}"] = f"{coins(output['amount'])} to {party(output['to'])}{change}"
+    for number, output in enumerate(fields["outputs"] or (), 1):
+        change = ", change" if output["to"] == fields["from"] else ""
+        shown[f"output {number}"] = f"{coins(output['amount'])} to {party(output['to'])}{change}"
     return {name: value for name, value in shown.items() if value is not None}

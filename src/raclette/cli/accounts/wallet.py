@@ -25,7 +25,7 @@ from raclette.wallet.rpc_errors import RpcError, Unreachable
 Name = Annotated[str, typer.Argument(help="A name for the account: a-z, 0-9 and -.")]
 
 
-def _tell(accounts: list[Account], json: bool) -> None:
+def _print_accounts(accounts: list[Account], json: bool) -> None:
     if json:
         print_json(shown(accounts[0]) if len(accounts) == 1 else [shown(account) for account in accounts])
         return
@@ -41,7 +41,7 @@ def new(name: Name, wallet: Folder = None, json: bool = Json) -> None:
     """Create an account. The passphrase is read from $RACLETTE_PASSPHRASE, or prompted for."""
     user_wallet = Wallet(wallet)
     user_wallet.check_free(name)
-    _tell([user_wallet.create(name, new_passphrase())], json)
+    _print_accounts([user_wallet.create(name, new_passphrase())], json)
 
 
 @examples("raclette wallet import frank UTC--2026--keystore.json", "raclette wallet import grace key.txt")
@@ -66,21 +66,22 @@ def import_(
 ) -> None:
     """Import an account from a keystore or a private key file."""
     user_wallet = Wallet(wallet)
-    found = [one for file in files for one in (keystores_in(file) if file.is_dir() else [file])]
-    if not found:
+    key_files = [one for file in files for one in (keystores_in(file) if file.is_dir() else [file])]
+    if not key_files:
         raise ConfigError(f"{files[0]}: there is no keystore in this folder")
-    names = [name] if len(found) == 1 else [f"{name}-{number}" for number in range(1, len(found) + 1)]
+    names = [name] if len(key_files) == 1 else [f"{name}-{number}" for number in range(1, len(key_files) + 1)]
     for one in names:
         user_wallet.check_free(one)
-    asked: list[str] = []
+    cached_passphrase: list[str] = []
 
     def ask() -> str:
-        asked[:] = asked or [passphrase_from(ask_passphrase)]
-        return asked[0]
+        """Get the passphrase of the imported keystores, only once for all files."""
+        cached_passphrase[:] = cached_passphrase or [passphrase_from(ask_passphrase)]
+        return cached_passphrase[0]
 
-    keys = [_key_in(file, ask) for file in found]
-    passphrase = new_passphrase(asked[0] if asked else None)
-    _tell([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
+    keys = [_read_key_file(file, ask) for file in key_files]
+    passphrase = new_passphrase(cached_passphrase[0] if cached_passphrase else None)
+    _print_accounts([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
     if rpc:
         _report_unused([checksum_address(key.address) for key in keys], rpc)
 
@@ -96,8 +97,10 @@ def _report_unused(addresses: list[str], rpc: str) -> None:
 
     async def report(client: RpcClient) -> None:
         for address in addresses:
-            found = [await client.call(ask, address, "latest") for ask in ("eth_getBalance", "eth_getTransactionCount")]
-            if found == ["0x0", "0x0"]:
+            answers = [
+                await client.call(method, address, "latest") for method in ("eth_getBalance", "eth_getTransactionCount")
+            ]
+            if answers == ["0x0", "0x0"]:
                 _note(f"{address} is unused at {client.url}: it has no money, and has sent nothing")
 
     try:
@@ -106,7 +109,7 @@ def _report_unused(addresses: list[str], rpc: str) -> None:
         _note(f"it is unknown whether the account was ever used: {error}")
 
 
-def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
+def _read_key_file(file: Path, ask: Callable[[], str]) -> AccountKey:
     if not file.exists() and is_like_address(file.name):
         raise ConfigError(
             "expected a file, got a private key. It is now in your shell history: delete it there, "
@@ -121,6 +124,7 @@ def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
         raise WrongPassphrase(f"wrong passphrase for {file}") from None
     except Misuse as error:
         raise ConfigError(f"{file}: {error}") from None
+    # The web wallet's backup has 25 words. Without its first word, it can pass for the recovery phrase of another key.
     if (other := other_reading(text)) is not None:
         _note(
             f"{file}: its 24 words were read as a recovery phrase. If they are from the wallet page, the first word is "
@@ -181,4 +185,4 @@ def list_(wallet: Folder = None, json: bool = Json) -> None:
 @one_line_errors
 def use(name: Name, wallet: Folder = None, json: bool = Json) -> None:
     """Set the default account, which commands use without --from."""
-    _tell([Wallet(wallet).choose(name)], json)
+    _print_accounts([Wallet(wallet).choose(name)], json)

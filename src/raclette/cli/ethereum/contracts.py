@@ -1,4 +1,8 @@
-"""Commands `raclette contract deploy` and `call`, for chains with contracts."""
+"""Commands `raclette contract deploy` and `call`, for chains with contracts.
+
+An `Interface` is a contract's ABI, and an `Entry` is one of its functions. `Sender` keeps a repeated command from
+sending twice, by recording the signed transaction through `keep`. `Reader` implements --verify.
+"""
 
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any
@@ -29,9 +33,9 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.sending import Keeper
 
-# Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
-SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
-# EIP-7825. Chains before Osaka take more, so only the margin is held to it.
+# The state may change after a gas estimate, so a margin is added: a quarter of the estimate, up to a cap.
+SPARE_GAS_DIVISOR, SPARE_GAS_MAX = 4, 1_000_000
+# The limit of EIP-7825. Chains before the Osaka fork allow more, so it limits only the margin, never the estimate.
 TRANSACTION_GAS_MAX = 2**24
 
 Arguments = Annotated[
@@ -46,22 +50,22 @@ async def _require_contracts(client: RpcClient) -> None:
     await operations.require_capability(client, CONTRACTS, "contracts run")
 
 
-def _finder(client: RpcClient, user_wallet: Wallet) -> Find:
+def _address_resolver(client: RpcClient, user_wallet: Wallet) -> Find:
     async def find(who: str) -> bytes:
         return (await names_at(client, user_wallet).resolve(who)).address
 
     return find
 
 
-async def _gas_with_margin(client: RpcClient, asked: dict[str, str], fee: int) -> int:
+async def _gas_with_margin(client: RpcClient, request: dict[str, str], fee: int) -> int:
     """Return the estimate and as much of the margin as the chain's limits and the sender's balance allow."""
-    gas = int(await client.call("eth_estimateGas", asked), 16)
+    gas = int(await client.call("eth_estimateGas", request), 16)
     head = await client.call("eth_getBlockByNumber", "latest", False)
-    in_block = int(head["gasLimit"], 16) * 63 // 64  # the limit may be falling towards a target
-    limits = [gas + gas // SPARE_PART, gas + SPARE_GAS_MAX, in_block, TRANSACTION_GAS_MAX]
+    block_limit = int(head["gasLimit"], 16) * 63 // 64  # the limit may be falling towards a target
+    limits = [gas + gas // SPARE_GAS_DIVISOR, gas + SPARE_GAS_MAX, block_limit, TRANSACTION_GAS_MAX]
     if fee:
-        balance = int(await client.call("eth_getBalance", asked["from"], "pending"), 16)
-        limits.append((balance - int(asked["value"], 16)) // fee)
+        balance = int(await client.call("eth_getBalance", request["from"], "pending"), 16)
+        limits.append((balance - int(request["value"], 16)) // fee)
     return max(gas, min(limits))
 
 
@@ -77,20 +81,21 @@ async def _transact(
 ) -> dict[str, Any]:
     """Sign and submit a transaction with the given gas, or an estimate. Raises as `Sender.send`."""
     who = checksum_address(key.address)
-    chain = await operations.chain_id(client)
-    asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
+    chain_id = await operations.chain_id(client)
+    request = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
     if to is not None:
-        asked["to"] = checksum_address(to)
+        request["to"] = checksum_address(to)
 
     async def send(keep: Keeper) -> Sent:
         fee = await bid(client)
-        gas = given_gas or await _gas_with_margin(client, asked, fee)
+        gas = given_gas or await _gas_with_margin(client, request, fee)
 
         def sign(nonce: int) -> bytes:
             return sign_transaction(
-                UniqueSigner(key), chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee
+                UniqueSigner(key), chain_id=chain_id, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee
             )
 
+        # Unless a second transaction is wanted, `send_next` looks for an equal one that is pending.
         equal = None if keep.again else equal_request(to, wei, data)
         return await operations.send_next(client, key.address, sign, equal, keep)
 
@@ -129,7 +134,7 @@ def deploy(
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await _require_contracts(client)
-        values = await values_of(constructor, arguments or [], _finder(client, user_wallet))
+        values = await values_of(constructor, arguments or [], _address_resolver(client, user_wallet))
         data = contract.interface.creation(contract.code, *values)
         result = await _transact(client, key, None, data, wei, bid, sending, gas)
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
@@ -189,27 +194,27 @@ def call(
 
     async def work(client: RpcClient) -> Any:
         await _require_contracts(client)
-        find = _finder(client, user_wallet)
+        find = _address_resolver(client, user_wallet)
         to = await find(address)
         values = await values_of(entry, arguments or [], find)
         data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
         try:
             if key is not None:
                 return await _transact(client, key, to, data, wei, bid, sending, gas)
-            asked = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
+            request = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
             if gas:
-                asked["gas"] = hex(gas)
+                request["gas"] = hex(gas)
             if sender:
-                asked["from"] = checksum_address(await find(sender))
-            return bytes.fromhex((await client.call("eth_call", asked))[2:])
+                request["from"] = checksum_address(await find(sender))
+            return bytes.fromhex((await client.call("eth_call", request))[2:])
         except RpcError as error:
-            raise _in_its_words(error, interface) from None
+            raise _with_custom_error(error, interface) from None
 
     if send:
         tell(sending.run(rpc, work), entry.signature, json)
     else:
         reader = Reader(rpc, wallet, verify, fingerprint)
-        _tell_answer(entry, reader.run(work), reader, json)
+        _print_return_values(entry, reader.run(work), reader, json)
 
 
 def _function_called(address: str, function: str, interface: Interface | None) -> Entry:
@@ -229,7 +234,7 @@ def _function_called(address: str, function: str, interface: Interface | None) -
     return interface.function(function)
 
 
-def _in_its_words(error: RpcError, interface: Interface | None) -> RpcError:
+def _with_custom_error(error: RpcError, interface: Interface | None) -> RpcError:
     """Add the contract's custom error to `error`, if the ABI decodes it."""
     if interface is None or not isinstance(error.data, str):
         return error
@@ -237,7 +242,7 @@ def _in_its_words(error: RpcError, interface: Interface | None) -> RpcError:
     return error if reason is None or reason in str(error) else RpcError(error.code, f"{error}: {reason}")
 
 
-def _tell_answer(entry: Entry, output: bytes, reader: Reader, json: bool) -> None:
+def _print_return_values(entry: Entry, output: bytes, reader: Reader, json: bool) -> None:
     kinds = [part.type for part in entry.outputs]
     if not output and kinds:
         raise Refused("no-answer", "the call returned no data: no contract, or one without this function")

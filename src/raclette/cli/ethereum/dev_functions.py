@@ -1,4 +1,7 @@
-"""The ABIs of the contracts that transactions on `raclette dev` call, from the files that its explorer reads."""
+"""Finds a deployed contract's ABI by its code, so that `raclette dev` can print the names of functions and errors.
+
+It reads the same compiler artifacts as the block explorer. Unknown contracts get the standard token ABI.
+"""
 
 import threading
 from collections.abc import Iterable, Sequence

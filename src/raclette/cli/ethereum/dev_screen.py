@@ -1,4 +1,7 @@
-"""Output of `raclette dev`: the funded accounts, then a line for each block and transaction."""
+"""Output of `raclette dev`: the funded accounts, then a line for each block and transaction.
+
+`raclette dev` is a local chain for contract development. If it forks a remote chain, that chain is its `origin`.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -32,7 +35,7 @@ SPARE_ROWS = 9
 PRINT_S = 0.05
 # Characters shown of a function's name.
 FUNCTION_NAME_MAX = 28
-_NUMBER, _SAID, _WRONG = Style.parse("bold"), Style.parse("cyan"), Style.parse("red")
+_NUMBER_STYLE, _LOG_STYLE, _ERROR_STYLE = Style.parse("bold"), Style.parse("cyan"), Style.parse("red")
 _INDENT = " " * 15
 
 
@@ -45,20 +48,20 @@ class Screen:
         # Returns the contract code at an address, on the head's state.
         self.code_at: Callable[[bytes], bytes] = lambda address: b""
         # Blocks to print, with the code of the contract that each transaction calls.
-        self._waiting: list[tuple[Mined, list[bytes]]] = []
-        self._trouble = ""
+        self._buffered: list[tuple[Mined, list[bytes]]] = []
+        self._last_warning = ""
         # Programs expect the event "ready" in the first line of JSON, so earlier warnings wait for it.
         self._is_ready = False
         self._early_warnings: list[dict[str, str]] = []
 
     def begin(self, chain: DevChain, url: str, block_time: float | None) -> None:
-        """Announce that the chain is ready."""
+        """Announce that the chain is ready. `block_time` is None for a block per transaction, 0 for manual mining."""
         self._is_ready = True
         if self._json:
-            for event in (described(chain, url), *self._early_warnings):
+            for event in (ready_event(chain, url), *self._early_warnings):
                 print_json(event)
         else:
-            how_to_use(chain, url, block_time)
+            print_banner(chain, url, block_time)
 
     def block(self, mined: Mined) -> None:
         """Report a new block."""
@@ -67,42 +70,42 @@ class Screen:
         if self._json:
             print_json(told(mined))
             return
-        if not self._waiting:
+        if not self._buffered:
             asyncio.get_running_loop().call_later(PRINT_S, self._print_soon)
         details = [transaction.detail for transaction in mined.executed.transactions]
         codes = [
             self.code_at(detail.to) if detail.to and (detail.data or result.error) else b""
             for detail, result in zip(details, mined.results, strict=True)
         ]
-        self._waiting.append((mined, codes))
+        self._buffered.append((mined, codes))
 
     def _print_soon(self) -> None:
         """Search the contracts' artifacts in a thread, so that RPC goes on meanwhile; then print."""
-        contracts = {code for _, codes in self._waiting for code in codes}
+        contracts = {code for _, codes in self._buffered for code in codes}
         search = asyncio.get_running_loop().run_in_executor(None, self._functions.of, contracts)
         search.add_done_callback(lambda _: self.catch_up())
 
     def catch_up(self) -> None:
         """Print the buffered lines."""
-        if self._waiting:
-            blocks, self._waiting = self._waiting, []
+        if self._buffered:
+            blocks, self._buffered = self._buffered, []
             lines = [part for mined, codes in blocks for part in shown(mined, self._functions.of(codes))]
             console.print(Segments(lines), soft_wrap=True, end="")
 
-    def words(self, lines: Sequence[str]) -> None:
+    def print_console_log(self, lines: Sequence[str]) -> None:
         """Print the console.log output of a contract call."""
         self.catch_up()
         if self._json:
             print_json({"event": "console", "lines": lines})
         elif not self._quiet:
             for line in lines:
-                console.print(Text(_INDENT + readable(line), style=_SAID), soft_wrap=True)
+                console.print(Text(_INDENT + readable(line), style=_LOG_STYLE), soft_wrap=True)
 
     def trouble(self, line: str) -> None:
         """Print a warning, unless it repeats the previous one; clients retry often."""
-        if line == self._trouble:
+        if line == self._last_warning:
             return
-        self._trouble = line
+        self._last_warning = line
         self.catch_up()
         if self._json:
             event = {"event": "trouble", "message": line}
@@ -114,20 +117,20 @@ class Screen:
             console.print(Text(readable(line), style="yellow"), soft_wrap=True)
 
 
-def described(chain: DevChain, url: str) -> dict[str, Any]:
+def ready_event(chain: DevChain, url: str) -> dict[str, Any]:
     """Return the first line of --json."""
     keys = [{"address": checksum_address(key.address), "key": hex_data(key.secret)} for key in keys_of(chain.genesis)]
-    place = {} if chain.origin is None else {"continues": chain.origin.place.to_json()}
+    fork_fields = {} if chain.origin is None else {"continues": chain.origin.place.to_json()}
     return {
         "event": "ready",
         "rpc": url,
         "explorer": f"{url}/explorer",
         "chain_id": chain.genesis.chain_id,
         "accounts": keys,
-    } | place
+    } | fork_fields
 
 
-def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
+def print_banner(chain: DevChain, url: str, block_time: float | None) -> None:
     """Print the endpoint, the accounts and the warnings."""
     keys = keys_of(chain.genesis)
     if block_time is None:
@@ -150,7 +153,7 @@ def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
     console.print()
     console.print(Text("These keys are public. Real funds sent to these accounts will be lost.", style="bold red"))
-    if not is_for_this_machine(url):
+    if not is_loopback_url(url):
         warning = "Any client that reaches this port can use them, change the chain and make it request any URL."
         console.print(Text(warning, style="bold red"), soft_wrap=True)
     console.print("Ctrl-C ends it.")
@@ -165,7 +168,7 @@ def _about_origin(origin: Origin) -> list[str]:
     ]
 
 
-def is_for_this_machine(url: str) -> bool:
+def is_loopback_url(url: str) -> bool:
     """Return whether the URL's host is a loopback address."""
     name = urlsplit(url).hostname or ""
     return name == "localhost" or ip_address(name).is_loopback
@@ -177,7 +180,7 @@ def is_for_this_machine(url: str) -> bool:
 def told(mined: Mined) -> dict[str, Any]:
     """Return a block's line of --json."""
     header, transactions = mined.executed.header, mined.executed.transactions
-    said = mined.said or [()] * len(transactions)
+    console_logs = mined.said or [()] * len(transactions)
     return {
         "event": "block",
         "number": header.number,
@@ -194,7 +197,7 @@ def told(mined: Mined) -> dict[str, Any]:
                 "failure": why_failed(result),
                 "console": list(lines),
             }
-            for transaction, result, lines in zip(transactions, mined.results, said, strict=True)
+            for transaction, result, lines in zip(transactions, mined.results, console_logs, strict=True)
         ],
     }
 
@@ -205,21 +208,21 @@ def shown(mined: Mined, interfaces: Sequence[Interface | None] = ()) -> Iterator
     count = len(mined.executed.transactions)
     what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
     clock = format_time(header.timestamp, WITHOUT_ZONE, zone=None)
-    yield Segment(f"block {header.number}", _NUMBER)
+    yield Segment(f"block {header.number}", _NUMBER_STYLE)
     yield Segment(f"  {clock}  {what}\n")
-    said = mined.said or [()] * count
-    rows = zip(mined.executed.transactions, mined.results, said, interfaces or [None] * count, strict=True)
+    console_logs = mined.said or [()] * count
+    rows = zip(mined.executed.transactions, mined.results, console_logs, interfaces or [None] * count, strict=True)
     for transaction, result, lines, interface in rows:
         call = interface.asked(transaction.detail.data) if interface else None
         function = call.entry.name if call else ""
-        yield Segment(f"  {hex_data(transaction.hash[:4])}…  {what_it_does(transaction, result, function)}\n")
+        yield Segment(f"  {hex_data(transaction.hash[:4])}…  {describe_transaction(transaction, result, function)}\n")
         for text in lines:
-            yield Segment(f"{_INDENT}{readable(text)}\n", _SAID)
+            yield Segment(f"{_INDENT}{readable(text)}\n", _LOG_STYLE)
         if (failure := why_failed(result, interface)) is not None:
-            yield Segment(f"{_INDENT}{readable(failure)}\n", _WRONG)
+            yield Segment(f"{_INDENT}{readable(failure)}\n", _ERROR_STYLE)
 
 
-def what_it_does(transaction: Transaction, result: Result, function: str = "") -> str:
+def describe_transaction(transaction: Transaction, result: Result, function: str = "") -> str:
     """Describe a transaction in one line; without the name of its `function`, by the selector."""
     detail, gas = transaction.detail, f"{result.gas_used:,} gas"
     if detail.to is None:
@@ -236,12 +239,12 @@ def why_failed(result: Result, interface: Interface | None = None) -> str | None
     """Return the failure reason, or the selector of a custom error that `interface` lacks; None on success."""
     if result.error is None:
         return None
-    said = str(failure_of(result))
-    is_silent = result.error == "revert" and ":" not in said and result.output
-    if not is_silent:
-        return said
+    message = str(failure_of(result))
+    is_custom_error = result.error == "revert" and ":" not in message and result.output
+    if not is_custom_error:
+        return message
     decoded = interface.reason(result.output) if interface else None
-    return f"{said}: {decoded}" if decoded else f"{said}: error {hex_data(result.output[:4])}"
+    return f"{message}: {decoded}" if decoded else f"{message}: error {hex_data(result.output[:4])}"
 
 
 def _short(address: bytes) -> str:

@@ -18,7 +18,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import RpcError
 
-_CALLS = {"tracer": "callTracer", "tracerConfig": {"withLog": True}}
+_CALL_TRACER = {"tracer": "callTracer", "tracerConfig": {"withLog": True}}
 _INDENT = "  "
 
 
@@ -47,34 +47,34 @@ def trace(
 
     async def work(client: RpcClient) -> tuple[Any, dict[str, str]]:
         try:
-            found = await client.call("debug_traceTransaction", transaction_hash, {} if steps else _CALLS)
+            result = await client.call("debug_traceTransaction", transaction_hash, {} if steps else _CALL_TRACER)
         except RpcError as error:
             if await client.call("eth_getTransactionByHash", transaction_hash) is None:
                 raise
             raise RpcError(error.code, f"{error}; see `raclette chain tx {transaction_hash}`") from None
-        called = [] if steps or json else list(dict.fromkeys(call["to"] for _, call in walk(found) if "to" in call))
+        called = [] if steps or json else list(dict.fromkeys(call["to"] for _, call in walk(result) if "to" in call))
         codes = await client.batch([("eth_getCode", (address, "latest")) for address in called]) if called else []
-        return found, dict(zip(called, map(str, codes), strict=True))
+        return result, dict(zip(called, map(str, codes), strict=True))
 
-    found, codes = at_node(rpc, work)
+    result, codes = at_node(rpc, work)
     if json:
-        print_json(found)
+        print_json(result)
     elif steps:
-        console.out("\n".join(_step_lines(found)), highlight=False)
+        console.out("\n".join(_step_lines(result)), highlight=False)
     else:
-        TracePrinter(contracts, codes, _names_in(wallet)).tell(found)
+        TracePrinter(contracts, codes, _account_names(wallet)).print_trace(result)
 
 
-def _names_in(wallet: Path | None) -> dict[str, str]:
+def _account_names(wallet: Path | None) -> dict[str, str]:
     return {f"0x{account.address.hex()}": account.name for account in Wallet(wallet).accounts()}
 
 
-def _step_lines(found: dict[str, Any]) -> Iterator[str]:
+def _step_lines(result: dict[str, Any]) -> Iterator[str]:
     yield f"{'gas':>10} {'cost':>8}  {'at':>5} instruction, and the stack from its top"
-    for step in found["structLogs"]:
+    for step in result["structLogs"]:
         stack = " ".join(reversed(step["stack"]))
         indent = _INDENT * (step["depth"] - 1)
         yield f"{step['gas']:>10,} {step['gasCost']:>8,}  {step['pc']:>5} {indent}{step['op']:<14} {stack}".rstrip()
         if "error" in step:
             yield f"{'':>27}{indent}{step['error']}"
-    yield f"{'failed' if found['failed'] else 'done'}, {found['gas']:,} gas"
+    yield f"{'failed' if result['failed'] else 'done'}, {result['gas']:,} gas"

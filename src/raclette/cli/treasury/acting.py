@@ -1,4 +1,8 @@
-"""What the treasury's commands that sign have in common: amounts, the preview, and the reason of a failure."""
+"""Helpers of the `raclette treasury` commands that sign: confirmation, sending, and the reason of a failure.
+
+The *treasury* manages a community's own money. An *action* is one of its operations, such as `Issue` or `Invite`, sent
+as a transaction. `cli.sending` lists the keys of the outcome.
+"""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -35,7 +39,10 @@ async def explained(client: RpcClient, result: dict[str, Any]) -> dict[str, Any]
 
 
 def send_actions(sending: Sender, rpc: str, key: AccountKey, *actions: Action, asks: bool = False) -> dict[str, Any]:
-    """Send actions as `Sender.send` does, and explain a failure."""
+    """Send one transaction for each action, and return the outcome, with a `reason` if it failed.
+
+    With `asks`, a pending transaction of an equal command makes it ask the user whether to send a second one.
+    """
     # Wallets store a digest of these to recognise a repeated command, so their form must not change.
     contents = [words_of(action) for action in actions]
 

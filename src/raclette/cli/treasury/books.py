@@ -1,4 +1,8 @@
-"""Command `raclette treasury books`."""
+"""Command `raclette treasury books`: the accounting report of a community's own currency for a period.
+
+The node computes it. A *movement* is one transfer of money, and the *reserve* is the account that holds the money
+outside circulation. A period is *closed* once a final block is dated after it.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -30,7 +34,8 @@ _METHOD = "raclette_books"
 _SUMS = ("opening", "receipts", "payments", "closing")
 _RESERVE = checksum_address(RESERVE)
 OPEN = "The chain has no block after this period yet, so these figures can still change."
-Number = Callable[[str], str]
+# Formats an amount, given as decimal text in wei, as a CSV cell.
+AmountFormatter = Callable[[str], str]
 
 
 @examples(
@@ -57,48 +62,52 @@ def books(
 
     async def work(client: RpcClient) -> tuple[Currency, dict[str, Any]]:
         currency = (await read_treasury(client)).currency
-        return currency, await _read(client, period.seconds)
+        return currency, await _fetch_report(client, period.seconds)
 
-    currency, found = at_node(rpc, work)
-    summary = [f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])]
+    currency, report = at_node(rpc, work)
+    summary = [f"{period}: {report['count']:,} movements", *([] if report["closed"] else [OPEN])]
     tell_summary(summary)
     if out is not None:
-        _write(out, found, period, currency, ";" if decimal_comma else ",")
+        _write_csv_files(out, report, period, currency, ";" if decimal_comma else ",")
     if json:
         days = {"since": period.first and str(period.first), "until": period.last and str(period.last)}
-        print_json(days | {"zone": str(period.zone)} | found)
+        print_json(days | {"zone": str(period.zone)} | report)
     elif out is None:
-        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), found["members"], "address"))
-        rows = [(labels[one["address"]], [int(one[name]) for name in _SUMS]) for one in found["members"]]
-        rows.append(("all members", [sum(int(one[name]) for one in found["members"]) for name in _SUMS]))
+        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), report["members"], "address"))
+        rows = [(labels[one["address"]], [int(one[name]) for name in _SUMS]) for one in report["members"]]
+        rows.append(("all members", [sum(int(one[name]) for one in report["members"]) for name in _SUMS]))
         print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, sums in rows], numbers=_SUMS)
 
 
-async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:
-    """Return the first page with all its period's movements. Those that have come since are left out."""
-    found: dict[str, Any] = {}
+async def _fetch_report(client: RpcClient, seconds: range) -> dict[str, Any]:
+    """Fetch the report for a range of Unix times, with the movements of all pages.
+
+    Only the first page has the members' sums, so movements that arrive after it are left out. While the node is still
+    reading its blocks, it answers with `progress` alone, and the call is repeated.
+    """
+    report: dict[str, Any] = {}
     movements: list[dict[str, Any]] = []
     with progress_bar() as progress:
         bar = progress.add_task("reading the books", total=None)
-        while not found or len(movements) < found["count"]:
+        while not report or len(movements) < report["count"]:
             page = await client.call(_METHOD, seconds.start, seconds.stop, len(movements))
             if "progress" not in page:
-                if found and not page["movements"]:
+                if report and not page["movements"]:
                     raise FalseAnswer(_METHOD, "its pages do not advance")
-                found = found or page
+                report = report or page
                 movements += page["movements"]
-            done, total = page.get("progress") or (len(movements), found["count"])
+            done, total = page.get("progress") or (len(movements), report["count"])
             progress.update(bar, completed=done, total=total)
-    return found | {"movements": movements[: found["count"]]}
+    return report | {"movements": movements[: report["count"]]}
 
 
-def _write(folder: Path, found: dict[str, Any], period: Period, currency: Currency, separator: str) -> None:
-    def number(wei: str) -> str:
+def _write_csv_files(folder: Path, report: dict[str, Any], period: Period, currency: Currency, separator: str) -> None:
+    def format_wei(wei: str) -> str:
         return Amount(currency.number(int(wei)))
 
     files = {
-        name: to_csv(table(found, period, number, currency.symbol), separator, lag_notes())
-        for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
+        name: to_csv(table(report, period, format_wei, currency.symbol), separator, lag_notes())
+        for name, table in (("balances.csv", _balance_rows), ("movements.csv", _movement_rows))
     }
     make_folder(folder, is_private=False)
     for name, content in files.items():
@@ -111,20 +120,24 @@ def _party(name: str | None, address: str) -> str:
     return "(reserve)" if address == _RESERVE else as_text(name) or address
 
 
-def _balances(found: dict[str, Any], period: Period, number: Number, symbol: str) -> Iterator[Sequence[object]]:
+def _balance_rows(
+    report: dict[str, Any], period: Period, format_wei: AmountFormatter, symbol: str
+) -> Iterator[Sequence[object]]:
     yield "name", "address", *_SUMS, "currency", "first day", "last day", "time zone", "closed"
-    for one in found["members"]:
+    for one in report["members"]:
         yield (
             _party(one["name"], one["address"]),
             one["address"],
-            *(number(one[name]) for name in _SUMS),
+            *(format_wei(one[name]) for name in _SUMS),
             symbol,
-            *period,
-            found["closed"],
+            *period,  # first day, last day, time zone
+            report["closed"],
         )
 
 
-def _movements(found: dict[str, Any], period: Period, number: Number, symbol: str) -> Iterator[Sequence[object]]:
+def _movement_rows(
+    report: dict[str, Any], period: Period, format_wei: AmountFormatter, symbol: str
+) -> Iterator[Sequence[object]]:
     yield (
         f"time ({period.zone})",
         "kind",
@@ -136,7 +149,7 @@ def _movements(found: dict[str, Any], period: Period, number: Number, symbol: st
         "to address",
         "transaction",
     )
-    for one in found["movements"]:
+    for one in report["movements"]:
         parties = _party(one["fromName"], one["from"]), _party(one["toName"], one["to"])
         what = period.local(one["time"]), one["kind"], *parties
-        yield *what, number(one["amount"]), symbol, one["from"], one["to"], one["transaction"]
+        yield *what, format_wei(one["amount"]), symbol, one["from"], one["to"], one["transaction"]

@@ -1,4 +1,10 @@
-"""Commands `raclette treasury invite`, `treasury invitations` and `treasury uninvite`."""
+"""Commands `raclette treasury invite`, `treasury invitations` and `treasury uninvite`.
+
+An invitation lets one person join a community, with starting money from its reserve. Its *ticket* is a one-time key:
+the link contains the secret, and the chain stores the address. The tickets of one command form a *batch*, a file in the
+wallet, which also has each ticket's private *label*, such as the invitee's name. On the chain, `until` is the time of
+expiry; 0 means that the invitation is withdrawn.
+"""
 
 import os
 import re
@@ -73,48 +79,50 @@ def invite(
 
     The wallet's folder keeps the links. A repeated command shows the same ones; --again makes others.
     """
-    sending, user_wallet = Sender("treasury invite", wallet, True, again, payment_id), Wallet(wallet)
-    labels, address, csv = _labels(who), page_of(page), file_for(csv, "--csv")
+    sending = Sender("treasury invite", wallet, wait=True, again=again, payment_id=payment_id)
+    user_wallet = Wallet(wallet)
+    labels, page_url, csv = _labels(who), page_of(page), file_for(csv, "--csv")
     account, treasury = acting_account(user_wallet, sender), at_node(rpc, read_treasury)
     wei, show = treasury.currency.parse(amount), treasury.currency.show
     folder = at_node(rpc, lambda client: folder_of(client, user_wallet.folder))
+    # Equal arguments give the same file, so a repeated command finds its earlier tickets.
     path = batch_path(folder, (account.address.hex(), labels, wei, days, payment_id), is_new=again)
 
-    async def made(client: RpcClient) -> list[dict[str, Any]]:
+    async def fetch_existing(client: RpcClient) -> list[dict[str, Any]]:
         tickets = read_batch(path) if path.exists() else []
-        return await _described(client, [ticket._replace(page=address) for ticket in tickets], has_links=True)
+        return await _describe_tickets(client, [ticket._replace(page=page_url) for ticket in tickets], has_links=True)
 
     async def send(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         async def submit(keep: Keeper) -> Sent:
-            create_batch(path, labels, address)
+            create_batch(path, labels, page_url)
             tickets = tuple(ticket.key.address for ticket in read_batch(path))
             return await submit_action(client, key, Invite(wei, int(time.time()) + days * 86_400, tickets), keep)
 
         return await explained(client, await sending.send(client, key, (path.name,), submit))
 
     result: dict[str, Any] = {"sent_before": True}
-    if found := at_node(rpc, made):
-        second = "--again" if payment_id is None else "another --id"
-        tell_summary([f"These invitations were made before; nothing was sent now. For new ones, use {second}."])
+    if created := at_node(rpc, fetch_existing):
+        option = "--again" if payment_id is None else "another --id"
+        tell_summary([f"These invitations were made before; nothing was sent now. For new ones, use {option}."])
     else:
         lines = [
-            f"This makes {_counted(len(labels))} to {treasury.name}, valid for {lasting(days * 86_400)}.",
+            f"This makes {_format_count(len(labels))} to {treasury.name}, valid for {lasting(days * 86_400)}.",
             f"Each link admits its first user, with {show(wei)} from the reserve: {show(wei * len(labels))} in all.",
         ]
         preview(lines, "Make the links?", yes=yes)
         key = signing_key(user_wallet, sender, rpc)
         result = sending.run(rpc, lambda client: send(client, key))
         if not result.get("succeeded"):
-            tell(result, _counted(len(labels)), json, ["The same command shows the links, and makes no others."])
+            tell(result, _format_count(len(labels)), json, ["The same command shows the links, and makes no others."])
             return
-        found = at_node(rpc, made)
+        created = at_node(rpc, fetch_existing)
     if csv is not None:
-        rows = [_cells(one, treasury.currency) for one in found]
+        rows = [_cells(one, treasury.currency) for one in created]
         write_rows(csv, _COLUMNS, rows, is_secret=True, decimal_comma=decimal_comma)
     if json:
-        print_json(result | {"invitations": found})
+        print_json(result | {"invitations": created})
     elif csv is None:
-        print_rows(("for", "link"), [(one["for"], one["link"] or one["status"]) for one in found])
+        print_rows(("for", "link"), [(one["for"], one["link"] or one["status"]) for one in created])
 
 
 def _labels(words: Sequence[str]) -> list[str]:
@@ -123,7 +131,7 @@ def _labels(words: Sequence[str]) -> list[str]:
     is_count = len(labels) == 1 and re.fullmatch("[0-9]{1,18}", labels[0])
     count = int(labels[0]) if is_count else len(labels)
     if not 1 <= count <= TICKETS_MAX:
-        raise ConfigError(f"{_counted(count)}; accepted: 1 to {TICKETS_MAX} in one command")
+        raise ConfigError(f"{_format_count(count)}; accepted: 1 to {TICKETS_MAX} in one command")
     if is_count:
         return [""] * count
     for label in labels:
@@ -136,11 +144,11 @@ def _labels(words: Sequence[str]) -> list[str]:
     return labels
 
 
-def _counted(count: int) -> str:
+def _format_count(count: int) -> str:
     return f"{count:,} invitation{'s' * (count != 1)}"
 
 
-async def _described(client: RpcClient, tickets: Sequence[Ticket], *, has_links: bool) -> list[dict[str, Any]]:
+async def _describe_tickets(client: RpcClient, tickets: Sequence[Ticket], *, has_links: bool) -> list[dict[str, Any]]:
     """Describe the tickets that the chain has. Only open ones get their link."""
     found = await read_invitations(client, [ticket.key.address for ticket in tickets])
     return [
@@ -170,7 +178,7 @@ def invitations(
     async def work(client: RpcClient) -> tuple[Currency, list[dict[str, Any]]]:
         treasury = await read_treasury(client)
         tickets = read_tickets(await folder_of(client, Wallet(wallet).folder))
-        return treasury.currency, await _described(client, tickets, has_links=links)
+        return treasury.currency, await _describe_tickets(client, tickets, has_links=links)
 
     currency, found = at_node(rpc, work)
     rows = [_cells(one, currency) for one in found]
@@ -210,20 +218,23 @@ def uninvite(
         await read_treasury(client)
         labels = {one.key.address: one.label for one in read_tickets(await folder_of(client, user_wallet.folder))}
         groups = [_tickets_of(text, labels) for text in who] if who else [list(labels)]
-        return {ticket: labels.get(ticket, "") for group in groups for ticket in await _unused(client, group)}
+        return {ticket: labels.get(ticket, "") for group in groups for ticket in await _withdrawable(client, group)}
 
     chosen = at_node(rpc, work)
     lines = [f"  {checksum_address(ticket)}  {label}".rstrip() for ticket, label in chosen.items()]
-    preview([f"This withdraws {_counted(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
+    preview([f"This withdraws {_format_count(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
     tickets = tuple(chosen)
-    actions = [Invite(0, 0, tickets[start : start + TICKETS_MAX]) for start in range(0, len(tickets), TICKETS_MAX)]
-    sending = Sender("treasury uninvite", wallet, wait, False, None)
+    actions = [
+        Invite(amount=0, until=0, tickets=tickets[start : start + TICKETS_MAX])
+        for start in range(0, len(tickets), TICKETS_MAX)
+    ]
+    sending = Sender("treasury uninvite", wallet, wait, again=False, payment_id=None)
     result = send_actions(sending, rpc, signing_key(user_wallet, sender, rpc), *actions)
     if result.get("succeeded"):  # TRE-12: a withdrawal succeeds even if some of its tickets were used meanwhile
         found = at_node(rpc, lambda client: read_invitations(client, tickets))
-        if used := [_standing(one) for one in found.values() if one["member"]]:
+        if used := [_describe_status(one) for one in found.values() if one["member"]]:
             raise Refused("invitation-used", f"{'; '.join(used)}; the other invitations are withdrawn")
-    tell(result | {"tickets": list(map(checksum_address, tickets))}, f"withdraw {_counted(len(tickets))}", json)
+    tell(result | {"tickets": list(map(checksum_address, tickets))}, f"withdraw {_format_count(len(tickets))}", json)
 
 
 def _tickets_of(text: str, labels: dict[bytes, str]) -> list[bytes]:
@@ -241,15 +252,15 @@ def _tickets_of(text: str, labels: dict[bytes, str]) -> list[bytes]:
     raise ConfigError(f"this wallet has no invitation for {text!r}; {hint}see `raclette treasury invitations`")
 
 
-async def _unused(client: RpcClient, tickets: Sequence[bytes]) -> list[bytes]:
+async def _withdrawable(client: RpcClient, tickets: Sequence[bytes]) -> list[bytes]:
     """Return the tickets that can be withdrawn, also expired ones and those of a revoked inviter. Raises Refused."""
     found = await read_invitations(client, tickets)
     if unused := [ticket for ticket, one in found.items() if one["until"] and not one["member"]]:
         return unused
-    why = _standing(*found.values()) if len(found) == 1 else "each invitation is unknown, used or withdrawn"
+    why = _describe_status(*found.values()) if len(found) == 1 else "each invitation is unknown, used or withdrawn"
     raise Refused("no-invitation", f"nothing was withdrawn: {why}")
 
 
-def _standing(invitation: dict[str, Any]) -> str:
+def _describe_status(invitation: dict[str, Any]) -> str:
     user = invitation["member"] and named({"name": invitation["name"], "address": invitation["member"]})
     return f"the ticket {invitation['ticket']} is already {invitation['status']}" + (f", by {user}" if user else "")

@@ -1,4 +1,8 @@
-"""Command `raclette treasury join`."""
+"""Command `raclette treasury join`: become a member of a community through an invitation's link.
+
+The link contains a *ticket*, a one-time key. Joining takes two transactions: the ticket signs a `Join` that admits the
+user's account, and then that account registers its name. A repeated command skips what is already done.
+"""
 
 from typing import Annotated, Any
 
@@ -29,7 +33,11 @@ from raclette.wallet.invitations import Ticket, parse_link, read_invitations
 from raclette.wallet.sending import Keeper
 from raclette.wallet.treasury import Treasury, read_member, read_treasury
 
-_CLOSED = {"used": "was already used", "expired": "has expired by this machine's clock", "withdrawn": "was withdrawn"}
+_WHY_UNUSABLE = {
+    "used": "was already used",
+    "expired": "has expired by this machine's clock",
+    "withdrawn": "was withdrawn",
+}
 
 
 @examples("raclette treasury join - erin", "raclette treasury join - erin --from savings --yes")
@@ -61,10 +69,11 @@ def join(
     at_node(rpc, lambda client: check_chain(client, user_wallet.folder))
     treasury = at_node(rpc, read_treasury)
     invitation = at_node(rpc, lambda client: _usable_invitation(client, ticket, account, name))
-    preview(_terms(treasury, invitation, name), "Join?", yes=yes)
+    preview(_membership_terms(treasury, invitation, name), "Join?", yes=yes)
     key = _new_key(user_wallet, name, rpc) if account is None else signing_key(user_wallet, account.name, rpc)
-    sending, address = Sender("treasury join", wallet, True, False, None), checksum_address(key.address)
-    about = {"name": name, "address": address, "amount": invitation["amount"]}
+    sending = Sender("treasury join", wallet, wait=True, again=False, payment_id=None)
+    address = checksum_address(key.address)
+    member = {"name": name, "address": address, "amount": invitation["amount"]}
     if invitation["status"] == "open":
         result = send_actions(sending, rpc, ticket.key, Join(key.address))
         if not result.get("succeeded"):
@@ -86,12 +95,12 @@ def join(
         raise Refused(error.reason, f"{error}; {advice}") from None
     if result.get("succeeded") is False:
         result["reason"] = f"the name {name!r} was taken meanwhile; {advice}"
-    if result:
-        tell(result | about, f"{named(about)} joins {treasury.name}", json)
+    if result:  # empty if the name was already registered
+        tell(result | member, f"{named(member)} joins {treasury.name}", json)
     elif json:
-        print_json(about | {"sent_before": True})
+        print_json(member | {"sent_before": True})
     else:
-        console.out(f"{named(about)} has already joined {treasury.name}")
+        console.out(f"{named(member)} has already joined {treasury.name}")
 
 
 async def _usable_invitation(client: RpcClient, ticket: Ticket, account: Account | None, name: str) -> dict[str, Any]:
@@ -101,15 +110,18 @@ async def _usable_invitation(client: RpcClient, ticket: Ticket, account: Account
         raise Refused("no-invitation", f"the chain at {client.url} has no such invitation; check the link and --rpc")
     status = invitation["status"]
     if status != "open" and not (account and invitation["member"] == checksum_address(account.address)):
-        raise Refused(f"invitation-{status}", f"the invitation {_CLOSED[status]}; ask an administrator for a new one")
+        raise Refused(
+            f"invitation-{status}", f"the invitation {_WHY_UNUSABLE[status]}; ask an administrator for a new one"
+        )
     if status == "open" and account and (await read_member(client, account.address))["status"] != "new":
         raise Refused("not-new", f"the account {account.name} is already in use on this chain; choose another")
-    # A ticket has no name, like the account that is yet to be created.
+    # Called because it raises Refused if the name is taken. If the account does not exist yet, the ticket's address
+    # stands in for it, since that has no name either.
     await operations.is_registered(client, (account or ticket.key).address, name)
     return invitation
 
 
-def _terms(treasury: Treasury, invitation: dict[str, Any], name: str) -> list[str]:
+def _membership_terms(treasury: Treasury, invitation: dict[str, Any], name: str) -> list[str]:
     """Format what a newcomer must know before joining."""
     recovery = "This community has no recovery: without your key or its backup, your money is lost."
     if treasury.recovery_seconds is not None:

@@ -1,4 +1,4 @@
-"""Labels of members in the treasury's tables that have no column of addresses."""
+"""Display names for members in those tables of `raclette treasury` that have no column of addresses."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -16,14 +16,18 @@ from raclette.wallet.treasury import query_each
 async def member_labels(
     client: RpcClient, wallet: Wallet, rows: Sequence[Mapping[str, Any]], field: str
 ) -> dict[str, str]:
-    """Return a label for the address in each row's `field`, from the row's `name`."""
+    """Map the address in each row's `field` to a label that identifies the account.
+
+    The label is the row's `name`, or the address if there is no name. A name is shown together with the address if it
+    could mean another account. The ledger's query `whois` returns a name's present owner.
+    """
     labels = {row[field]: row[field] for row in rows if row[field]}
-    named = {row[field]: row["name"] for row in rows if row["name"]}
-    owners = await query_each(client, "whois", [[name] for name in named.values()])
+    name_by_account = {row[field]: row["name"] for row in rows if row["name"]}
+    owners = await query_each(client, "whois", [[name] for name in name_by_account.values()])
     names = names_at(client, wallet)
-    for (account, name), owner in zip(named.items(), owners, strict=True):
+    for (account, name), owner in zip(name_by_account.items(), owners, strict=True):
         with refusing_malformed("the list of members", DecodeError):
             address = parse_address(account)
-        is_owner = owner is not None and owner["address"] == account  # a recovery moves the name to the new key
+        is_owner = owner is not None and owner["address"] == account  # a lost key's name can move to a new key
         labels[account] = await names.label_registered(name, address) if is_owner else with_address(name, address)
     return labels

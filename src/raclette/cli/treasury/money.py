@@ -1,4 +1,9 @@
-"""Commands `raclette treasury issue` and `treasury withdraw`."""
+"""Commands `raclette treasury issue` and `treasury withdraw`.
+
+They change how much of a community's own currency is in circulation. The rest is held by the account `RESERVE`. Issuing
+is a special transaction, whereas withdrawing is an ordinary payment to that account. `Sender` keeps a repeated command
+from paying twice; with `asks`, it asks the user if an equal transaction is pending.
+"""
 
 from typing import Annotated, Any
 
@@ -43,11 +48,11 @@ def issue(
     """Move money from the reserve to your account, which puts it into circulation. Needs the permission issue."""
     sending = Sender("treasury issue", wallet, wait, again, payment_id)
     account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
-    wei = _above_zero(amount, treasury.currency)
-    shown = treasury.currency.show(wei)
-    preview([_totals(treasury), f"This moves {shown} from the reserve to {account.name}."], "Issue it?", yes=yes)
+    wei = _parse_positive_amount(amount, treasury.currency)
+    amount_text = treasury.currency.show(wei)
+    preview([_totals(treasury), f"This moves {amount_text} from the reserve to {account.name}."], "Issue it?", yes=yes)
     result = send_actions(sending, rpc, signing_key(Wallet(wallet), sender, rpc), Issue(wei), asks=True)
-    tell(result, f"issue {shown}", json)
+    tell(result, f"issue {amount_text}", json)
 
 
 @examples("raclette treasury withdraw 120.50")
@@ -68,9 +73,11 @@ def withdraw(
     """Move money from your account to the reserve, which takes it out of circulation. Needs the permission issue."""
     sending = Sender("treasury withdraw", wallet, wait, again, payment_id)
     account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
-    wei = _above_zero(amount, treasury.currency)
-    shown = treasury.currency.show(wei)
-    preview([_totals(treasury), f"This moves {shown} from {account.name} to the reserve."], "Withdraw it?", yes=yes)
+    wei = _parse_positive_amount(amount, treasury.currency)
+    amount_text = treasury.currency.show(wei)
+    preview(
+        [_totals(treasury), f"This moves {amount_text} from {account.name} to the reserve."], "Withdraw it?", yes=yes
+    )
     key, reserve = signing_key(Wallet(wallet), sender, rpc), operations.Recipient(RESERVE, None, "the reserve")
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -79,10 +86,10 @@ def withdraw(
 
         return await sending.send(client, key, (wei,), pay, asks=True)
 
-    tell(sending.run(rpc, work), f"withdraw {shown}", json)
+    tell(sending.run(rpc, work), f"withdraw {amount_text}", json)
 
 
-def _above_zero(text: str, currency: Currency) -> int:
+def _parse_positive_amount(text: str, currency: Currency) -> int:
     if not (wei := currency.parse(text)):
         raise ConfigError(f"the amount is 0; accepted: at least {currency.show(currency.step)}")
     return wei

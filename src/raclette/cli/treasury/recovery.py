@@ -1,4 +1,9 @@
-"""Commands `raclette treasury recover`, `refuse`, `cancel` and `claim`."""
+"""Commands `raclette treasury recover`, `refuse`, `cancel` and `claim`.
+
+A *recovery* moves the balance and name of a community's member from a lost key to a new one. An administrator proposes
+it (`recover`). While it is *open*, the old key can `refuse` it and an administrator can `cancel` it. Once the waiting
+time is over (`due`), the new key can `claim` the account, which *retires* the old address.
+"""
 
 import math
 import time
@@ -57,7 +62,7 @@ def recover(
     ]
     preview(lines, "Propose it?", yes=yes)
     key, lost = signing_key(user_wallet, sender, rpc), parse_address(member["address"])
-    sending = Sender("treasury recover", wallet, wait, False, None)
+    sending = Sender("treasury recover", wallet, wait, again=False, payment_id=None)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         async def submit(keep: Keeper) -> Sent:
@@ -69,8 +74,8 @@ def recover(
             return await explained(client, result)
         recovery = (await read_member(client, lost))["recovery"]
         if recovery is None or recovery.get("new") != checksum_address(successor):
-            said = f"the recovery was proposed in block {result['block']}, and has ended or was replaced since"
-            raise Refused("no-recovery", f"{said}; see `raclette treasury members {member['address']}`")
+            message = f"the recovery was proposed in block {result['block']}, and has ended or was replaced since"
+            raise Refused("no-recovery", f"{message}; see `raclette treasury members {member['address']}`")
         return result | {"due": recovery["due"]}
 
     result = sending.run(rpc, work)
@@ -79,7 +84,10 @@ def recover(
 
 
 def _address_of(wallet: Wallet, text: str) -> bytes:
-    """Resolve a new account without the node: it has no name there, and peers choose their own. Raises ConfigError."""
+    """Resolve the new account from an address or a name in the wallet. Raises ConfigError.
+
+    The node is not asked: an unused account has no name on the chain, and a peer could claim any name.
+    """
     if wallet.has(text) or not is_like_address(text):
         return wallet.find(text).address
     try:
@@ -112,7 +120,8 @@ def refuse(
     """Stop the recovery of your own account. This also works while the account is suspended."""
     user_wallet = Wallet(wallet)
     _, member = _look_up(rpc, user_wallet, acting_account(user_wallet, sender).name)
-    _end(Sender("treasury refuse", wallet, wait, False, None), rpc, sender, member, Refuse(), json)
+    sending = Sender("treasury refuse", wallet, wait, again=False, payment_id=None)
+    _stop_recovery(sending, rpc, sender, member, Refuse(), json)
 
 
 @examples("raclette treasury cancel bob")
@@ -129,15 +138,19 @@ def cancel(
     """Stop the recovery of any account, as an administrator."""
     _, member = _look_up(rpc, Wallet(wallet), old)
     action = Cancel(parse_address(member["address"]))
-    _end(Sender("treasury cancel", wallet, wait, False, None), rpc, sender, member, action, json)
+    sending = Sender("treasury cancel", wallet, wait, again=False, payment_id=None)
+    _stop_recovery(sending, rpc, sender, member, action, json)
 
 
-def _end(sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], action: Action, json: bool) -> None:
+def _stop_recovery(
+    sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], action: Action, json: bool
+) -> None:
     """Send an action that ends the member's open recovery."""
-    recovery, key = _open_recovery(member), signing_key(Wallet(sending.wallet), sender, rpc)
+    recovery, key = _require_open_recovery(member), signing_key(Wallet(sending.wallet), sender, rpc)
     result = send_actions(sending, rpc, key, action)
     if result.get("succeeded") and "sent_before" in result:
-        # That attempt was interrupted, and may have ended an earlier recovery. Its record is closed now.
+        # Nothing was sent: the result is that of an interrupted earlier run, which may have ended a previous recovery.
+        # The wallet has now closed that run's record, so a second call sends a new transaction.
         _, member = _look_up(rpc, Wallet(sending.wallet), member["address"])
         if member["recovery"]:
             result = send_actions(sending, rpc, key, action)
@@ -158,10 +171,10 @@ def claim(
     """Take over a lost account's balance and name with the new key, after the waiting time."""
     user_wallet = Wallet(wallet)
     account = acting_account(user_wallet, sender)
-    _, own = _look_up(rpc, user_wallet, account.name)
-    if own["status"] != "new":
-        raise Refused("not-new", f"{named(own)} is already in use on this chain; name the new key with --from")
-    recovery = _open_recovery(own)
+    _, new_member = _look_up(rpc, user_wallet, account.name)
+    if new_member["status"] != "new":
+        raise Refused("not-new", f"{named(new_member)} is already in use on this chain; name the new key with --from")
+    recovery = _require_open_recovery(new_member)
     if (left := math.ceil(recovery["due"] - time.time())) > 0:
         raise Refused("too-early", f"the waiting time ends in {lasting(left)}; claim from {moment(recovery['due'])}")
     treasury, member = _look_up(rpc, user_wallet, recovery["old"])
@@ -170,13 +183,14 @@ def claim(
         "Earlier messages stay unreadable. Enrolments in elections and stamps stay with the old key.",
     ]
     preview(lines, "Claim the account?", yes=yes)
-    key, sending = signing_key(user_wallet, sender, rpc), Sender("treasury claim", wallet, wait, False, None)
+    key = signing_key(user_wallet, sender, rpc)
+    sending = Sender("treasury claim", wallet, wait, again=False, payment_id=None)
     result = send_actions(sending, rpc, key, Claim(parse_address(recovery["old"]), key.public_key))
     tell(result, f"claim {named(member)}", json)
 
 
 def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, Any]]:
-    """Return the treasury and the query `member` of an account. Raises Refused for a retired one."""
+    """Return the treasury's state and the member record of `who`. Raises Refused if the account is retired."""
 
     async def work(client: RpcClient) -> tuple[Treasury, dict[str, Any]]:
         treasury = await read_treasury(client)
@@ -188,7 +202,7 @@ def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, An
     return at_node(rpc, work)
 
 
-def _open_recovery(member: dict[str, Any]) -> dict[str, Any]:
+def _require_open_recovery(member: dict[str, Any]) -> dict[str, Any]:
     """Return the recovery from or to an account. Raises Refused."""
     if not (member["recovery"] and member["recovery"]["open"]):
         why = "it was refused, cancelled or replaced, or the old key has acted"

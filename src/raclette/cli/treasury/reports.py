@@ -1,4 +1,8 @@
-"""Commands `raclette treasury` and `treasury members`."""
+"""Commands `raclette treasury` and `treasury members`: reports on a community's own currency and its members.
+
+The account `RESERVE` holds the money that is not in circulation, so its payment history shows every change of
+circulation. A *recovery* is the move of a member's account from a lost key to a new one.
+"""
 
 from collections.abc import Sequence
 from typing import Annotated, Any
@@ -23,9 +27,9 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.treasury import Treasury, present_names, read_member, read_members, read_treasury
 
 CHANGES_SHOWN = 20
-# Two columns without signs: in a CSV file, a cell with a sign is marked as text.
-_CHANGES = ("time_utc", "block", "transaction", "kind", "account", "name", "issued", "withdrawn", "circulation")
-_MEMBERS = ("name", "address", "status", "roles", "balance", "note")
+# "issued" and "withdrawn" are separate columns, because the CSV writer marks a cell with a sign as text.
+_CHANGE_COLUMNS = ("time_utc", "block", "transaction", "kind", "account", "name", "issued", "withdrawn", "circulation")
+_MEMBER_COLUMNS = ("name", "address", "status", "roles", "balance", "note")
 
 
 @examples("raclette treasury", "raclette treasury --csv circulation.csv")
@@ -45,14 +49,15 @@ def overview(
     async def work(client: RpcClient) -> tuple[Treasury, list[dict[str, Any]], list[str]]:
         treasury = await read_treasury(client)
 
-        def has_the_latest(entries: list[dict[str, Any]]) -> bool:
-            # The oldest block so far may go on in the next page.
+        def has_enough(entries: list[dict[str, Any]]) -> bool:
+            """Return whether paging can stop, because the entries hold more changes than the screen shows."""
+            # The oldest block so far is not counted, since its entries may continue on the next page.
             moves = (
                 one for one in entries if int(one["amount"]) and entries[-1]["block"] < one["block"] <= treasury.block
             )
             return not (csv or json) and sum(1 for _ in moves) > CHANGES_SHOWN
 
-        entries = await read_entries(client, RESERVE, has_the_latest)
+        entries = await read_entries(client, RESERVE, has_enough)
         changes = changes_in(entries, treasury)
         wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
         names = await present_names(client, {change["account"] for change in wanted})
@@ -64,7 +69,7 @@ def overview(
     tell_summary(notes)
     if csv is not None:
         rows = [_change_cells(change, treasury.currency) for change in changes]
-        write_rows(csv, _CHANGES, rows, decimal_comma=decimal_comma, notes=notes)
+        write_rows(csv, _CHANGE_COLUMNS, rows, decimal_comma=decimal_comma, notes=notes)
     if json:
         print_json(treasury.answer | {"block": treasury.block, "changes": changes, "notes": notes})
         return
@@ -75,16 +80,21 @@ def overview(
 
 
 def changes_in(entries: Sequence[dict[str, Any]], treasury: Treasury) -> list[dict[str, Any]]:
-    """Turn the reserve's history, newest first, into the changes of circulation, oldest first."""
+    """Turn the reserve's history, newest first, into the changes of circulation, oldest first.
+
+    It starts from the circulation at `treasury.block`, and undoes one change at a time.
+    """
     senders = {entry["transaction"]: entry["from"] for entry in entries if entry["kind"] == "payment"}
     moves = [entry for entry in entries if int(entry["amount"]) and entry["block"] <= treasury.block]
-    moves.sort(key=lambda entry: (-entry["block"], entry["direction"] == "in"))  # TRE-9: payments precede actions
+    # Newest first. A block executes payments (into the reserve) before treasury actions (out of it): rule TRE-9.
+    moves.sort(key=lambda entry: (-entry["block"], entry["direction"] == "in"))
     changes, circulation = [], treasury.circulation
     for entry in moves:
         if entry["direction"] == "in":
             kind, account, amount = "withdrawal", entry["from"], -int(entry["amount"])
         else:
             account, amount = entry["to"], int(entry["amount"])
+            # An issue pays the transaction's sender; an invitation pays another account.
             kind = "issue" if senders.get(entry["transaction"]) == account else "invitation"
         change = {"kind": kind, "account": account, "amount": str(amount), "circulation": str(circulation)}
         changes.append({name: entry[name] for name in ("block", "time", "transaction")} | change)
@@ -102,13 +112,13 @@ def _change_cells(change: dict[str, Any], currency: Currency) -> tuple[object, .
 
 
 def _print_totals(treasury: Treasury) -> None:
-    currency, wait = treasury.currency, treasury.recovery_seconds
+    currency, wait_s = treasury.currency, treasury.recovery_seconds
     pairs = {
         "name": treasury.name,
         "currency": f"{currency.name} ({currency.symbol})",
         **{name: currency.show(int(treasury.answer[name])) for name in ("circulation", "reserve", "ceiling")},
         "accounts": f"{treasury.answer['members']:,}",
-        "recovery": "off" if wait is None else f"after {lasting(wait)}",
+        "recovery": "off" if wait_s is None else f"after {lasting(wait_s)}",
     }
     print_pairs("", pairs)
 
@@ -144,14 +154,14 @@ def members(
         accounts = [await names_at(client, Wallet(wallet)).resolve(one) for one in who]
         return treasury.currency, [await read_member(client, account.address) for account in accounts]
 
-    currency, found = at_node(rpc, work)
-    rows = [_member_cells(member, currency) for member in found]
+    currency, records = at_node(rpc, work)
+    rows = [_member_cells(member, currency) for member in records]
     if csv is not None:
-        write_rows(csv, _MEMBERS, rows, decimal_comma=decimal_comma)
+        write_rows(csv, _MEMBER_COLUMNS, rows, decimal_comma=decimal_comma)
     if json:
-        print_json(found)
+        print_json(records)
     elif csv is None:
-        print_rows(_MEMBERS, rows, numbers=("balance",))
+        print_rows(_MEMBER_COLUMNS, rows, numbers=("balance",))
 
 
 def _member_cells(member: dict[str, Any], currency: Currency) -> tuple[object, ...]:
