@@ -13,7 +13,7 @@ from raclette.chain.trie.persistent import Trie
 from raclette.chain.trie.table import difference
 from raclette.ledgers.bank.bank import Bank
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.decode_cache import TOGETHER, DecodeMemo
+from raclette.node.decode_cache import BATCH_SIZE, DecodeMemo
 from raclette.primitives import hashing
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
@@ -37,7 +37,7 @@ def test_compiled_keccak_takes_buffers_and_rejects_text(quick) -> None:
 
 
 def test_senders_recovered_ahead_give_the_same_results_with_one_recovery_each(quick, monkeypatch) -> None:
-    bank, good = Bank(1), sample_transfers(TOGETHER + 5, 0, 1, accounts=3)
+    bank, good = Bank(1), sample_transfers(BATCH_SIZE + 5, 0, 1, accounts=3)
     legacy = transaction.sign_transaction(sample_key(0), chain_id=1, nonce=0, to=bytes(20), kind=transaction.LEGACY)
     no_point = transaction.encode_transaction(bank.decode(good[0]).detail._replace(r=5))
     zero = transaction.encode_transaction(bank.decode(good[0]).detail._replace(s=0))
@@ -55,7 +55,7 @@ def test_senders_recovered_ahead_give_the_same_results_with_one_recovery_each(qu
     monkeypatch.setattr(transaction, "recover_compact", recover)
     in_turn = memo.ahead(good + good)
     memo(next(in_turn))
-    assert recover.call_count == TOGETHER
+    assert recover.call_count == BATCH_SIZE
     for raw in in_turn:
         memo(raw)
     assert recover.call_count == len(good)

@@ -17,7 +17,7 @@ _GENESIS_KEYS = b"live/genesis-file", b"live/genesis-header"
 GRANTS = b"faucet/"
 # Table -> the key prefixes to back up; an empty tuple excludes the table. Unlisted tables are copied whole, except
 # CONSENSUS. The imported keys hold the block tree, the progress of the address index, and the head's total weight.
-_PARTS: dict[Table, tuple[bytes, ...]] = {
+_BACKED_UP_PREFIXES: dict[Table, tuple[bytes, ...]] = {
     Table.META: (b"store/", b"chain/", TREE_PREFIX, *_GENESIS_KEYS, REACHED_KEY, WEIGHT_KEY, GRANTS),
     Table.OUTBOX: (),
     Table.PEERS: (),
@@ -35,4 +35,4 @@ def belongs(table: Table, key: bytes) -> bool:
         return _CHAIN_RECORD.match(key) is not None
     # BORROWED_KEY exists only in a development chain that was forked from another chain. It must be excluded by name,
     # since the prefix "chain/" matches it. The default prefix b"" matches every key.
-    return key.startswith(_PARTS.get(table, b"")) and (table, key) != (Table.META, BORROWED_KEY)
+    return key.startswith(_BACKED_UP_PREFIXES.get(table, b"")) and (table, key) != (Table.META, BORROWED_KEY)

@@ -16,7 +16,7 @@ GENERATION = 32_768
 # Approximate limit of one generation in bytes, since a transaction may be a thousand times as large as a payment.
 GENERATION_BYTES = 32 * MEBIBYTE
 # The number of senders that `ahead` recovers in one batch, which takes 3 ms.
-TOGETHER = 64
+BATCH_SIZE = 64
 
 
 class DecodeMemo:
@@ -45,8 +45,8 @@ class DecodeMemo:
         Before each batch, `recover_ahead` recovers its uncached senders and keeps them for the decoder. Recoveries are
         faster in a row than between other work.
         """
-        for start in range(0, len(raws), TOGETHER):
-            batch = raws[start : start + TOGETHER]
+        for start in range(0, len(raws), BATCH_SIZE):
+            batch = raws[start : start + BATCH_SIZE]
             if len(batch) > 1:
                 recover_ahead([raw for raw in batch if raw not in self._young and raw not in self._old])
             yield from batch

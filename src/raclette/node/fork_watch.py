@@ -66,8 +66,8 @@ class _Comparison:
 
 
 @dataclass
-class _Link:
-    """A linked peer: when it may be compared next, its head at the last look, and its unanswered requests."""
+class _PeerState:
+    """A linked peer: when it may be compared next, its head at the last check, and its unanswered requests."""
 
     due: int
     head: bytes = b""
@@ -80,12 +80,12 @@ class ForkWatch:
 
     def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, penalties: PeerPenalties) -> None:
         self._port, self._chain, self._out, self._links, self._penalties = port, chain, out, links, penalties
-        self._applies = certifies_finality(port.engine)
-        self._request = FORK_REQUESTS.start
-        self._watched: dict[bytes, _Link] = {}
+        self._has_finality = certifies_finality(port.engine)
+        self._last_request_id = FORK_REQUESTS.start
+        self._watched: dict[bytes, _PeerState] = {}
         self._findings: dict[bytes, Finding] = {}
         # When each unlinked peer with a finding left, oldest first.
-        self._absent: dict[bytes, int] = {}
+        self._left_at: dict[bytes, int] = {}
 
     @property
     def findings(self) -> Mapping[bytes, Finding]:
@@ -100,7 +100,7 @@ class ForkWatch:
         """End the comparison with a disconnected peer, and keep its finding."""
         self._watched.pop(peer, None)
         if peer in self._findings:
-            self._absent.setdefault(peer, self._out.now)
+            self._left_at.setdefault(peer, self._out.now)
 
     def look(self) -> None:
         """Start comparisons with the peers whose heads are off this node's branch (FORK-1).
@@ -108,22 +108,22 @@ class ForkWatch:
         A head may just not have arrived yet, so the head that the peer reported at the previous call must be off it
         too.
         """
-        if not self._applies:
+        if not self._has_finality:
             return
         suspects = []
         for peer in self._links:
-            self._absent.pop(peer, None)
+            self._left_at.pop(peer, None)
             if (status := self._links.status(peer)) is None:
                 continue
-            link = self._watched.setdefault(peer, _Link(self._out.now))
+            link = self._watched.setdefault(peer, _PeerState(self._out.now))
             if (shared := self._on_branch(status.head_hash) or self._on_branch(link.head)) is not None:
                 link.comparison = None
-                self._agrees(peer, shared.number)
+                self._record_agreement(peer, shared.number)
             elif link.head and link.due <= self._out.now:
                 suspects.append((link.due, peer, status))
             link.head = status.head_hash
         for _, peer, status in sorted(suspects)[:COMPARISONS_MAX]:
-            self._begin(peer, status)
+            self._start_comparison(peer, status)
         self._forget_absent()
 
     def answered(self, peer: bytes, answer: Headers) -> None:
@@ -133,21 +133,21 @@ class ForkWatch:
         comparison = link.comparison
         if comparison is None or comparison.request != answer.request:
             return
-        # The comparison ends here, unless `_ask` stores it again with a further request.
+        # The comparison ends here, unless `_request_headers` stores it again with a further request.
         link.comparison = None
         if not answer.items:
             return
-        # Each item is (header, certificate). If `_narrow` finds the fork, the same answer begins the second phase.
+        # Each item is (header, certificate). If `_narrow_search` finds the fork, the same answer begins phase two.
         if comparison.own is None:
-            self._narrow(peer, comparison, answer.items[0][0])
+            self._narrow_search(peer, comparison, answer.items[0][0])
         if comparison.own is not None:
-            self._follow(peer, comparison, comparison.own, answer)
+            self._follow_branch(peer, comparison, comparison.own, answer)
 
     def _on_branch(self, block_hash: bytes) -> Header | None:
         header = self._chain.header(block_hash) if block_hash else None
         return header if header is not None and self._chain.is_canonical(header) else None
 
-    def _begin(self, peer: bytes, status: wire.Status) -> None:
+    def _start_comparison(self, peer: bytes, status: wire.Status) -> None:
         self._watched[peer].due = self._out.now + PAUSE
         common = min(status.finalized, self._chain.finalized.number)
         # Search only where neither side has pruned: we have the headers from `kept.header`, and the peer from `first`.
@@ -161,9 +161,9 @@ class ForkWatch:
         heights = {low + (high - 1 - low) * step // (SAMPLES - 1) for step in range(SAMPLES)}
         comparison.samples = tuple(sorted(heights, reverse=True))
         headers = map(self._chain.canonical, comparison.samples)
-        self._ask(peer, comparison, tuple(header.hash for header in headers if header is not None), count=1)
+        self._request_headers(peer, comparison, tuple(header.hash for header in headers if header is not None), count=1)
 
-    def _narrow(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
+    def _narrow_search(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
         """Use the peer's header to record the first block that differs, record agreement, or search a smaller range."""
         own = self._chain.canonical(theirs.number) if theirs.number - 1 in comparison.samples else None
         if own is None:
@@ -171,41 +171,41 @@ class ForkWatch:
         if own.hash != theirs.hash:
             comparison.own, comparison.tip = own, own.parent_hash
         elif own.number == comparison.common:
-            self._agrees(peer, own.number)
+            self._record_agreement(peer, own.number)
         else:
             # The peer shares `own` but not the next higher sample, so the fork lies between the two.
             unshared = (height for height in comparison.samples if height >= own.number)
             self._search(peer, comparison, own.number, min(unshared, default=0))
 
-    def _follow(self, peer: bytes, comparison: _Comparison, own: Header, answer: Headers) -> None:
+    def _follow_branch(self, peer: bytes, comparison: _Comparison, own: Header, answer: Headers) -> None:
         """Follow the peer's branch from the sibling of `own` to its first certificate (FORK-3)."""
         for header, certificate in answer.items:
             if header.parent_hash != comparison.tip:
                 return
             comparison.tip = header.hash
             if certificate:
-                self._contradicts(peer, own, judge_signers(self._port.engine, header, certificate, own))
+                self._record_fork(peer, own, judge_signers(self._port.engine, header, certificate, own))
                 return
-        self._ask(peer, comparison, (comparison.tip,), HEADERS_PER_REQUEST_MAX)
+        self._request_headers(peer, comparison, (comparison.tip,), HEADERS_PER_REQUEST_MAX)
 
-    def _ask(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
+    def _request_headers(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
         if comparison.requests >= REQUESTS_MAX:
             return
-        self._request += 1
-        comparison.request = self._request
+        self._last_request_id += 1
+        comparison.request = self._last_request_id
         comparison.requests += 1
         link = self._watched[peer]
         link.comparison = comparison
         link.owed += 1
-        request = GetHeaders(self._request, locator, count, comparison.target)
+        request = GetHeaders(self._last_request_id, locator, count, comparison.target)
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
-    def _agrees(self, peer: bytes, number: int) -> None:
+    def _record_agreement(self, peer: bytes, number: int) -> None:
         if peer in self._findings and self._findings[peer].signers is not None:
             self._out.note("fork-ended", peer=peer.hex())
         self._findings[peer] = Finding(number)
 
-    def _contradicts(self, peer: bytes, own: Header, signers: Signers) -> None:
+    def _record_fork(self, peer: bytes, own: Header, signers: Signers) -> None:
         """Record a fork at our block `own`, unless the certificate's signers had no right to decide that height."""
         finding = Finding(own.number, signers)
         if signers is not Signers.UNENTITLED and self._findings.get(peer) != finding:
@@ -214,9 +214,9 @@ class ForkWatch:
 
     def _forget_absent(self) -> None:
         """Drop the findings of disconnected non-validators after a time, or if there are too many."""
-        validators = set(self._port.engine.validators()) if self._absent else set()
-        others = [peer for peer in reversed(self._absent) if peer not in validators]
+        validators = set(self._port.engine.validators()) if self._left_at else set()
+        others = [peer for peer in reversed(self._left_at) if peer not in validators]
         for index, peer in enumerate(others):
-            has_expired = self._out.now - self._absent[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
+            has_expired = self._out.now - self._left_at[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
             if has_expired or index >= ABSENT_PEERS_MAX:
-                del self._absent[peer], self._findings[peer]
+                del self._left_at[peer], self._findings[peer]

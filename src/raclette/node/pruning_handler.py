@@ -24,9 +24,9 @@ from raclette.store.contract import Store
 OWNER = "prune"
 # The pause between the steps of a round.
 PAUSE = 20 * MILLISECOND
-# A sweep begins each time that another `keep_blocks / SWEEPS` blocks have been pruned. So the index has stale rows for
-# about that many blocks.
-SWEEPS = 8
+# A sweep begins each time that another `keep_blocks / SWEEP_DIVISOR` blocks have been pruned. So the index has stale
+# rows for about that many blocks.
+SWEEP_DIVISOR = 8
 
 
 def check_keep_blocks(keep_blocks: int, history: int, windows: Retention = RETENTION) -> None:
@@ -51,25 +51,25 @@ class PruningHandler:
         self._port, self._chain, self._store, self._out, self._keep = port, chain, store, out, keep
         self._is_running = False
         # The head's height from which the next step is due.
-        self._due = keep
+        self._due_height = keep
         # The number of the first unpruned block when the last sweep began.
-        self._swept = 0
+        self._swept_below = 0
         # The index key at which the running sweep continues; None between sweeps.
         self._cursor: bytes | None = None
 
     def look(self) -> None:
         """Begin a round of steps if the head has advanced enough."""
-        if not self._is_running and self._chain.head.number >= self._due:
+        if not self._is_running and self._chain.head.number >= self._due_height:
             self._is_running = True
             self._out.set_timer(OWNER, "step", PAUSE)
 
     def fired(self, _: str) -> None:
         """Take one step. If any of its three parts found work, the next `look` schedules another."""
         chain = self._chain
-        self._is_running, self._due = False, chain.head.number + chain.retention.round_blocks
+        self._is_running, self._due_height = False, chain.head.number + chain.retention.round_blocks
         # The list makes all three parts run, even if the first has found work.
         if any([self._finalise(), self._prune(), self._sweep()]):
-            self._due = 0
+            self._due_height = 0
 
     def _finalise(self) -> bool:
         """Finalise some blocks that lie at least `keep` below the head; return whether there were any.
@@ -107,10 +107,10 @@ class PruningHandler:
         """Begin a sweep if one is due, or continue the running one; return whether there was work."""
         first = self._chain.first
         if self._cursor is None:
-            if first - self._swept < max(1, self._keep // SWEEPS):
+            if first - self._swept_below < max(1, self._keep // SWEEP_DIVISOR):
                 return False
             mark("address-index-swept")
-            self._swept, self._cursor = first, b""
+            self._swept_below, self._cursor = first, b""
         self._cursor = sweep_mentions(self._store, self._cursor, first, self._chain.retention.step_rows)
         # Report work even after a sweep's last step, since the blocks pruned meanwhile may make the next sweep due.
         return True

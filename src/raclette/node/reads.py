@@ -18,7 +18,7 @@ from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
 from raclette.node.health.conditions import Facts
-from raclette.node.health.health_facts import evidence_of, facts_of, highest_told
+from raclette.node.health.health_facts import credible_height, evidence_of, facts_of
 from raclette.node.pool.removed_transactions import Removal
 from raclette.node.view import HeightEvidence, PeerInfo, SyncProgress
 from raclette.primitives.errors import InvalidCertificate, NotYet
@@ -53,9 +53,9 @@ class NodeReads(BlockReads):
         # real process replaces this by its own clock.
         self.clock: Callable[[], int] = lambda: node.out.now
         # Entry i is the sum of the rewards of blocks 1 to i * REWARDS_PER_SUM, where rewards depend only on height.
-        self._issued = [0]
+        self._sums_by_height = [0]
         # Where rewards depend on the branch: entry i is block (i + 1) * REWARDS_PER_SUM with the sum up to it.
-        self._paid: list[tuple[Header, int]] = []
+        self._sums_on_branch: list[tuple[Header, int]] = []
 
     @property
     def finalized(self) -> Header:
@@ -127,7 +127,7 @@ class NodeReads(BlockReads):
         # An engine with `payments` computes rewards from the branch. For the others, they depend only on the height.
         if optional_members(self._node.engine).payments is not None:
             return self._paid_up_to(number)
-        sums, reward = self._issued, self._node.engine.reward
+        sums, reward = self._sums_by_height, self._node.engine.reward
         for start in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
             sums.append(sums[-1] + sum(map(reward, range(start + 1, start + 1 + REWARDS_PER_SUM))))
         nearest = number // REWARDS_PER_SUM
@@ -139,7 +139,7 @@ class NodeReads(BlockReads):
 
     def _paid_up_to(self, number: int) -> int:
         """Add up the payments of the head's branch, from the nearest partial sum that is still on it."""
-        sums, chain = self._paid, self._chain
+        sums, chain = self._sums_on_branch, self._chain
         while sums and not chain.is_canonical(sums[-1][0]):
             sums.pop()
         sum_count = min(number // REWARDS_PER_SUM, len(sums))
@@ -220,8 +220,7 @@ class NodeReads(BlockReads):
 
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None if the node is not known to be behind."""
-        # `highest_told` is the greatest height that checked headers or enough peers' claims support.
-        progress, current, highest = self._node.sync.progress(), self.head.number, highest_told(self._node)
+        progress, current, highest = self._node.sync.progress(), self.head.number, credible_height(self._node)
         # Even without a download, the node is behind if peers are far ahead, or if it lacks `awaited`, the block that
         # its operator has named as trusted.
         if progress is None and self._node.awaited is not None:

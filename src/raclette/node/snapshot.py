@@ -67,7 +67,7 @@ class Moment:
         if header is None:
             raise StoreRefused("the chain has no recent block with a certificate yet; try again after the next block")
         # `kept` has the numbers of the lowest unpruned block and header. `retention` has the snapshot's size limits.
-        self.header, self._kept, self._windows = header, chain.kept, chain.retention
+        self.header, self._kept, self._retention = header, chain.kept, chain.retention
         self.borders = [border for border in terms.borders if border.header.number <= header.number]
         self._reader, self._state = store.snapshot(), chain.entries(header)
         self.manifest: dict[str, Any] = {
@@ -84,10 +84,10 @@ class Moment:
         for border in self.borders:
             yield Table.CONSENSUS, border.record.number.to_bytes(4), border.encode()
         top = self.header.number
-        numbers = range(top, max(top - self._windows.snapshot_headers, self._kept.header, 1) - 1, -1)
-        hashes = [_need(self._reader, Table.CANONICAL, number_key(number)) for number in numbers]
-        yield from ((Table.HEADERS, key, _need(self._reader, Table.HEADERS, key)) for key in hashes)
-        recent = list(self._recent(hashes[: min(self._windows.snapshot_blocks, top - self._kept.block + 1)]))
+        numbers = range(top, max(top - self._retention.snapshot_headers, self._kept.header, 1) - 1, -1)
+        hashes = [_read(self._reader, Table.CANONICAL, number_key(number)) for number in numbers]
+        yield from ((Table.HEADERS, key, _read(self._reader, Table.HEADERS, key)) for key in hashes)
+        recent = list(self._recent_blocks(hashes[: min(self._retention.snapshot_blocks, top - self._kept.block + 1)]))
         for key, _, _ in recent:
             if certificate := self._reader.get(Table.CERTIFICATES, key):
                 yield Table.CERTIFICATES, key, certificate
@@ -95,7 +95,7 @@ class Moment:
         yield from ((Table.RECEIPTS, key, receipts) for key, _, receipts in recent)
         yield from ((Table.STATE, key, value) for key, value in self._state)
 
-    def _recent(self, hashes: Sequence[bytes]) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def _recent_blocks(self, hashes: Sequence[bytes]) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield (hash, body, receipts) of the recent blocks, newest first, until the size limit is reached.
 
         The encoded receipts lack their `moves` (internal transfers), which no root proves. So the first block that has
@@ -103,15 +103,15 @@ class Moment:
         """
         size = 0
         for key in hashes:
-            receipts = records.decode_receipts(_need(self._reader, Table.RECEIPTS, key))
-            body, encoded = _need(self._reader, Table.BODIES, key), rlp.encode([one.encode() for one in receipts])
+            receipts = records.decode_receipts(_read(self._reader, Table.RECEIPTS, key))
+            body, encoded = _read(self._reader, Table.BODIES, key), rlp.encode([one.encode() for one in receipts])
             size += len(body) + len(encoded)
             yield key, body, encoded
-            if size >= self._windows.snapshot_bytes or any(receipt.moves for receipt in receipts):
+            if size >= self._retention.snapshot_bytes or any(receipt.moves for receipt in receipts):
                 return
 
 
-def _need(reader: Reader, table: Table, key: bytes) -> bytes:
+def _read(reader: Reader, table: Table, key: bytes) -> bytes:
     value = reader.get(table, key)
     if value is None:
         raise records.damaged(table, key, "missing")
@@ -140,7 +140,7 @@ class Snapshot(NamedTuple):
 
     @property
     def kept(self) -> Kept:
-        """The lowest whole block and the lowest header; 0 where only block 0 is below, which every node has."""
+        """The numbers of the lowest whole block and the lowest header. 1 becomes 0, since every node has block 0."""
         return Kept(*(lowest.number if lowest.number > 1 else 0 for lowest in (self.blocks[-1][0], self.headers[-1])))
 
 
@@ -161,11 +161,11 @@ def verify_snapshot(
     """
     genesis = known.terms.all[0].base
     check_manifest(reader.manifest, genesis.hash)
-    tables = _Tables(reader, bytes_max)
+    tables = _TableReader(reader, bytes_max)
     borders = (Border.decode(value) for _, value in tables.rows(Table.CONSENSUS))
     # Verify each border in turn, from term 0 on. A reset passes only if the receiver knows it.
     terms = Terms(known.terms.all[:1]).verified(borders, verifier, {*known.resets, *known.terms.borders})
-    headers = _linked(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
+    headers = _decode_header_chain(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
     _check_past(terms, headers, known)
     certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _ORDER[2:5])
     recent = headers[: len(bodies)]
@@ -179,7 +179,7 @@ def verify_snapshot(
     for header in recent:
         if header.hash in certificates:
             terms.verify(header, certificates[header.hash], verifier)
-    blocks = [_whole(header, bodies[header.hash], receipts[header.hash]) for header in recent]
+    blocks = [_decode_block(header, bodies[header.hash], receipts[header.hash]) for header in recent]
     state = dict(tables.rows(Table.STATE))
     tables.check_end()
     # Check what a correct state root would not reveal: faults in contract code, storage slots and empty values.
@@ -196,7 +196,7 @@ def _forged(what: str) -> PeerFault:
     return PeerFault("forged", what)
 
 
-class _Tables:
+class _TableReader:
     """A file's rows, table by table, within a limit on their memory."""
 
     def __init__(self, rows: Iterable[Row], bytes_max: int) -> None:
@@ -214,7 +214,7 @@ class _Tables:
             if count_max is not None and count > count_max:
                 raise _forged(f"it has more than {count_max:,} {table.value}")
             # Borders, headers and certificates are decoded before anything proves them, so their size is bounded.
-            if table in _ORDER[:3] and len(value) > FRAME_BYTES_MAX:
+            if table in (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES) and len(value) > FRAME_BYTES_MAX:
                 raise _forged(f"table {table.value} has a row of {len(value):,} bytes")
             yield key, value
             self._next = next(self._rows, None)
@@ -224,7 +224,7 @@ class _Tables:
             raise _forged(f"it has rows of table {self._next[0].value} where no snapshot has")
 
 
-def _linked(rows: Iterable[tuple[bytes, bytes]], genesis: Header) -> list[Header]:
+def _decode_header_chain(rows: Iterable[tuple[bytes, bytes]], genesis: Header) -> list[Header]:
     """Decode headers of which each is the parent of the one before."""
     headers = [Header.decode(value) for _, value in rows]
     if not headers or headers[-1].number < 1:
@@ -271,7 +271,7 @@ def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
         )
 
 
-def _whole(header: Header, body: bytes, receipts: bytes) -> tuple[Block, list[Receipt]]:
+def _decode_block(header: Header, body: bytes, receipts: bytes) -> tuple[Block, list[Receipt]]:
     """Return a block with its receipts, which are decoded only after their root is right."""
     transactions, encoded = Block.decode_body(body), Block.decode_body(receipts)
     if ordered_root(transactions) != header.transactions_root or ordered_root(encoded) != header.receipts_root:

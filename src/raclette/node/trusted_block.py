@@ -31,9 +31,9 @@ from raclette.protocols.terms import Approvals, has_terms
 OWNER = "trust"
 # The proof's request ids begin here. The frame decoder (`gate.py`) ignores the certificates in their answers.
 FIRST_REQUEST = 1 << 62
-# A peer's timeout for the whole proof is PATIENCE, plus PATIENCE_PER_HEADER for each header that it has delivered. Both
+# A peer's timeout for the whole proof is TIMEOUT, plus TIMEOUT_PER_HEADER for each header that it has delivered. Both
 # double whenever a peer times out, at most DOUBLINGS_MAX times.
-PATIENCE, PATIENCE_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
+TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 # The pause before the next attempt, after a peer's headers did not lead to the trusted block.
 PAUSE = SECOND
 
@@ -104,7 +104,7 @@ class PastProof:
         self._began, self._doublings, self._request = 0, 0, FIRST_REQUEST
         self._is_paused = False
         # Peer -> when it was last chosen.
-        self._tried: dict[bytes, int] = {}
+        self._last_tried_at: dict[bytes, int] = {}
         # The peers with an unanswered request.
         self.owing: set[bytes] = set()
 
@@ -118,20 +118,20 @@ class PastProof:
         """Start an attempt unless one is running, with the least recently tried peer that claims the needed blocks."""
         if self.is_proven or self._is_paused or self._peer in self._links.all():
             return
-        self._tried = {peer: at for peer, at in self._tried.items() if peer in self._links}
+        self._last_tried_at = {peer: at for peer, at in self._last_tried_at.items() if peer in self._links}
         self.owing.intersection_update(self._links)
         # A peer's status gives its `height`, and its `first` block that is not pruned.
         tips = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
         candidates = [
             peer for peer, tip in tips if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
         ]
-        self._peer = min(candidates, key=lambda peer: self._tried.get(peer, -1), default=None)
+        self._peer = min(candidates, key=lambda peer: self._last_tried_at.get(peer, -1), default=None)
         if self._peer is not None:
-            self._began = self._tried[self._peer] = self._out.now
+            self._began = self._last_tried_at[self._peer] = self._out.now
             self._hashes = bytearray(self._base.hash)
-            self._ask(self._peer)
+            self._request_headers(self._peer)
 
-    def _ask(self, peer: bytes) -> None:
+    def _request_headers(self, peer: bytes) -> None:
         self._request += 1
         self.owing.add(peer)
         # Request the headers that follow the last hash so far, on the branch that leads to the trusted block.
@@ -139,7 +139,7 @@ class PastProof:
             self._request, (bytes(self._hashes[-HASH_BYTES:]),), HEADERS_PER_REQUEST_MAX, self.trusted.hash
         )
         self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(ask), "get-headers")
-        timeout = (PATIENCE + PATIENCE_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
+        timeout = (TIMEOUT + TIMEOUT_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
         self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
 
     def answered(self, peer: bytes, answer: Headers) -> None:
@@ -152,15 +152,15 @@ class PastProof:
             return
         self.owing.discard(peer)
         before = len(self._hashes)
-        for header, _ in answer.items[: self._missing()]:
+        for header, _ in answer.items[: self._count_missing()]:
             if header.parent_hash != self._hashes[-HASH_BYTES:]:
                 break
             self._hashes += header.hash
-        if self._missing() and len(self._hashes) > before:
-            self._ask(peer)
+        if self._count_missing() and len(self._hashes) > before:
+            self._request_headers(peer)
             return
         self._peer = None
-        self.is_proven = not self._missing() and self._hashes.endswith(self.trusted.hash)
+        self.is_proven = not self._count_missing() and self._hashes.endswith(self.trusted.hash)
         if self.is_proven:
             self._out.cancel_timer(OWNER, "next")
             self._on_proven()
@@ -169,7 +169,7 @@ class PastProof:
             self._is_paused = True
             self._out.set_timer(OWNER, "next", PAUSE)
 
-    def _missing(self) -> int:
+    def _count_missing(self) -> int:
         """Return the number of hashes that are still missing up to the trusted block."""
         return self.trusted.number - self._base.number + 1 - len(self._hashes) // HASH_BYTES
 

@@ -82,7 +82,7 @@ class Status(NamedTuple):
 
 
 class ConsensusMessage(NamedTuple):
-    """A consensus message; `short_ids` stands for the body if the message carries a block. `public`: by gossip."""
+    """A consensus message, which came by gossip if `public`. `short_ids` is its block's compact body, if any."""
 
     message: Message
     short_ids: bytes | None
@@ -274,10 +274,10 @@ def parse(data: bytes) -> Frame:
     return frame
 
 
-def bounded(name: str, count: int, most: int) -> None:
+def bounded(name: str, count: int, limit: int) -> None:
     """Raise DecodeError if a repeated field is longer than its bound."""
-    if count > most:
-        raise DecodeError(f"{name}-count", f"{count}, at most {most}")
+    if count > limit:
+        raise DecodeError(f"{name}-count", f"{count}, at most {limit}")
 
 
 def hashes(items: Sequence[bytes]) -> tuple[bytes, ...]:

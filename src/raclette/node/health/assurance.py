@@ -67,7 +67,7 @@ class Assurance:
         self._confirm(peer)
 
     def head_moved(self) -> None:
-        """Count the statuses whose heads have arrived."""
+        """Confirm the waiting statuses whose head blocks this node has now received."""
         for peer in list(self._unconfirmed):
             self._confirm(peer)
 
@@ -83,7 +83,7 @@ class Assurance:
         while waiting and waiting[0][1].height <= head.number:
             arrival, status = waiting.popleft()
             header = head if status.height == head.number else self._chain.canonical(status.height)
-            if header is not None and header.hash == status.head_hash:  # a fork has equal heights too
+            if header is not None and header.hash == status.head_hash:  # the peer may be on a fork
                 self._confirmed[peer] = arrival, not status.silent
                 self._inherit(arrival, status)
         if not waiting:

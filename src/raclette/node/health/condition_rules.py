@@ -3,7 +3,8 @@
 Start at `RULES`, at the end. A rule's function gets the present `facts` and their history `past`, and returns a
 description of the problem, or None. A `_help_*` function returns specific advice, or None for the rule's default.
 `past.stands` means that the problem is already being reported, so a looser threshold applies. `past.then` are the facts
-of MEMORY ago if `past.is_long`, else the oldest. `past.was_level` means that the node has been in sync since its start.
+of LOOKBACK ago if `past.is_long`, else the oldest. `past.was_level` means that the node has been in sync at some
+time since its start.
 
 - A *seat* is a unit of voting weight. A *silent* validator is connected, but reports that it does not sign.
 - A *term* is the period of one validator set, and its *border* is its last block, which proves the next set. In a
@@ -13,26 +14,26 @@ of MEMORY ago if `past.is_long`, else the oldest. `past.was_level` means that th
 - A *twin* is another process with this node's key. The *tracker* is the server that lists peers' addresses.
 """
 
-from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
+from raclette.node.health.conditions import IN_SYNC_BLOCKS, LOOKBACK, FactHistory, Facts, Rule
 from raclette.primitives.errors import GIVE_UP_DATABASE, StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
-# Lag in blocks that is reported; fewer are still in transit.
+# A lag of this many blocks is reported. A smaller lag may only mean that blocks are in transit.
 BEHIND_BLOCKS = 10
 # Free space is low below DISK_LOW_BYTES (days of blocks plus room for compaction), or on a small disk below its size
-# divided by DISK_LOW_PART.
+# divided by DISK_LOW_DIVISOR.
 DISK_LOW_BYTES = 1024 * MEBIBYTE
-DISK_LOW_PART = 5
+DISK_LOW_DIVISOR = 5
 # A disk sync (fsync) that takes this long hangs: a slow disk under load needs a few seconds.
 SYNC_HANGS = 10 * SECOND
-# The node is slow if its event loop stalled for this long within MEMORY, which delays votes and answers noticeably.
-SLOW = MEMORY // 10
+# The node is slow if its event loop has stalled for this long within the last LOOKBACK.
+SLOW_LOOP_TIME = LOOKBACK // 10
 # A validator is reported once this many evaluations have seen new final blocks but no vote of it. A single vote may
 # just be late.
-UNVOTED = 10
+MISSED_VOTES = 10
 # A validator that abandoned a leader that the others keep (after a partition or suspension) is on standby until one of
 # them fails. That is harmless unless it lasts this long.
-STANDBY = 1 * HOUR
+STANDBY_GRACE = 1 * HOUR
 # The clock offset that is reported: a third of what most chains tolerate (`clock_drift_s`), and far above the error of
 # a measurement over a busy network.
 CLOCK_OFF = 5 * SECOND
@@ -41,9 +42,9 @@ HEAD_LEAD, MINED_HEAD_LEAD = 5 * MINUTE, 3 * HOUR
 # How long a changed key without a vote is reported: the change may be deliberate.
 NEW_KEY_SHOWN = 10 * MINUTE
 # The time that a peer may need for a restart. Problems that a restart explains are reported only after it.
-RESTART = 10 * SECOND
+RESTART_GRACE = 10 * SECOND
 # Time that any due block may take: enough to replace several leaders. Slow protocols add `Facts.patience`.
-STALL = 30 * SECOND
+STALL_TIMEOUT = 30 * SECOND
 # Most nodes listed in one line, and the digits of an id shown in place of a name.
 NAMED_MAX = 5
 ID_DIGITS = 16
@@ -56,7 +57,7 @@ _START_VALIDATORS = (
     "Start the validators that are down, and also the miners if mining elects the validators. Check that they can "
     "reach each other and that their clocks agree."
 )
-_MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
+_IF_MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
 # Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
 _WAIT_FOR_LINKS = (
@@ -108,7 +109,7 @@ def _are_credible(facts: Facts, peers: frozenset[bytes]) -> bool:
 
 def _cloned_validator(facts: Facts, past: FactHistory) -> str | None:
     cloned = tuple(voter for voter in facts.voters if voter in facts.cloned) if facts.cloned else ()
-    return f"two processes use the key of validator {_named(facts, cloned)}" if cloned else None
+    return f"two processes use the key of validator {_names_of(facts, cloned)}" if cloned else None
 
 
 def _upgrade_needed(facts: Facts, past: FactHistory) -> str | None:
@@ -117,11 +118,14 @@ def _upgrade_needed(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
-    """Report peers in a later term while no block arrives: a certified border would have come with the next blocks."""
+    """Report peers that are in a later term while this node gets no blocks.
+
+    After an ordinary change of validators, their next blocks would prove the new term. A reset has no such proof.
+    """
     is_stuck = past.is_long and (facts.term, facts.final) == (past.then.term, past.then.final)
     if facts.stopped or not is_stuck or not all(_are_credible(each, each.peers_ahead) for each in (past.then, facts)):
         return None
-    ahead = _count(len(facts.peers_ahead), "peer")
+    ahead = _pluralise(len(facts.peers_ahead), "peer")
     return (
         f"{ahead} seem to use a newer validator set than this node (term {facts.term}), but have sent no proof of the "
         "change: the operators have probably reset the validators"
@@ -129,7 +133,7 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _help_reset(facts: Facts) -> str | None:
-    """Return the advice for a node whose reset has not led to a block: the other nodes may lack it, or its block."""
+    """Return the advice for a node that has been given a reset, but has no final block of the new term yet."""
     if (reset := facts.reset) is None:
         return None
     if reset.lacks_earlier:
@@ -161,18 +165,18 @@ def _is_alone(facts: Facts) -> bool:
     return not facts.peers and _needs_peers(facts)
 
 
-def _differs(facts: Facts, reasons: tuple[str, ...]) -> str | None:
+def _incompatibility(facts: Facts, reasons: tuple[str, ...]) -> str | None:
     """Return the text of a failed connection if the node is isolated for one of these reasons; else None."""
     matches = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
     return (matches[0].partition(": ")[2] or matches[0]) if matches and _is_alone(facts) else None
 
 
 def _wrong_genesis(facts: Facts, past: FactHistory) -> str | None:
-    return _differs(facts, _OTHER_CHAIN)
+    return _incompatibility(facts, _OTHER_CHAIN)
 
 
 def _other_version(facts: Facts, past: FactHistory) -> str | None:
-    return _differs(facts, _OTHER_VERSION)
+    return _incompatibility(facts, _OTHER_VERSION)
 
 
 def _cut_off(facts: Facts, past: FactHistory) -> str | None:
@@ -180,9 +184,9 @@ def _cut_off(facts: Facts, past: FactHistory) -> str | None:
 
     Such a node cannot tell whether the chain has halted or its peers are cut off.
     """
-    if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART:
+    if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART_GRACE:
         return None
-    if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _untrusted)):
+    if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _unproven)):
         return None
     return f"this node has no link to a validator, and block {facts.height + 1:,} is {past.overdue // SECOND} s late"
 
@@ -190,7 +194,7 @@ def _cut_off(facts: Facts, past: FactHistory) -> str | None:
 def _isolated(facts: Facts, past: FactHistory) -> str | None:
     if not _is_alone(facts):
         return _cut_off(facts, past)
-    if _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
+    if _incompatibility(facts, _OTHER_CHAIN + _OTHER_VERSION):
         return None
     return f"this node has {_no_link(facts)}"
 
@@ -201,7 +205,7 @@ def _no_link(facts: Facts) -> str:
     if (unreached := facts.unreached) is not None:
         more = ", …" if unreached.listed > len(unreached.some) else ""
         why += f"; the tracker lists {', '.join(unreached.some)}{more}"
-    return f"no link to any of {_count(facts.peers_expected, 'peer')}{why}"
+    return f"no link to any of {_pluralise(facts.peers_expected, 'peer')}{why}"
 
 
 def _help_link(facts: Facts) -> str | None:
@@ -254,7 +258,7 @@ def _help_renew(facts: Facts) -> str | None:
     return (
         "Too few validators still sign to give this node its vote back. Let it catch up, stop all nodes, apply the "
         "same reset on each (`raclette validators reset`), and run `raclette db sign-again data` here. See `raclette "
-        f"docs backup-and-upgrade#give-a-validator-its-vote-back`. {_MOVED}"
+        f"docs backup-and-upgrade#give-a-validator-its-vote-back`. {_IF_MOVED}"
     )
 
 
@@ -269,17 +273,17 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     # state of the others, so it does not begin to report this.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         itself = "this node (does not sign)" if facts.has_seat and not facts.has_vote else ""
-        missing = ", ".join(filter(None, (itself, _named(facts, facts.silent + facts.unlinked))))
+        missing = ", ".join(filter(None, (itself, _names_of(facts, facts.silent + facts.unlinked))))
         return f"a block needs {facts.quorum} votes, but this node can reach only {facts.reach}; missing: {missing}"
     return _stalled(facts, past)
 
 
 def _stalled(facts: Facts, past: FactHistory) -> str | None:
-    """Report a due block that does not come, unless this node would not see it."""
+    """Report an overdue block, unless a problem of this node explains why it has not arrived here."""
     # A `patience` of None means that a block may take any time.
-    if facts.patience is None or past.overdue < STALL + facts.patience:
+    if facts.patience is None or past.overdue < STALL_TIMEOUT + facts.patience:
         return None
-    if facts.stopped or facts.is_replaced or _is_alone(facts) or _lag(facts) >= BEHIND_BLOCKS:
+    if facts.stopped or facts.is_replaced or _is_alone(facts) or _blocks_behind(facts) >= BEHIND_BLOCKS:
         return None
     seconds = past.overdue // SECOND
     if facts.is_mined:
@@ -293,7 +297,7 @@ def _stalled(facts: Facts, past: FactHistory) -> str | None:
 def _disk_low(facts: Facts, past: FactHistory) -> str | None:
     if facts.disk_free is None:
         return None
-    bound = min(DISK_LOW_BYTES, facts.disk_size // DISK_LOW_PART)
+    bound = min(DISK_LOW_BYTES, facts.disk_size // DISK_LOW_DIVISOR)
     if past.stands:
         bound += bound // 10
     return f"the disk has only {facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
@@ -359,7 +363,7 @@ def _help_stall(facts: Facts) -> str | None:
 def _forked(facts: Facts, past: FactHistory) -> str | None:
     # A fork `prevails` if its peers have enough voting weight for this node to count as the one that is wrong.
     if (fork := facts.fork) is not None and fork.prevails:
-        return f"this node's final block {fork.number:,} differs from the final block of {_named(facts, fork.peers)}"
+        return f"this node's final block {fork.number:,} conflicts with the chain of {_names_of(facts, fork.peers)}"
     # `is_forked` applies where mining elects the committee: the mined chain contradicts a final block here.
     if not facts.is_forked:
         return None
@@ -369,10 +373,10 @@ def _forked(facts: Facts, past: FactHistory) -> str | None:
 def _forked_peer(facts: Facts, past: FactHistory) -> str | None:
     if (fork := facts.fork) is None or fork.prevails:
         return None
-    return f"from block {fork.number:,} on, these peers have different final blocks: {_named(facts, fork.peers)}"
+    return f"from block {fork.number:,} on, these peers have different final blocks: {_names_of(facts, fork.peers)}"
 
 
-def _untrusted(facts: Facts, past: FactHistory) -> str | None:
+def _unproven(facts: Facts, past: FactHistory) -> str | None:
     if facts.unproven is None:
         return None
     return (
@@ -387,20 +391,20 @@ def _too_far_behind(facts: Facts, past: FactHistory) -> str | None:
     return f"this node needs block {facts.height + 1:,}, but its peers have pruned the blocks below {facts.offered:,}"
 
 
-def _lag(facts: Facts) -> int:
+def _blocks_behind(facts: Facts) -> int:
     return facts.highest - facts.height
 
 
-def _gap(facts: Facts, past: FactHistory) -> str | None:
+def _describe_lag(facts: Facts, past: FactHistory) -> str | None:
     """Describe the node's lag behind its peers, if it is worth reporting."""
     if _too_far_behind(facts, past):  # waiting would not help
         return None
-    if _lag(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
-        return _gap_at_reset(facts, past)
-    return f"this node is {_lag(facts):,} blocks behind: at block {facts.height:,} of {facts.highest:,}"
+    if _blocks_behind(facts) <= (IN_SYNC_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
+        return _stuck_at_reset(facts, past)
+    return f"this node is {_blocks_behind(facts):,} blocks behind: at block {facts.height:,} of {facts.highest:,}"
 
 
-def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
+def _stuck_at_reset(facts: Facts, past: FactHistory) -> str | None:
     """Report a node that is stuck at its reset. Even a small lag counts then, since it may never end by itself."""
     if (reset := facts.reset) is None:
         return None
@@ -408,18 +412,18 @@ def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
         return f"this node cannot apply the reset of the validators: {reset.refusal}"
     if not reset.is_reached:
         return f"this node lacks block {reset.block:,}, at which the validators were reset"
-    if past.is_long and past.then.reset == reset and _lag(past.then) > 0 and _lag(facts) > 0:
+    if past.is_long and past.then.reset == reset and _blocks_behind(past.then) > 0 and _blocks_behind(facts) > 0:
         return f"since the validators' reset, this node is stuck at block {reset.block:,} of {facts.highest:,}"
     return None
 
 
-def _is_newcomer(past: FactHistory) -> bool:
-    """Return whether the node started with an empty chain and has not caught up. Unrelated to the role "newcomer"."""
+def _is_in_first_sync(past: FactHistory) -> bool:
+    """Return whether the node started with an empty chain and has not caught up."""
     return past.first.height == 0 and not past.was_level
 
 
 def _behind(facts: Facts, past: FactHistory) -> str | None:
-    return None if _is_newcomer(past) else _gap(facts, past)
+    return None if _is_in_first_sync(past) else _describe_lag(facts, past)
 
 
 def _joining(facts: Facts, past: FactHistory) -> str | None:
@@ -427,7 +431,7 @@ def _joining(facts: Facts, past: FactHistory) -> str | None:
         return None
     if _needs_peers(facts) and not facts.heard:
         return "no peer has reported the chain's height yet"
-    return _gap(facts, past) if _is_newcomer(past) else None
+    return _describe_lag(facts, past) if _is_in_first_sync(past) else None
 
 
 def _new_key(facts: Facts, past: FactHistory) -> str | None:
@@ -456,9 +460,9 @@ def _not_voting(facts: Facts, past: FactHistory) -> str | None:
             f"this node is set to vote (active = true), but its key is not among the {len(facts.voters)} that may vote"
         )
     # Where committees are drawn by lot, a working validator may cast no vote for many blocks.
-    if facts.draws or past.unvoted < UNVOTED:
+    if facts.draws or past.unvoted < MISSED_VOTES:
         return None
-    if facts.stands_aside and facts.now - past.voted.now < STANDBY:
+    if facts.stands_aside and facts.now - past.voted.now < STANDBY_GRACE:
         return None
     why = "; this node gave up on a leader that the others still follow, and votes again when they change leaders"
     return f"{facts.final - past.voted.final:,} blocks became final without its vote{why if facts.stands_aside else ''}"
@@ -481,19 +485,19 @@ def _help_enroll(facts: Facts) -> str | None:
 
 def _slow(facts: Facts, past: FactHistory) -> str | None:
     stalled = facts.stood_still - past.then.stood_still
-    if stalled < (SLOW // 3 if past.stands else SLOW):
+    if stalled < (SLOW_LOOP_TIME // 3 if past.stands else SLOW_LOOP_TIME):
         return None
-    return f"this node was unresponsive for {min(stalled, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
+    return f"this node was unresponsive for {min(stalled, LOOKBACK) // SECOND} of the last {LOOKBACK // SECOND} s"
 
 
 def _slow_links(facts: Facts, past: FactHistory) -> str | None:
     problems = []
     if facts.busy_links:
         waiting = f"{facts.queued_bytes:,} bytes wait in the send queues"
-        problems.append(f"the links to these peers are overloaded: {_named(facts, facts.busy_links)}; {waiting}")
+        problems.append(f"the links to these peers are overloaded: {_names_of(facts, facts.busy_links)}; {waiting}")
     if cuts := facts.cut_links - past.then.cut_links:
         problems.append(
-            f"this node cut {_count(cuts, 'link')} within {MEMORY // SECOND} s, as the peer did not read data"
+            f"this node cut {_pluralise(cuts, 'link')} within {LOOKBACK // SECOND} s, as the peer did not read data"
         )
     return "; ".join(problems) or None
 
@@ -507,14 +511,14 @@ def _missing_links(facts: Facts, past: FactHistory) -> str | None:
         return None
     return (
         f"this node has no link to {len(facts.unlinked)} of {len(facts.voters) - 1} other validators: "
-        f"{_named(facts, facts.unlinked)}"
+        f"{_names_of(facts, facts.unlinked)}"
     )
 
 
 def _silent_validator(facts: Facts, past: FactHistory) -> str | None:
     if not facts.silent or not facts.has_seat:
         return None
-    return f"these validators are connected but do not sign, so they count as offline: {_named(facts, facts.silent)}"
+    return f"these validators are linked but do not sign, so they count as offline: {_names_of(facts, facts.silent)}"
 
 
 def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
@@ -532,13 +536,13 @@ def _help_refused(facts: Facts) -> str | None:
     return "The tracker refuses this node, so new nodes may not find it. Fix the stated cause; it retries every 30 s."
 
 
-def _named(facts: Facts, validators: tuple[bytes, ...]) -> str:
+def _names_of(facts: Facts, validators: tuple[bytes, ...]) -> str:
     """List validators, by name where known."""
     known = [facts.names.get(peer, peer.hex()[:ID_DIGITS]) for peer in validators[:NAMED_MAX]]
     return ", ".join(known) + (", …" if len(validators) > NAMED_MAX else "")
 
 
-def _count(number: int, what: str) -> str:
+def _pluralise(number: int, what: str) -> str:
     return f"{number:,} {what}" if number == 1 else f"{number:,} {what}s"
 
 
@@ -581,14 +585,14 @@ RULES = (
         "This node is on a different chain than its peers. Copy a peer's genesis file, and do not edit it: even "
         f"writing an account differently can change the chain. Before you start with that file, {GIVE_UP_DATABASE}.",
         is_ready=False,
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
     ),
     Rule(
         "other-version",
         _other_version,
         "This node cannot talk to its peers, so it gets no blocks. Install the version of Raclette that they run.",
         is_ready=False,
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
     ),
     Rule(
         "forked",
@@ -596,7 +600,7 @@ RULES = (
         "The chain has split into two histories, so users may lose final transactions. Agree with the other operators "
         f"on which history to keep. On each node that has the other history, {GIVE_UP_DATABASE}. See {_FORK_MANUAL}.",
         is_ready=False,
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
     ),
     Rule(
         "isolated",
@@ -604,7 +608,7 @@ RULES = (
         "Users of this node may see old data, and their transactions may not reach the chain. Check the network, that "
         "the peers are running, and their addresses in node.toml. If a ban is the cause, wait until it expires.",
         is_ready=False,
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
         advise=_help_link,
     ),
     Rule(
@@ -617,7 +621,7 @@ RULES = (
         "lost-record",
         _lost_record,
         "Wait until this node has caught up. Then stop it, run `raclette db sign-again data`, which explains the risk "
-        f"and asks you to confirm, and start it. {_MOVED}",
+        f"and asks you to confirm, and start it. {_IF_MOVED}",
         advise=_help_renew,
     ),
     Rule(
@@ -630,7 +634,7 @@ RULES = (
         "no-quorum",
         _no_quorum,
         _START_VALIDATORS,
-        begins_after=RESTART // 2,
+        begins_after=RESTART_GRACE // 2,
         advise=_help_quorum,
     ),
     Rule("disk-low", _disk_low, "Make room on the data folder's disk. The node stops when that disk is full."),
@@ -638,8 +642,8 @@ RULES = (
         "clock-off",
         _clock_off,
         "With a wrong clock, this node and its peers may reject each other's blocks. Synchronise the clock with NTP.",
-        begins_after=RESTART,
-        ends_after=RESTART,
+        begins_after=RESTART_GRACE,
+        ends_after=RESTART_GRACE,
         at_first=True,
         advise=_help_clock,
     ),
@@ -660,7 +664,7 @@ RULES = (
     ),
     Rule(
         "unproven",
-        _untrusted,
+        _unproven,
         "This node takes no blocks without that proof. If the chain is long, wait. Otherwise check the trusted block "
         "that you configured. If it is right, the peers or this node's database may hold a forged history.",
         is_ready=False,
@@ -712,23 +716,23 @@ RULES = (
         _forked_peer,
         "Users of those peers see a different history, so tell their operators. Unless a restored backup or a reset of "
         f"the validators explains it, validators have signed conflicting blocks. See {_FORK_MANUAL}.",
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
     ),
     Rule("slow", _slow, "Its votes and answers are late. Give the node more CPU time, or send it fewer requests."),
-    Rule("slow-links", _slow_links, _WAIT_FOR_LINKS, begins_after=RESTART),
+    Rule("slow-links", _slow_links, _WAIT_FOR_LINKS, begins_after=RESTART_GRACE),
     Rule(
         "missing-links",
         _missing_links,
         "The chain halts if too many of its validators are missing. Start those nodes, or repair their connections to "
         "this one. If only the link is broken, other validators relay their votes after 30 s.",
-        begins_after=RESTART,
+        begins_after=RESTART_GRACE,
         advise=lambda facts: _help_link(facts) if facts.unreached else None,
     ),
     Rule(
         "no-tracker",
         _no_tracker,
         "Start the tracker with its previous key. The network works without it, but new nodes cannot find peers.",
-        begins_after=3 * RESTART,
+        begins_after=3 * RESTART_GRACE,
         advise=_help_refused,
     ),
 )

@@ -7,7 +7,8 @@ active one is the node's health state. Without one, also on an idle chain, the s
 A condition starts after its rule has matched for `begins_after` and ends after it has not for `ends_after`; thresholds
 also differ while it is active (`past.stands`). This hysteresis hides peer restarts and bursts of blocks.
 
-To add one: a fact with a neutral default, a rule at its severity, a row in docs/operate/monitoring.md.
+A new health state needs a field of `Facts` with a neutral default, a rule at the position of its severity, a row in
+docs/reference/health-rules.md, and an alert in examples/raclette-alerts.yml.
 
 The *host* is the process that runs the node. A *seat* is a unit of voting weight. A *term* is the period of one
 validator set. Validators choose the next set by signed *approvals* of a *proposal*; in a *reset*, the operators impose
@@ -35,11 +36,11 @@ ROLES = {
 
 # A gap between two evaluations counts as at most this long. After an hour's suspension of the process, a rule must not
 # count as having matched for that hour.
-LOOK_MAX = 2 * SECOND
+TIME_STEP_MAX = 2 * SECOND
 # How far back rules can compare counts.
-MEMORY = 30 * SECOND
+LOOKBACK = 30 * SECOND
 # A node that lacks at most this many blocks counts as in sync.
-LEVEL_BLOCKS = 2
+IN_SYNC_BLOCKS = 2
 
 
 class Fork(NamedTuple):
@@ -206,7 +207,7 @@ class Facts:
 class FactHistory(NamedTuple):
     """History that a rule may compare the present facts with."""
 
-    # The facts of MEMORY ago. While the history is shorter, they are the oldest ones, and `is_long` is False.
+    # The facts of LOOKBACK ago. While the history is shorter, they are the oldest ones, and `is_long` is False.
     then: Facts
     is_long: bool
     # The facts of the first evaluation, and whether the node has been in sync at any time since.
@@ -266,27 +267,27 @@ class Change(NamedTuple):
     ended: bool
 
 
-class _Watched:
+class _RuleState:
     """A rule's active `condition`, if any.
 
-    `contradicted` is the time (ns) for which the rule has matched without an active condition, or has not matched with
+    `disagreed_ns` is the time (ns) for which the rule has matched without an active condition, or has not matched with
     one. It is None while the two agree.
     """
 
-    __slots__ = ("condition", "contradicted")
+    __slots__ = ("condition", "disagreed_ns")
 
     def __init__(self) -> None:
         self.condition: Condition | None = None
-        self.contradicted: int | None = None
+        self.disagreed_ns: int | None = None
 
 
 class Conditions:
     """The health state of one node. Time comes from the facts."""
 
     def __init__(self, rules: Iterable[Rule]) -> None:
-        self._rules = tuple((rule, _Watched()) for rule in rules)
-        self._facts: deque[tuple[int, Facts]] = deque()  # (`_time`, facts) of the last MEMORY, oldest first
-        # The time (ns) since the first evaluation, with each step capped at LOOK_MAX.
+        self._rules = tuple((rule, _RuleState()) for rule in rules)
+        self._facts: deque[tuple[int, Facts]] = deque()  # (`_time`, facts) of the last LOOKBACK, oldest first
+        # The time (ns) since the first evaluation, with each step capped at TIME_STEP_MAX.
         self._time = 0
         # These become the fields of `FactHistory` with the same names.
         self._first: Facts | None = None
@@ -303,7 +304,7 @@ class Conditions:
     @property
     def standing(self) -> tuple[Condition, ...]:
         """The active conditions, most severe first."""
-        return tuple(watched.condition for _, watched in self._rules if watched.condition is not None)
+        return tuple(state.condition for _, state in self._rules if state.condition is not None)
 
     @property
     def word(self) -> str:
@@ -319,28 +320,28 @@ class Conditions:
 
     def look(self, facts: Facts) -> tuple[Change, ...]:
         """Evaluate all rules; return the conditions that started or ended."""
-        elapsed = self._remember(facts)
-        then, first, is_long = self._facts[0][1], self._first or facts, self._time >= MEMORY
+        elapsed = self._extend_history(facts)
+        then, first, is_long = self._facts[0][1], self._first or facts, self._time >= LOOKBACK
         changes: list[Change] = []
-        for rule, watched in self._rules:
-            stands = watched.condition is not None
+        for rule, state in self._rules:
+            stands = state.condition is not None
             past = FactHistory(then, is_long, first, self._was_level, self._voted, self._unvoted, stands, self._overdue)
             detail = rule.tell(facts, past)
             begins_after = 0 if rule.at_first and not self._was_level else rule.begins_after
-            delay = begins_after if watched.condition is None else rule.ends_after
-            change = _judge(rule, watched, facts, elapsed, detail, delay)
+            delay = begins_after if state.condition is None else rule.ends_after
+            change = _update(rule, state, facts, elapsed, detail, delay)
             if change is not None:
                 changes.append(change)
-        if facts.heard and facts.highest - facts.height <= LEVEL_BLOCKS:
+        if facts.heard and facts.highest - facts.height <= IN_SYNC_BLOCKS:
             self._was_level = True
         return tuple(changes)
 
-    def _remember(self, facts: Facts) -> int:
+    def _extend_history(self, facts: Facts) -> int:
         """Store the facts; return the time (ns) that this evaluation accounts for."""
         before = self._facts[-1][1] if self._facts else facts
-        elapsed = min(LOOK_MAX, max(0, facts.now - before.now))
+        elapsed = min(TIME_STEP_MAX, max(0, facts.now - before.now))
         # `_unvoted` counts evaluations, not blocks, since many blocks may arrive by download without needing our vote.
-        is_behind = facts.highest - facts.height > LEVEL_BLOCKS
+        is_behind = facts.highest - facts.height > IN_SYNC_BLOCKS
         is_new = not self._facts or facts.term != before.term
         if is_new or is_behind or facts.votes_cast != self._voted.votes_cast:
             self._voted, self._unvoted = facts, 0
@@ -351,31 +352,31 @@ class Conditions:
         self._time += elapsed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
-        while len(self._facts) > 1 and self._facts[1][0] <= self._time - MEMORY:
+        while len(self._facts) > 1 and self._facts[1][0] <= self._time - LOOKBACK:
             self._facts.popleft()
         return elapsed
 
 
 def _needs_block(facts: Facts) -> bool:
-    """Return whether a block is due for any reason; by the peers' clocks, where they are known."""
+    """Return whether a block is due for any reason. The peers' clocks decide, if they are known."""
     # The block is not due yet if our clock is further ahead of the peers' than the block is late.
     is_early = facts.late_by_clock is not None and facts.late_by_clock < (facts.clock_offset or 0)
     return facts.waits or (facts.is_block_due and not is_early)
 
 
-def _judge(rule: Rule, watched: _Watched, facts: Facts, elapsed: int, detail: str | None, delay: int) -> Change | None:
+def _update(rule: Rule, state: _RuleState, facts: Facts, elapsed: int, detail: str | None, delay: int) -> Change | None:
     """Start or end the rule's condition once the rule's result, `detail`, has disagreed with it for `delay` ns."""
-    active = watched.condition
+    active = state.condition
     if (detail is None) == (active is None):
-        watched.contradicted = None
+        state.disagreed_ns = None
         if active is not None and detail is not None:
-            watched.condition = active._replace(detail=detail, helps=rule.helps_with(facts))
+            state.condition = active._replace(detail=detail, helps=rule.helps_with(facts))
         return None
-    watched.contradicted = 0 if watched.contradicted is None else watched.contradicted + elapsed
-    if watched.contradicted < delay:
+    state.disagreed_ns = 0 if state.disagreed_ns is None else state.disagreed_ns + elapsed
+    if state.disagreed_ns < delay:
         return None
-    watched.contradicted = None
-    watched.condition = (
+    state.disagreed_ns = None
+    state.condition = (
         Condition(rule.name, facts.now, detail, rule.helps_with(facts), rule.is_ready) if detail is not None else None
     )
-    return Change(watched.condition or active, ended=detail is None)  # type: ignore[arg-type]  # one of them is there
+    return Change(state.condition or active, ended=detail is None)  # type: ignore[arg-type]  # one of them is there

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from raclette.node.node import Node
 
 # Validators per tolerated Byzantine one: f = (n - 1) // 3.
-LIARS_PART = 3
+BYZANTINE_DIVISOR = 3
 
 
 def facts_of(node: "Node") -> Facts:
@@ -39,12 +39,12 @@ def facts_of(node: "Node") -> Facts:
     # is a reset whose term has not begun here.
     is_silenced = any(node.record.silence) or node.reset_ahead is not None
     has_vote = me in voters and node.config.active and not is_silenced
-    handler = node.terms
-    term = None if handler is None else handler.engine.terms.current
+    term_handler = node.terms
+    term = None if term_handler is None else term_handler.engine.terms.current
     base = 0 if term is None else term.base.number
     report, seats = _report_and_seats(node, voters)
     weights, default_weight = ({}, 1) if report.seats is None else (report.seats, 0)
-    role = "" if handler is None else _role(handler.engine, me, node.out.now)
+    role = "" if term_handler is None else _role(term_handler.engine, me, node.out.now)
     # `joined` marks a node that was set up to join a running chain, not as one of its validators.
     needs_no_vote = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
     has_mining = find_protocol(node.config.genesis.protocol).seals
@@ -67,9 +67,9 @@ def facts_of(node: "Node") -> Facts:
     return Facts(
         height=head.number,
         final=node.chain.finalized.number,
-        highest=max(highest_told(node), _heights_of(node).known),
+        highest=max(credible_height(node), _heights_of(node).known),
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
-        offered=_offered(node),
+        offered=_lowest_unpruned(node),
         heard=bool(links.told()),
         peers=len(links),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),
@@ -106,11 +106,11 @@ def facts_of(node: "Node") -> Facts:
         is_replaced=node.record.silence.is_replaced,
         can_renew=term is not None and signing_peers >= term.committee.quorum,
         stopped="" if term is None else term.problem,
-        peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
+        peers_ahead=frozenset() if term_handler is None else term_handler.peers_ahead(node.chain.finalized.number),
         reset=None if term is None else _open_reset(node, term),
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
         # The `book` holds the approvals for the next term, and its `version` counts their changes.
-        has_seen_proposal=handler is not None and handler.engine.book.version > 0,
+        has_seen_proposal=term_handler is not None and term_handler.engine.book.version > 0,
     )
 
 
@@ -123,7 +123,7 @@ def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthRe
     return report, {voter: 1 if report.seats is None else report.seats.get(voter, 0) for voter in voters}
 
 
-def _offered(node: "Node") -> int:
+def _lowest_unpruned(node: "Node") -> int:
     """Return the lowest block that a peer with a longer chain has not pruned; 0 without such a peer."""
     return min((status.first for status in node.links.told() if status.height > node.chain.head.number), default=0)
 
@@ -155,7 +155,7 @@ def _role(engine: TermsEngine, me: bytes, now: int) -> str:
     return "removed" if any(me in term.record.validators for term in engine.terms.all) else "follower"
 
 
-def highest_told(node: "Node") -> int:
+def credible_height(node: "Node") -> int:
     """Return the best chain height that this node has evidence for; at least its own.
 
     Evidence is the operator's trusted block, checked headers, or the claims of more linked validators than may be
@@ -166,7 +166,7 @@ def highest_told(node: "Node") -> int:
     voters = node.engine.validators() if node.engine.needs_certificate else ()
     statuses = [status for peer in links.among(voters) if (status := links.status(peer)) is not None]
     # `ignored` is the number of highest claims to skip, since they may be false.
-    ignored = max(1, (len(voters) - 1) // LIARS_PART)
+    ignored = max(1, (len(voters) - 1) // BYZANTINE_DIVISOR)
     if len(statuses) < 2:
         statuses = list(links.told())
         ignored = len(statuses)
@@ -206,21 +206,21 @@ def _heights_of(node: "Node") -> HeightEvidence:
             return HeightEvidence(first, head, known, known, known, is_indispensable=True)
     statuses = {peer: status for peer in links if (status := links.status(peer)) is not None}
     heights = {peer: status.height if status.weight > own_weight else 0 for peer, status in statuses.items()}
-    vouched, claimed = _vouched(heights, seats), min(heights.values(), default=0)
+    vouched, claimed = _vouched_height(heights, seats), min(heights.values(), default=0)
     # Beyond what validators vouch for, only the height that all peers claim is believed, and only while none of them
     # has failed to show its headers.
     agreed = claimed if all(map(node.sync.is_unrefuted, statuses)) else 0
-    is_pruned_away = max(vouched, agreed) > head and _offered(node) > head + 1
+    is_pruned_away = max(vouched, agreed) > head and _lowest_unpruned(node) > head + 1
     known = max(known, vouched)
     return HeightEvidence(first, head, known, max(known, agreed), max(known, claimed), bool(statuses), is_pruned_away)
 
 
-def _vouched(heights: Mapping[bytes, int], seats: Mapping[bytes, int]) -> int:
+def _vouched_height(heights: Mapping[bytes, int], seats: Mapping[bytes, int]) -> int:
     """Return the greatest height claimed by validators with more seats than may be Byzantine; 0 if there is none.
 
     At least two validators must claim it, unless the chain has only one.
     """
-    tolerated, vouching = (sum(seats.values()) - 1) // LIARS_PART, 0
+    tolerated, vouching = (sum(seats.values()) - 1) // BYZANTINE_DIVISOR, 0
     claims = sorted(((height, seats[peer]) for peer, height in heights.items() if peer in seats), reverse=True)
     for count, (height, weight) in enumerate(claims, 1):
         vouching += weight
@@ -245,7 +245,7 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
     fields = status.get("inner") or status  # if one engine wraps another, the inner one votes
     listed = fields.get("weights") or fields.get("seats")
     seats = {bytes.fromhex(key[2:]): count for key, count in listed.items()} if isinstance(listed, dict) else None
-    turn = _turn(fields, base)
+    turn = _leader_changes(fields, base)
     return HealthReport(
         quorum=fields.get("quorum", 0),
         seats=seats,
@@ -258,7 +258,7 @@ def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
     )
 
 
-def _turn(fields: Mapping[str, Any], base: int) -> LeaderChanges:
+def _leader_changes(fields: Mapping[str, Any], base: int) -> LeaderChanges:
     """Count the leaders abandoned in the term above block `base`: views, iterations without a block, or rounds."""
     if "dummies" in fields:
         # Simplex: the final iterations that made no block, plus the dummy (skipped) iterations that the status lists.

@@ -48,7 +48,7 @@ class LagWatch:
 
     def __init__(self) -> None:
         # The node is catching up while its head is below this block. None until it knows where the chain is.
-        self._goal: int | None = None
+        self._target_height: int | None = None
         # The highest proven block that made the node behind. It is remembered after the peers that proved it have left.
         # In this field and the next, number 0 means none.
         self._unfetched = _MissingBlock()
@@ -71,24 +71,24 @@ class LagWatch:
         """
         head, known = evidence.head, evidence.known
         # `is_pruned_away` means that the peers with later blocks have all pruned the one that this node needs next.
-        if self._goal is None or head < self._goal or evidence.is_pruned_away:
+        if self._target_height is None or head < self._target_height or evidence.is_pruned_away:
             known = max(known, evidence.believed)
         if known - head >= BEHIND_BLOCKS or evidence.is_pruned_away:
-            self._goal = known
-        elif self._goal is not None:
+            self._target_height = known
+        elif self._target_height is not None:
             # A small lag never raises the goal, but the goal falls if its evidence has gone.
-            self._goal = min(self._goal, known)
+            self._target_height = min(self._target_height, known)
         elif evidence.is_heard or not awaits_peers:
             # Set the first goal, once a peer has reported its height or none is expected to.
-            self._goal = known
-        goal = known if self._goal is None else self._goal
-        self._remember(min(goal, evidence.known), evidence)
-        doubt = self._obstacle(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
+            self._target_height = known
+        goal = known if self._target_height is None else self._target_height
+        self._update_missing_blocks(min(goal, evidence.known), evidence)
+        doubt = self._why_stuck(evidence, conditions) or ("" if head < goal else self._doubt(evidence, conditions))
         age_ms = None if evidence.age_ms == NO_EVIDENCE_MS else evidence.age_ms
         # The horizon's `highest` block, the third field, is above the head only while the node is behind.
         return Horizon(evidence.first, head, known if head < goal else head, doubt, age_ms)
 
-    def _remember(self, proven: int, evidence: HeightEvidence) -> None:
+    def _update_missing_blocks(self, proven: int, evidence: HeightEvidence) -> None:
         """Record the `proven` height if the node lacks it, and forget missing blocks that are settled or refuted."""
         # An assurance from after `seen_at` refutes `_unfetched`. It does not refute `_lost`, since a restored
         # validator's own confirmation counts towards its assurance. NO_EVIDENCE_MS is the age that stands for "never".
@@ -100,14 +100,14 @@ class LagWatch:
         if self._lost.is_settled(evidence):
             self._lost = _MissingBlock()
 
-    def _obstacle(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
+    def _why_stuck(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
         """Return what keeps the node from getting later blocks, or ""."""
         if evidence.is_pruned_away:
             return f"its peers have pruned block {evidence.head + 1:,}"
-        # A condition that is not `is_ready` makes the node's view unreliable. That hides no block from an indispensable
-        # node, without whose vote none is made.
+        # A condition that is not `is_ready` makes the node's view unreliable. An indispensable node is exempt: no block
+        # is made without its vote, so it cannot have missed any.
         blocking = [one.name for one in conditions if not one.is_ready and one.name not in CONDITIONS_OF_CLAIMS]
-        # Only the name: a condition's detail may name peers, and public pages show this text.
+        # Give only the condition's name, since its detail may name peers and public pages show this text.
         return f"its health state is {blocking[0]}" if blocking and not evidence.is_indispensable else ""
 
     def _doubt(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
@@ -116,7 +116,7 @@ class LagWatch:
             return f"its database had block {self._lost.number:,} before"
         if self._unfetched.number:
             return f"it knows of block {self._unfetched.number:,}, but has not received it"
-        if self._goal is None:
+        if self._target_height is None:
             return "no peer has reported the chain's height yet"
         if evidence.claimed - evidence.head >= BEHIND_BLOCKS:
             return f"its peers claim block {evidence.claimed:,}, but have not sent it"

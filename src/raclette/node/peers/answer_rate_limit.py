@@ -45,32 +45,32 @@ class AnswerRateLimit:
 
     def admit(self, now: int, peer: bytes, slack: int = 0) -> None:
         """Raise PeerFault (flood) if the peer's debt exceeds the burst limit by more than `slack` bytes."""
-        if self._wait_of(now, peer) > slack * SECOND // SERVED_BYTES_PER_SECOND:
-            raise _flood()
+        if self._delay_ns(now, peer) > slack * SECOND // SERVED_BYTES_PER_SECOND:
+            raise _flood_error()
 
     def postpones(self, now: int, peer: bytes, request: Any) -> bool:
         """Return False if the request may be answered now; else queue it for `take_due` and return True.
 
         Raises PeerFault (flood) if too many of the peer's requests wait.
         """
-        if not self._wait_of(now, peer) and peer not in self._waiting:
+        if not self._delay_ns(now, peer) and peer not in self._waiting:
             return False
         waiting = self._waiting.setdefault(peer, deque())
         # A peer's first postponed request is exempt from the limit on items.
-        items = sum(map(_items_of, waiting)) + _items_of(request) if waiting else 0
+        items = sum(map(_count_items, waiting)) + _count_items(request) if waiting else 0
         if len(waiting) >= WAITING_MAX or items > WAITING_ITEMS_MAX:
-            raise _flood()
+            raise _flood_error()
         waiting.append(request)
         return True
 
     def due_in(self, now: int) -> int | None:
         """Return the time (ns) until a request that waits may be answered; None if none waits."""
-        return min((self._wait_of(now, peer) for peer in self._waiting), default=None)
+        return min((self._delay_ns(now, peer) for peer in self._waiting), default=None)
 
     def take_due(self, now: int) -> list[tuple[bytes, Any]]:
         """Remove and return (peer, oldest request) for a few peers that are within their budget, round-robin."""
         due = []
-        for peer in [peer for peer in self._waiting if not self._wait_of(now, peer)][:ANSWERS_PER_TICK]:
+        for peer in [peer for peer in self._waiting if not self._delay_ns(now, peer)][:ANSWERS_PER_TICK]:
             waiting = self._waiting.pop(peer)
             due.append((peer, waiting.popleft()))
             if waiting:
@@ -81,7 +81,7 @@ class AnswerRateLimit:
         """Drop a disconnected peer's requests. Its debt stays."""
         self._waiting.pop(peer, None)
 
-    def _wait_of(self, now: int, peer: bytes) -> int:
+    def _delay_ns(self, now: int, peer: bytes) -> int:
         """Bring the peer's debt up to date; return the time (ns) until it may have answers again."""
         debt, since = self._debts.pop(peer, (0, now))
         debt = max(0, debt - (now - since) * SERVED_BYTES_PER_SECOND // SECOND)
@@ -96,10 +96,10 @@ class AnswerRateLimit:
         self._debts[peer] = debt + max(size, QUESTION_BYTES), since
 
 
-def _items_of(request: tuple[Any, ...]) -> int:
+def _count_items(request: tuple[Any, ...]) -> int:
     """Return how many ids, hashes and indexes a request has."""
     return sum(len(field) for field in request if isinstance(field, tuple))
 
 
-def _flood() -> PeerFault:
+def _flood_error() -> PeerFault:
     return PeerFault("flood", f"more requests than {SERVED_BYTES_PER_SECOND // MEBIBYTE} MiB of answers a second allow")

@@ -61,7 +61,7 @@ class GossipHandler:
         self._out = out
         self._links = Links(gossip.self_id) if links is None else links
         # Tracks the peers' offers and requests them. It is falsy while no offer or request is open.
-        self.pulls = Pulls(lambda peer, ids: self._control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
+        self.pulls = Pulls(lambda peer, ids: self._send_control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
         # The transaction handler sets the next two callbacks. `sizes` returns the size in bytes of each transaction, or
         # 0 for one that is not to be offered.
@@ -90,31 +90,31 @@ class GossipHandler:
 
     def up(self, peer: bytes) -> None:
         """Add a neighbour."""
-        self._carry(PeerUp(self._out.now, peer))
+        self._feed(PeerUp(self._out.now, peer))
 
     def down(self, peer: bytes) -> None:
         """Remove a neighbour."""
-        self._carry(PeerDown(self._out.now, peer))
+        self._feed(PeerDown(self._out.now, peer))
         self.pulls.down(peer)
 
     def fresh(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Record payloads from a peer; return the ids that are new."""
         if self.pulls and topic is Topic.TRANSACTIONS:
             self.pulls.arrived(ids, peer)
-        return self._carry(GotItems(self._out.now, peer, topic, ids))
+        return self._feed(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
         """Pass valid items on. Transactions without an `origin` are our own, and go to all peers (REP-16)."""
-        self._carry(Publish(self._out.now, topic, ids, origin))
+        self._feed(Publish(self._out.now, topic, ids, origin))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
         """Mark items that arrived another way as seen."""
-        self._carry(Learned(self._out.now, topic, ids))
+        self._feed(Learned(self._out.now, topic, ids))
 
     def offer(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> None:
         """Announce what we hold to a new neighbour. This is not an offer in the sense of `pulls.py`."""
         if ids:
-            self._carry(Offer(self._out.now, peer, topic, ids))
+            self._feed(Offer(self._out.now, peer, topic, ids))
 
     def lacks(self, topic: Topic, ids: Sequence[bytes]) -> None:
         """Mark items that arrived but were not kept."""
@@ -124,7 +124,7 @@ class GossipHandler:
     def announce(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
         """Announce held items to these peers directly, whether their links are eager or lazy."""
         for start in range(0, len(ids), IDS_PER_FRAME_MAX):
-            self._control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
+            self._send_control(peers, Verb.IHAVE, topic, ids[start : start + IDS_PER_FRAME_MAX])
 
     def push(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes], *, again: bool = False) -> None:
         """Send unrequested items. Transactions are offered instead where they would queue up.
@@ -157,13 +157,13 @@ class GossipHandler:
         for frame, kind in frames:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
-    def _control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
+    def _send_control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
         """Send an IHAVE, GRAFT or PRUNE. Announced transactions become offers if they are large or the link is busy."""
         if verb is not Verb.IHAVE or topic is not Topic.TRANSACTIONS:
             self._transmit(peers, verb, topic, ids)
             return
         for group, is_busy in self._links.by_load(peers):
-            offered = _offers(self.sizes(ids), room=0 if is_busy else len(ids) * LARGE_BYTES)
+            offered = _offers(self.sizes(ids), push_bytes=0 if is_busy else len(ids) * LARGE_BYTES)
             self._transmit(group, verb, topic, ids, offered if any(offered) else ())
 
     def _transmit(
@@ -173,37 +173,37 @@ class GossipHandler:
         lane = _LANES[topic] if verb is Verb.IHAVE and not sizes else Lane.BLOCKS
         self._out.transmit(peers, lane, encode_announcement(verb, topic, ids, sizes), verb.name.lower())
 
-    def control(self, peer: bytes, said: Announced) -> None:
+    def control(self, peer: bytes, message: Announced) -> None:
         """Handle a peer's IHAVE, GRAFT or PRUNE. Duplicate ids count once."""
-        now, topic = self._out.now, said.topic
-        if said.verb is Verb.IHAVE:
+        now, topic = self._out.now, message.topic
+        if message.verb is Verb.IHAVE:
             holds = self._holds[topic]
             if self._has_room[topic]():
                 # Items that this node has seen but dropped become unseen again, so that they are requested.
-                self._gossip.forget_lacking(topic, said.ids)
-            unseen = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
-            sizes = dict(zip(said.ids, said.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
+                self._gossip.forget_lacking(topic, message.ids)
+            unseen = dict.fromkeys(self._gossip.unseen(topic, message.ids))  # usually none remain
+            sizes = dict(zip(message.ids, message.sizes, strict=False)) if topic is Topic.TRANSACTIONS else {}
             missing = [item for item in unseen if not holds(item)]
             # An id with a size is an offer, and goes to `pulls`. The others go to Plumtree.
             offers = {item: sizes[item] for item in missing if sizes.get(item)}
-            self._carry(GotIHave(now, peer, topic, tuple(item for item in missing if item not in offers)))
+            self._feed(GotIHave(now, peer, topic, tuple(item for item in missing if item not in offers)))
             if offers:
                 self.pulls.announced(peer, offers)
                 self._schedule_tick()
             return
-        ids = tuple(dict.fromkeys(said.ids))
-        self._carry(GotGraft(now, peer, topic, ids) if said.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
+        ids = tuple(dict.fromkeys(message.ids))
+        self._feed(GotGraft(now, peer, topic, ids) if message.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
         """Handle a gossip timer."""
         # The peers with a transfer under way, or with received frames that are not decoded yet.
         busy = self._links.moving | self._links.unheard
         if name != PULL_TIMER:
-            self._carry(TimerFired(self._out.now, name, self._links.moving))
+            self._feed(TimerFired(self._out.now, name, self._links.moving))
             return
         # After a request has timed out, other peers' offers of that item become ordinary announcements.
         for peer, ids in self.pulls.tick(busy):
-            self._carry(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
+            self._feed(GotIHave(self._out.now, peer, Topic.TRANSACTIONS, ids))
         self._is_ticking = False
         self._schedule_tick()
 
@@ -212,7 +212,7 @@ class GossipHandler:
             self._is_ticking = True
             self._out.set_timer(OWNER, PULL_TIMER, TICK)
 
-    def _carry(self, event: Event) -> tuple[bytes, ...]:
+    def _feed(self, event: Event) -> tuple[bytes, ...]:
         """Give an event to Plumtree and carry out its effects; return the ids that it reports as new."""
         delivered: tuple[bytes, ...] = ()
         for effect in self._gossip.handle(event):
@@ -222,25 +222,25 @@ class GossipHandler:
                 send = self._answer if isinstance(event, GotGraft) else self.push
                 send(effect.peers, effect.topic, effect.ids)
             else:
-                self._send(effect)
+                self._execute_effect(effect)
         return delivered
 
-    def _send(self, effect: Effect) -> None:
+    def _execute_effect(self, effect: Effect) -> None:
         if isinstance(effect, SendControl):
             ids = effect.ids
             if effect.verb is Verb.IHAVE and effect.topic is Topic.TRANSACTIONS:
                 ids = tuple(filter(self._holds[effect.topic], ids))
                 if not ids:
                     return
-            self._control(effect.peers, effect.verb, effect.topic, ids)
+            self._send_control(effect.peers, effect.verb, effect.topic, ids)
         elif isinstance(effect, SetTimer):
             self._out.set_timer(OWNER, effect.name, effect.delay)
 
 
-def _offers(sizes: Sequence[int], room: int, size_max: int = LARGE_BYTES) -> list[int]:
+def _offers(sizes: Sequence[int], push_bytes: int, size_max: int = LARGE_BYTES) -> list[int]:
     """Return for each item its size if it must be offered, and 0 if it may be pushed.
 
-    An item may be pushed if it has at most `size_max` bytes, and fits into `room` bytes with the earlier such items.
+    An item may be pushed if it has at most `size_max` bytes, and fits into `push_bytes` with the earlier such items.
     """
     totals = accumulate(size if size <= size_max else 0 for size in sizes)
-    return [size if size > size_max or total > room else 0 for size, total in zip(sizes, totals, strict=True)]
+    return [size if size > size_max or total > push_bytes else 0 for size, total in zip(sizes, totals, strict=True)]

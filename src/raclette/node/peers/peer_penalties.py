@@ -50,7 +50,7 @@ class PeerPenalties:
         """Return the remaining nanoseconds of the peer's ban."""
         remaining = self._scores.banned_for(self._out.now, peer)
         # Even this query can change a record: it corrects times that lie in the future.
-        self._write()
+        self._store_scores()
         return remaining
 
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
@@ -63,22 +63,22 @@ class PeerPenalties:
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
         if has_cost:
             self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=verdict.score)
-        self._write()
+        self._store_scores()
         # `ban` is the length in ns of a ban that this fault has started, or 0.
         if verdict.ban and peer in self._links:
             self._out.drop(peer, reason, verdict.ban)
 
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
-        """Refund the points of `count` faults of this reason, which have turned out to be none. A ban stays."""
+        """Refund the points of `count` faults of this reason, for which the peer was wrongly blamed. A ban stays."""
         self._scores.take_back(peer, count * price_of(reason))
-        self._write()
+        self._store_scores()
 
     def pardon(self, peer: bytes) -> None:
         """Clear the peer's score and ban."""
         self._scores.pardon(peer)
-        self._write()
+        self._store_scores()
 
-    def _write(self) -> None:
+    def _store_scores(self) -> None:
         """Store the scores that have changed since the last call."""
         batch = self._scores.take_batch()
         if len(batch):

@@ -44,17 +44,17 @@ class _Request(NamedTuple):
 class _Source:
     """A peer that has offered items."""
 
-    __slots__ = ("asked", "offers", "silent", "votes")
+    __slots__ = ("idle_ticks", "is_voter", "offers", "requests")
 
     def __init__(self) -> None:
         # Item -> size, for the offers not requested yet, in the order in which they will be.
         self.offers: dict[bytes, int] = {}
         # The items that the peer owes.
-        self.asked: dict[bytes, _Request] = {}
+        self.requests: dict[bytes, _Request] = {}
         # Ticks with an idle link since its last delivery.
-        self.silent = 0
+        self.idle_ticks = 0
         # Whether it counts as a validator. Compared as a rank: a validator (True) is above other peers (False).
-        self.votes = False
+        self.is_voter = False
 
 
 class Pulls:
@@ -67,8 +67,8 @@ class Pulls:
         self.validators: Callable[[], Collection[bytes]] = tuple
         self.offers_max = OFFERS_MAX
         self._sources: dict[bytes, _Source] = {}
-        # Each requested item with the sources that owe it. It mirrors the `asked` of all sources.
-        self._open: dict[bytes, list[_Source]] = {}
+        # Each requested item with the sources that owe it. It mirrors the `requests` of all sources.
+        self._owed_by: dict[bytes, list[_Source]] = {}
         self._ticks = 0
 
     def __bool__(self) -> bool:
@@ -77,26 +77,26 @@ class Pulls:
     def announced(self, peer: bytes, sizes: Mapping[bytes, int]) -> None:
         """Note that a peer has these items, and request those that its window admits."""
         source, validators = self._sources.setdefault(peer, _Source()), self.validators()
-        source.votes = peer in validators or not validators
+        source.is_voter = peer in validators or not validators
         for item, size in sizes.items():
-            if len(source.offers) < self.offers_max and item not in source.asked:
+            if len(source.offers) < self.offers_max and item not in source.requests:
                 source.offers[item] = min(max(size, ITEM_BYTES_MIN), WINDOW_BYTES)
-        self._fill(peer)
+        self._fill_window(peer)
 
     def arrived(self, items: Collection[bytes], sender: bytes | None = None) -> None:
         """Forget items that a peer or a block has brought, and request the next ones."""
-        for item in self._open.keys() & items:
-            del self._open[item]
+        for item in self._owed_by.keys() & items:
+            del self._owed_by[item]
         for peer, source in list(self._sources.items()):
             for item in source.offers.keys() & items:
                 del source.offers[item]
-            answered = source.asked.keys() & items
+            answered = source.requests.keys() & items
             for item in answered:
-                del source.asked[item]
+                del source.requests[item]
             if answered and peer == sender:
-                source.silent = 0
+                source.idle_ticks = 0
             if answered or not source.offers:
-                self._fill(peer)
+                self._fill_window(peer)
 
     def hurry(self, short_ids: Container[bytes]) -> list[bytes]:
         """Move the transactions that a block needs, given by hash prefixes, to the front of the validators' offers.
@@ -104,33 +104,33 @@ class Pulls:
         Return the hashes of those that a validator offers or owes.
         """
         awaited: list[bytes] = []
-        for source in (source for source in self._sources.values() if source.votes):
+        for source in (source for source in self._sources.values() if source.is_voter):
             if urgent := {item: size for item, size in source.offers.items() if item[:SHORT_ID_BYTES] in short_ids}:
                 source.offers = urgent | source.offers
-            awaited += [item for item in (*source.asked, *urgent) if item[:SHORT_ID_BYTES] in short_ids]
+            awaited += [item for item in (*source.requests, *urgent) if item[:SHORT_ID_BYTES] in short_ids]
         return awaited
 
     def expects(self, item: bytes) -> bool:
         """Return whether a validator still offers or owes the item."""
         return any(
-            source.votes and (item in source.asked or item in source.offers) for source in self._sources.values()
+            source.is_voter and (item in source.requests or item in source.offers) for source in self._sources.values()
         )
 
     def refused(self, peer: bytes, items: Collection[bytes]) -> None:
         """Close the requests that a peer has refused, and ask the items' other holders."""
         source = self._sources.get(peer)
-        if source is not None and (owed := source.asked.keys() & items):
-            self._release(source, owed)
+        if source is not None and (owed := source.requests.keys() & items):
+            self._cancel_requests(source, owed)
             for other, holder in list(self._sources.items()):
                 if holder is source or not holder.offers.keys().isdisjoint(owed):
-                    self._fill(other)
+                    self._fill_window(other)
 
     def down(self, peer: bytes) -> None:
         """Forget a peer, and request from others what it owed."""
         if (source := self._sources.pop(peer, None)) is not None:
-            self._release(source, list(source.asked))
+            self._cancel_requests(source, list(source.requests))
             for other in list(self._sources):
-                self._fill(other)
+                self._fill_window(other)
 
     def tick(self, moving: Container[bytes]) -> list[tuple[bytes, tuple[bytes, ...]]]:
         """Give up late requests; return the offers that Plumtree takes over, as pairs of (peer, items).
@@ -141,47 +141,47 @@ class Pulls:
         # Items that no peer owes now, and whether a validator has withheld them.
         withheld: dict[bytes, bool] = {}
         for peer, source in self._sources.items():
-            source.silent += peer not in moving
-            is_silent = source.silent > SILENT_TICKS
-            late = [item for item, asked in source.asked.items() if is_silent or asked.due < self._ticks]
-            self._release(source, late)
-            withheld |= {item: source.votes for item in late if item not in self._open}
+            source.idle_ticks += peer not in moving
+            is_silent = source.idle_ticks > SILENT_TICKS
+            late = [item for item, request in source.requests.items() if is_silent or request.due < self._ticks]
+            self._cancel_requests(source, late)
+            withheld |= {item: source.is_voter for item in late if item not in self._owed_by}
         for_plumtree = []
         for peer, source in list(self._sources.items()):
             # A validator's offer stays here if only a non-validator has withheld the item.
-            ids = tuple(item for item, rank in withheld.items() if item in source.offers and rank >= source.votes)
+            ids = tuple(item for item, rank in withheld.items() if item in source.offers and rank >= source.is_voter)
             for item in ids:
                 del source.offers[item]
             for_plumtree += [(peer, ids)] if ids else []
-            self._fill(peer)
+            self._fill_window(peer)
         return for_plumtree
 
-    def _release(self, source: _Source, items: Collection[bytes]) -> None:
+    def _cancel_requests(self, source: _Source, items: Collection[bytes]) -> None:
         """Close the source's requests for these items without a delivery."""
         for item in items:
-            del source.asked[item]
-            self._open[item].remove(source)
-            if not self._open[item]:
-                del self._open[item]
+            del source.requests[item]
+            self._owed_by[item].remove(source)
+            if not self._owed_by[item]:
+                del self._owed_by[item]
 
-    def _fill(self, peer: bytes) -> None:
+    def _fill_window(self, peer: bytes) -> None:
         """Request the peer's next offers if at least half of its window is free; forget a peer with nothing left."""
         source = self._sources[peer]
-        owed = sum(asked.size for asked in source.asked.values())
+        owed = sum(request.size for request in source.requests.values())
         if 2 * owed > WINDOW_BYTES:  # wait, since one request for many items costs less than many small ones
             return
-        wanted = self._take(source, owed, others_max=0)
+        wanted = self._open_requests(source, owed, others_max=0)
         if not owed:
-            source.silent = 0
-            if not wanted and source.votes:
+            source.idle_ticks = 0
+            if not wanted and source.is_voter:
                 # This validator is idle, so it is also asked for items that up to f other validators owe.
-                wanted = self._take(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
+                wanted = self._open_requests(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
         if wanted:
             self._request(peer, wanted)
-        elif not source.asked and not source.offers:
+        elif not source.requests and not source.offers:
             del self._sources[peer]
 
-    def _take(self, source: _Source, owed: int, others_max: int) -> tuple[bytes, ...]:
+    def _open_requests(self, source: _Source, owed: int, others_max: int) -> tuple[bytes, ...]:
         """Record requests for the source's offers until its window is full, and return their items.
 
         `owed` is the bytes that it owes already. An item is skipped if more than `others_max` sources of the same or a
@@ -191,11 +191,11 @@ class Pulls:
         for item, size in source.offers.items():
             if owed >= WINDOW_BYTES:
                 break
-            if sum(other.votes >= source.votes for other in self._open.get(item, ())) <= others_max:
+            if sum(other.is_voter >= source.is_voter for other in self._owed_by.get(item, ())) <= others_max:
                 owed += size
                 wanted[item] = _Request(size, self._ticks + SILENT_TICKS + time_to_carry(owed) // TICK)
         for item in wanted:
             del source.offers[item]
-            self._open.setdefault(item, []).append(source)
-        source.asked |= wanted
+            self._owed_by.setdefault(item, []).append(source)
+        source.requests |= wanted
         return tuple(wanted)

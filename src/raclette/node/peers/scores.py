@@ -106,7 +106,7 @@ class ScoreLimits:
 
 
 class Verdict(NamedTuple):
-    """After a fault: the score, and for how long (ns) the peer is banned by it (0: it may stay)."""
+    """A peer's score after a fault, and the length in ns of the ban that the fault has started, or 0."""
 
     score: int
     ban: int
@@ -181,7 +181,7 @@ class Scores:
         record = self._record(now, peer)
         if record is None:
             record = self._records[peer] = _Record(since=now)
-        self._forgive(now, record)
+        self._apply_recovery(now, record)
         record.points += cost
         ban = 0
         if needed and cost < PROOF_POINTS:
@@ -229,7 +229,7 @@ class Scores:
             self._batch.put(Table.PEERS, KEY_PREFIX + peer, record.encode())
 
     def pardon(self, peer: bytes) -> None:
-        """Forget everything about a peer (an operator said so)."""
+        """Delete a peer's score and ban, at the operator's request."""
         if self._records.pop(peer, None) is not None:
             self._batch.delete(Table.PEERS, KEY_PREFIX + peer)
 
@@ -242,7 +242,7 @@ class Scores:
         batch, self._batch = self._batch, Batch()
         return batch
 
-    def _forgive(self, now: int, record: _Record) -> None:
+    def _apply_recovery(self, now: int, record: _Record) -> None:
         """Deduct the points recovered since `record.since`, and forget earlier bans after `limits.memory`."""
         elapsed = max(0, now - record.since)
         recovered = elapsed // self.limits.recovery

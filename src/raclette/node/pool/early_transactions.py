@@ -42,7 +42,7 @@ class _Queue:
 
 
 @dataclass(slots=True)
-class _Share:
+class _PeerBuffer:
     """One peer's queues by their cause. `hashes` and `size` always cover exactly the queued transactions."""
 
     queues: dict[bytes, _Queue] = field(default_factory=dict)
@@ -58,7 +58,7 @@ class _Share:
             del self.queues[cause]
 
 
-def _may_try(peer: bytes, costly: Counter[bytes]) -> bool:
+def _has_retry_budget(peer: bytes, costly: Counter[bytes]) -> bool:
     return costly[peer] < PEER_COSTLY_MAX and costly.total() < COSTLY_MAX
 
 
@@ -67,64 +67,64 @@ class EarlyTransactions:
 
     def __init__(self, validators: Callable[[], Collection[bytes]] = tuple) -> None:
         self._validators = validators
-        self._shares: dict[bytes, _Share] = {}
+        self._buffers: dict[bytes, _PeerBuffer] = {}
 
     def __len__(self) -> int:
-        return sum(len(share.hashes) for share in self._shares.values())
+        return sum(len(buffer.hashes) for buffer in self._buffers.values())
 
     def _rank(self, peer: bytes) -> tuple[bool, int]:
         """Return a key by which the lowest peer is served first, and the highest loses its transactions first."""
-        return peer not in self._validators(), self._shares[peer].size
+        return peer not in self._validators(), self._buffers[peer].size
 
     def keep(self, peer: bytes, transaction: Transaction, cause: bytes) -> None:
         """Keep a refused transaction, in place of the peer's earlier one with the same sender and nonce."""
-        share = self._shares.setdefault(peer, _Share())
-        if transaction.hash in share.hashes:
+        buffer = self._buffers.setdefault(peer, _PeerBuffer())
+        if transaction.hash in buffer.hashes:
             return
-        waiting = share.queues.setdefault(cause, _Queue()).transactions
+        waiting = buffer.queues.setdefault(cause, _Queue()).transactions
         # On a ledger without nonces, `nonce` is None, and the queue is in order of arrival.
         index = bisect_right(waiting, transaction.nonce or 0, key=lambda queued: queued.nonce or 0)
         waiting.insert(index, transaction)
-        share.hashes.add(transaction.hash)
-        share.size += max(transaction.size, ITEM_BYTES_MIN)
+        buffer.hashes.add(transaction.hash)
+        buffer.size += max(transaction.size, ITEM_BYTES_MIN)
         if index and transaction.nonce is not None and waiting[index - 1].nonce == transaction.nonce:
-            share.remove(cause, index - 1)
+            buffer.remove(cause, index - 1)
         # Evict from the peer with the lowest priority: the last transaction of its last queue.
-        while sum(other.size for other in self._shares.values()) > BYTES_MAX:
-            victim = self._shares[max((one for one in self._shares if self._shares[one].size), key=self._rank)]
+        while sum(other.size for other in self._buffers.values()) > BYTES_MAX:
+            victim = self._buffers[max((one for one in self._buffers if self._buffers[one].size), key=self._rank)]
             victim.remove(next(reversed(victim.queues)), index=-1)
 
     def retry(self, arrived: Collection[Transaction], attempt: Attempt, *, is_new_head: bool) -> None:
         """Retry the transactions that waited for the `arrived` ones; after a new head, the others too."""
         costly: Counter[bytes] = Counter()
         # A chain of payments may have come from several peers, so each round can enable another.
-        while self._shares and (arrived or is_new_head):
+        while self._buffers and (arrived or is_new_head):
             causes = dict.fromkeys(cause for parent in arrived for cause in (parent.hash, parent.sender))
             settled: list[Transaction] = []
-            for peer in sorted(self._shares, key=self._rank):
-                queues = self._shares[peer].queues
+            for peer in sorted(self._buffers, key=self._rank):
+                queues = self._buffers[peer].queues
                 due = [cause for cause in causes if cause in queues]
                 if is_new_head:
                     due += [key for key in queues if key not in causes and queues[key].failures < QUEUE_FAILURES_MAX]
                 for cause in due:
-                    if not _may_try(peer, costly):
+                    if not _has_retry_budget(peer, costly):
                         break
                     settled += self._retry_queue(peer, cause, attempt, costly)
             arrived, is_new_head = settled, False
 
     def _retry_queue(self, peer: bytes, cause: bytes, attempt: Attempt, costly: Counter[bytes]) -> list[Transaction]:
         """Retry a queue in nonce order until a transaction still has the same cause; return those no longer early."""
-        share, settled = self._shares[peer], []
-        while _may_try(peer, costly) and (queue := share.queues.get(cause)):
+        buffer, settled = self._buffers[peer], []
+        while _has_retry_budget(peer, costly) and (queue := buffer.queues.get(cause)):
             transaction = queue.transactions[0]
             new_cause, is_costly = attempt(peer, transaction)
             costly[peer] += is_costly
             if new_cause == cause:
                 queue.failures += 1
-                share.queues[cause] = share.queues.pop(cause)  # the other queues come first next time
+                buffer.queues[cause] = buffer.queues.pop(cause)  # the other queues come first next time
                 break
             queue.failures = queue.sweeps = 0
-            share.remove(cause, index=0)
+            buffer.remove(cause, index=0)
             if new_cause is None:
                 settled.append(transaction)
             else:
@@ -133,9 +133,9 @@ class EarlyTransactions:
 
     def sweep(self) -> None:
         """Drop the queues that have not advanced since the previous sweep. Their peers send such transactions again."""
-        for share in self._shares.values():
-            for cause, queue in list(share.queues.items()):
+        for buffer in self._buffers.values():
+            for cause, queue in list(buffer.queues.items()):
                 queue.sweeps += 1
                 while queue.sweeps > 1 and queue.transactions:
-                    share.remove(cause, index=-1)
-        self._shares = {peer: share for peer, share in self._shares.items() if share.queues}
+                    buffer.remove(cause, index=-1)
+        self._buffers = {peer: buffer for peer, buffer in self._buffers.items() if buffer.queues}

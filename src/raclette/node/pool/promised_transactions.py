@@ -46,19 +46,19 @@ class PromisedTransactions:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._open: dict[bytes, _Promise] = {}
+        self._promises: dict[bytes, _Promise] = {}
         # The time in the newest record. Times order the records, so they rise even if the node's clock goes back.
-        self._stamp = -1
+        self._last_timestamp = -1
 
     def __len__(self) -> int:
-        return len(self._open)
+        return len(self._promises)
 
     def __contains__(self, transaction_hash: bytes) -> bool:
-        return transaction_hash in self._open
+        return transaction_hash in self._promises
 
     def hashes(self) -> tuple[bytes, ...]:
         """Return the hashes of all promised transactions."""
-        return tuple(self._open)
+        return tuple(self._promises)
 
     def recover(self, now: int) -> list[bytes]:
         """Load and return the raw transactions promised before a restart, in order. Raises StoreDamaged."""
@@ -72,8 +72,8 @@ class PromisedTransactions:
             rows.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
         rows.sort()
         if rows:
-            self._stamp = rows[-1][0]
-        self._open |= {transaction_hash: _Promise(now) for _, _, transaction_hash in rows}
+            self._last_timestamp = rows[-1][0]
+        self._promises |= {transaction_hash: _Promise(now) for _, _, transaction_hash in rows}
         return [raw for _, raw, _ in rows]
 
     def keep(self, transaction: Transaction, now: int) -> None:
@@ -83,10 +83,10 @@ class PromisedTransactions:
     def keep_all(self, transactions: Iterable[Transaction], now: int) -> None:
         """Record several transactions in order, in one write."""
         batch = Batch()
-        for stamp, transaction in enumerate(transactions, max(now, self._stamp + 1)):
-            self._stamp = stamp
+        for stamp, transaction in enumerate(transactions, max(now, self._last_timestamp + 1)):
+            self._last_timestamp = stamp
             batch.put(Table.OUTBOX, PREFIX + transaction.hash, stamp.to_bytes(TIME_BYTES, "big") + transaction.raw)
-            self._open[transaction.hash] = _Promise(now)
+            self._promises[transaction.hash] = _Promise(now)
         if len(batch):
             self._store.write(batch)
 
@@ -99,26 +99,26 @@ class PromisedTransactions:
         """Remove transactions that are included or have become invalid."""
         batch = Batch()
         for transaction_hash in hashes:
-            if self._open.pop(transaction_hash, None) is not None:
+            if self._promises.pop(transaction_hash, None) is not None:
                 batch.delete(Table.OUTBOX, PREFIX + transaction_hash)
         if len(batch):
             self._store.write(batch)
 
     def linked(self, now: int) -> None:
         """Reset the back-off because a new peer has connected."""
-        for promise in self._open.values():
+        for promise in self._promises.values():
             promise.wait = FIRST_WAIT
             promise.due = min(promise.due, now + FIRST_WAIT)
 
     def expired(self, now: int) -> list[bytes]:
         """Return the hashes of the transactions that `due` removes for their age."""
-        return [item for item, promise in self._open.items() if now - promise.since > AGE_MAX]
+        return [item for item, promise in self._promises.items() if now - promise.since > AGE_MAX]
 
     def due(self, now: int) -> list[bytes]:
         """Return the hashes to republish now; remove expired transactions."""
         self.settle(self.expired(now))
         due: list[bytes] = []
-        for item, promise in self._open.items():
+        for item, promise in self._promises.items():
             if promise.due <= now:
                 promise.wait = min(2 * promise.wait, WAIT_MAX)
                 promise.due = now + promise.wait

@@ -20,12 +20,12 @@ from raclette.primitives.units import SECOND
 WORTHLESS_MAX = 1_000
 # This many rivals count as one impossible transaction. Honest peers send rivals too: when an account pays through two
 # nodes, their pools differ, by ten thousand transactions at most.
-RIVALS_LIKE_ONE = 10
+RIVALS_PER_IMPOSSIBLE = 10
 # The least time between two penalties of a peer. Meanwhile the block may arrive that makes its transactions valid.
-BLAME_INTERVAL = 1 * SECOND
+PENALTY_INTERVAL = 1 * SECOND
 # How many of a peer's impossible transactions are kept, for `cleared` to check again. The sample has those with the
 # lowest hashes, so it does not depend on the order in which the peer sends them.
-SAMPLE = 8
+SAMPLE_SIZE = 8
 
 
 @dataclass(slots=True)
@@ -52,7 +52,7 @@ class RelayedTransactions:
     def count(self, now: int, peer: bytes, useful: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
         """Count the transactions of one message; return whether to penalise the peer."""
         refused = {transaction.hash: transaction for transaction in impossible}
-        worthless = rivals + RIVALS_LIKE_ONE * (len(refused) - useful)
+        worthless = rivals + RIVALS_PER_IMPOSSIBLE * (len(refused) - useful)
         tally = self._tallies.get(peer)
         if tally is None:
             if worthless <= 0:
@@ -60,11 +60,11 @@ class RelayedTransactions:
             tally = self._tallies[peer] = _Tally()
         tally.worthless = max(0, tally.worthless + worthless)
         if refused:
-            lowest = sorted(tally.sample | refused)[:SAMPLE]
+            lowest = sorted(tally.sample | refused)[:SAMPLE_SIZE]
             tally.sample = {item: tally.sample.get(item) or refused[item] for item in lowest}
-        if tally.worthless <= WORTHLESS_MAX * RIVALS_LIKE_ONE:
+        if tally.worthless <= WORTHLESS_MAX * RIVALS_PER_IMPOSSIBLE:
             return False
-        if tally.blamed_at is not None and now - tally.blamed_at < BLAME_INTERVAL:
+        if tally.blamed_at is not None and now - tally.blamed_at < PENALTY_INTERVAL:
             return False
         tally.worthless, tally.blamed_at = 0, now
         tally.faults += 1

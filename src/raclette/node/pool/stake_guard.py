@@ -26,7 +26,7 @@ class StakeGuard:
     def __init__(self, chain: Chain, mempool: Mempool) -> None:
         self._chain, self._mempool = chain, mempool
         # Cache of `_last_holder`: (head hash, result).
-        self._holder: tuple[bytes, bytes | None] = b"", None
+        self._cached_holder: tuple[bytes, bytes | None] = b"", None
         # The sender that `suspect` has named, until `pooled_ending` has checked it.
         self._suspect: bytes | None = None
 
@@ -42,7 +42,7 @@ class StakeGuard:
         nonce, pending = transaction.nonce, self._pending(transaction.sender)
         # The pending transactions that would run first. On a ledger without nonces, that may be any of them.
         before = [other for other in pending if nonce is None or other.nonce is None or other.nonce < nonce]
-        if len(before) < PENDING_MAX and self._ending([*before, transaction]) is transaction:
+        if len(before) < PENDING_MAX and self._find_ending([*before, transaction]) is transaction:
             raise Refused(
                 LAST_STAKE,
                 "this transaction would leave no stake that can vote, which ends the chain; keep some coins in this "
@@ -53,9 +53,9 @@ class StakeGuard:
         """Return a pooled transaction that would end the chain: a relayed one, or one that was harmless at first."""
         holder = self._last_holder()
         suspect, self._suspect = self._suspect, None
-        if suspect is not None and (ending := self._ending(self._pending(suspect))) is not None:
+        if suspect is not None and (ending := self._find_ending(self._pending(suspect))) is not None:
             return ending
-        return None if holder is None else self._ending(self._pending(holder))
+        return None if holder is None else self._find_ending(self._pending(holder))
 
     def suspect(self, transaction: Transaction) -> None:
         """Let the next `pooled_ending` also check the sender of this transaction, which a proposer left out as ending.
@@ -70,12 +70,12 @@ class StakeGuard:
     def _last_holder(self) -> bytes | None:
         """Return the only enrolled account with a stake at the head; None if there are several or none."""
         head = self._chain.head.hash
-        if self._holder[0] != head:
+        if self._cached_holder[0] != head:
             holders = [member.account for member in self._chain.members(head) if member.stake]
-            self._holder = head, holders[0] if len(holders) == 1 else None
-        return self._holder[1]
+            self._cached_holder = head, holders[0] if len(holders) == 1 else None
+        return self._cached_holder[1]
 
-    def _ending(self, transactions: Sequence[Transaction]) -> Transaction | None:
+    def _find_ending(self, transactions: Sequence[Transaction]) -> Transaction | None:
         """Try the transactions in order on the head's state; return the one that would end the chain, if any."""
         ledger, head = self._chain.ledger, self._chain.head
         return ending_transaction(ledger, next_context(ledger, head), self._chain.state(head.hash), transactions)

@@ -3,8 +3,8 @@
 Only a transaction in a block costs its sender a fee. One behind a missing nonce, below the base fee, or dependent on an
 unconfirmed output can be replaced or evicted for free, so relaying it would let one peer keep all nodes busy.
 
-- A sender earns the relay of `EARNED` queued transactions with each executable one. Otherwise a client that spreads its
-  nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
+- A sender earns the relay of `ALLOWANCE` queued transactions with each executable one. Otherwise a client that spreads
+  its nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
 - An executable transaction also earns the relay of `DEPENDENTS_MAX` that descend from it, so that a client can send
   a chain of payments to several nodes. The relayed part of a chain is at most as long as one sender's may be.
 - A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
@@ -29,7 +29,7 @@ from raclette.primitives.units import SECOND
 # The node routes this timer to the transaction handler, which then calls `end_interval`.
 OWNER, TIMER = "transactions", "replacements"
 # Queued transactions of a sender that are relayed for each executable one.
-EARNED = 2
+ALLOWANCE = 2
 # The most relayed descendants of one executable transaction. A chain then has 25, Bitcoin Core's default limit.
 DEPENDENTS_MAX = 24
 # At most two versions of a transaction are relayed within this time.
@@ -39,13 +39,13 @@ REPLACEMENT_INTERVAL = 1 * SECOND
 class _Lane:
     """One lane's withheld transactions, and its allowance for relaying queued ones."""
 
-    __slots__ = ("allowance", "counted", "is_active", "waiting")
+    __slots__ = ("allowance", "is_active", "next_nonce", "waiting")
 
-    def __init__(self, counted: int | None) -> None:
+    def __init__(self, next_nonce: int | None) -> None:
         # A heap of (nonce, hash). It may have stale entries, which have left the pool.
         self.waiting: list[tuple[int, bytes]] = []
         # The nonces below this have already earned allowance. None for a transaction without a nonce.
-        self.counted = counted
+        self.next_nonce = next_nonce
         # How many queued transactions may still be relayed.
         self.allowance = 0
         # Whether the lane is new or has earned allowance since the last `sweep`.
@@ -70,7 +70,7 @@ class TransactionRelay:
         """Return whether a pooled transaction is not to be announced yet."""
         return transaction_hash in self._withheld
 
-    def offer(self, taken: Sequence[Transaction], replaced: Mapping[bytes, bytes], origin: bytes | None) -> int:
+    def offer(self, admitted: Sequence[Transaction], replaced: Mapping[bytes, bytes], origin: bytes | None) -> int:
         """Gossip or withhold newly pooled transactions; `replaced` maps a new hash to the old one.
 
         Return how many transactions were gossiped that replace no other, including earlier ones that these release.
@@ -83,7 +83,7 @@ class TransactionRelay:
         lanes, is_executable = self._lanes, self._mempool.is_executable
         ready: list[bytes] = []
         touched: dict[bytes, None] = {}
-        for transaction in taken:
+        for transaction in admitted:
             item = transaction.hash
             # Fast path: an executable transaction that replaces none, from a sender that has no lane here.
             if transaction.sender not in lanes and item not in replaced and is_executable(item):
@@ -110,7 +110,7 @@ class TransactionRelay:
             # A lower base fee can release any lane. Otherwise only the lanes without nonces can change, and those whose
             # nonces these blocks have used.
             senders = self._lanes if fee_fell else set(self._mempool.nonce_owners((*returned, *included)))
-            self._release([key for key, lane in self._lanes.items() if lane.counted is None or key in senders])
+            self._release([key for key, lane in self._lanes.items() if lane.next_nonce is None or key in senders])
 
     def end_interval(self) -> None:
         """Gossip the replacements that waited for the end of the interval."""
@@ -135,11 +135,11 @@ class TransactionRelay:
         count = 0
         for key in keys:
             lane = self._lanes[key]
-            self._earn(key, lane)
+            self._add_allowance(key, lane)
             while lane.waiting:
                 item = lane.waiting[0][1]
                 is_pooled = item in self._withheld and item in self._mempool
-                if is_pooled and not self._may_leave(lane, item):
+                if is_pooled and not self._approve_relay(lane, item):
                     break
                 heappop(lane.waiting)
                 origin, is_new = self._withheld.pop(item, (None, False))
@@ -150,29 +150,29 @@ class TransactionRelay:
             self._gossip.publish(Topic.TRANSACTIONS, tuple(items), origin)
         return count
 
-    def _earn(self, sender: bytes, lane: _Lane) -> None:
+    def _add_allowance(self, sender: bytes, lane: _Lane) -> None:
         """Add allowance for the sender's nonces that have become executable, up to the pool's largest nonce gap."""
-        if lane.counted is None:
+        if lane.next_nonce is None:
             return
-        end = self._mempool.executable_nonces(sender, lane.counted).stop
-        if end > lane.counted:
-            lane.allowance = min(lane.allowance + EARNED * (end - lane.counted), self._mempool.limits.gap_max)
-            lane.counted, lane.is_active = end, True
+        end = self._mempool.executable_nonces(sender, lane.next_nonce).stop
+        if end > lane.next_nonce:
+            lane.allowance = min(lane.allowance + ALLOWANCE * (end - lane.next_nonce), self._mempool.limits.gap_max)
+            lane.next_nonce, lane.is_active = end, True
 
-    def _may_leave(self, lane: _Lane, item: bytes) -> bool:
+    def _approve_relay(self, lane: _Lane, item: bytes) -> bool:
         """Return whether the lane's first withheld transaction is gossiped now; a queued one uses up allowance."""
         if self._replacements.get(item):
             return False
         if self._mempool.is_executable(item):
             return True
         if parents := self._mempool.dependencies(item):
-            return self._follows(parents)
+            return self._approve_dependent(parents)
         if not lane.allowance or not self._mempool.pays_base_fee(item):
             return False
         lane.allowance -= 1
         return True
 
-    def _follows(self, parents: tuple[bytes, ...]) -> bool:
+    def _approve_dependent(self, parents: tuple[bytes, ...]) -> bool:
         """Return whether a transaction that depends on `parents` is gossiped now; if so, count it for its ancestors."""
         if any(parent in self._withheld for parent in parents):
             return False
