@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.node.peers.scores import DEFAULT_POINTS, PENALTIES, ScoreLimits, Scores, price_of
+from raclette.node.peers.scores import DEFAULT_POINTS, PENALTIES, ScoreLimits, Scores, points_for
 from raclette.primitives import rlp
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.randomness import Random
@@ -134,9 +134,9 @@ def test_scores_ban_for_proven_guilt_whatever_the_reason() -> None:
 
 
 def test_penalty_ignores_the_sub_engine_prefix_of_a_reason() -> None:
-    assert price_of("snail-ancestor-unknown") == 0
-    assert price_of("equivocation-commit") == 100
-    assert price_of("proposal-state-root") == DEFAULT_POINTS
+    assert points_for("snail-ancestor-unknown") == 0
+    assert points_for("equivocation-commit") == 100
+    assert points_for("proposal-state-root") == DEFAULT_POINTS
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_penalty_ignores_the_sub_engine_prefix_of_a_reason() -> None:
     ],
 )
 def test_scores_charge_nothing_for_what_a_newer_version_adds(reason: str) -> None:
-    assert price_of(reason) == 0
+    assert points_for(reason) == 0
 
 
 def test_a_ban_given_while_the_clock_was_years_ahead_lasts_no_years() -> None:

@@ -19,7 +19,7 @@ from sync_world import (
 )
 
 from raclette.chain.header import Header
-from raclette.node.peers.scores import price_of
+from raclette.node.peers.scores import points_for
 from raclette.node.sync import (
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,
@@ -522,7 +522,7 @@ def test_slow_peers_are_asked_for_less_given_more_time_and_never_blamed(pause: i
     world.run(seconds=1_200, until=lambda: world.chain.head.number == 200)
     assert world.chain.head.number == 200
     assert {reason for _, reason in world.penalties} <= {"stalled"}
-    assert price_of("stalled") == 0
+    assert points_for("stalled") == 0
 
 
 def trickle(request: GetHeaders | GetBodies, answer: Answer) -> Answer:
@@ -544,7 +544,7 @@ def test_sync_takes_its_pace_from_the_fastest_peer(certificates: bool, pause_ms:
             world.serve(name, HISTORY, behave, **lie).pause = pause_ms * MILLISECOND  # type: ignore[arg-type]
     world.run(until=lambda: world.chain.head.number == 1_500)
     assert world.now < 25 * SECOND
-    assert {price_of(reason) for _, reason in world.penalties} <= {0}
+    assert {points_for(reason) for _, reason in world.penalties} <= {0}
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ from term_cluster import PowerCutError, TermCluster
 from raclette.engine.nesting import Mark
 from raclette.library import validation
 from raclette.node.host import Delivered
-from raclette.node.peers.scores import price_of
+from raclette.node.peers.scores import points_for
 from raclette.node.sync import SyncLimits
 from raclette.node.wire import encode_engine, parse
 from raclette.primitives.errors import DecodeError, InvalidCertificate, PeerFault, Refused
@@ -184,7 +184,7 @@ def test_bare_engine_of_an_earlier_release_can_read_no_marked_block_and_penalise
     for payload in payloads:
         with pytest.raises(DecodeError) as rejection:
             first.judge.decode(payload)
-        assert price_of(rejection.value.reason) == 0
+        assert points_for(rejection.value.reason) == 0
 
 
 def test_validator_that_is_a_quorum_by_itself_labels_its_border() -> None:

@@ -208,7 +208,7 @@ class PeerLinks:
             is_fetching = lag is not None and lag.is_fetching
             if not is_fetching and not self._expects_headers(waited):
                 # A peer that is alone may still be dialled by one with a longer chain.
-                self._has_caught_up |= bool(node.links.told()) or waited >= GREETING_SECONDS
+                self._has_caught_up |= bool(node.links.reports()) or waited >= GREETING_SECONDS
                 return True
             if waited >= timeout:
                 return False

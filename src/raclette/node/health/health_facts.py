@@ -70,7 +70,7 @@ def facts_of(node: "Node") -> Facts:
         highest=max(credible_height(node), _heights_of(node).known),
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
         offered=_lowest_unpruned(node),
-        heard=bool(links.told()),
+        heard=bool(links.reports()),
         peers=len(links),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),
         is_block_due=due_since is not None,
@@ -125,7 +125,7 @@ def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthRe
 
 def _lowest_unpruned(node: "Node") -> int:
     """Return the lowest block that a peer with a longer chain has not pruned; 0 without such a peer."""
-    return min((status.first for status in node.links.told() if status.height > node.chain.head.number), default=0)
+    return min((status.first for status in node.links.reports() if status.height > node.chain.head.number), default=0)
 
 
 def _has_stake(node: "Node") -> bool:
@@ -168,7 +168,7 @@ def credible_height(node: "Node") -> int:
     # `ignored` is the number of highest claims to skip, since they may be false.
     ignored = max(1, (len(voters) - 1) // BYZANTINE_DIVISOR)
     if len(statuses) < 2:
-        statuses = list(links.told())
+        statuses = list(links.reports())
         ignored = len(statuses)
     ignored = max(0, min(ignored, len(statuses) - 1))
     heights = sorted((status.height for status in statuses if status.weight > own_weight), reverse=True)

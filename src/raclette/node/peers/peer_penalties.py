@@ -13,7 +13,7 @@ from collections.abc import Callable
 from raclette.engine.contract import Engine, VerifiesEvidence
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
-from raclette.node.peers.scores import SUSPICIONS, Scores, price_of
+from raclette.node.peers.scores import SUSPICIONS, Scores, points_for
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.store.contract import Batch, Store, Table
@@ -57,8 +57,8 @@ class PeerPenalties:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
             return
-        # `price_of` returns a reason's penalty points. Some reasons, such as a timeout, cost none and are only counted.
-        has_cost = proven or price_of(reason) > 0
+        # Some reasons, such as a timeout, cost none and are only counted.
+        has_cost = proven or points_for(reason) > 0
         needed = has_cost and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
         if has_cost:
@@ -70,7 +70,7 @@ class PeerPenalties:
 
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
         """Refund the points of `count` faults of this reason, for which the peer was wrongly blamed. A ban stays."""
-        self._scores.take_back(peer, count * price_of(reason))
+        self._scores.take_back(peer, count * points_for(reason))
         self._store_scores()
 
     def pardon(self, peer: bytes) -> None:

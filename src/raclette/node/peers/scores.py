@@ -53,7 +53,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "not-yet": 0,
         "unknown-parent": 0,
         "ancestor-unknown": 0,
-        # The message's type is unknown here, and may be one of a newer release. For consensus messages see `price_of`.
+        # The message's type is unknown here, and may be of a newer release. For consensus messages see `points_for`.
         "frame-empty": 0,
         "bad-tag": 0,
         # A decoder of ours failed.
@@ -75,7 +75,7 @@ KEY_PREFIX = b"conduct/"
 FORMER_PREFIX = b"score/"
 
 
-def price_of(reason: str) -> int:
+def points_for(reason: str) -> int:
     """Return the penalty points of a fault.
 
     A suffix ("equivocation-commit") or prefix ("snail-ancestor-unknown") does not change them. An unknown message kind
@@ -175,7 +175,7 @@ class Scores:
         quorum, is banned only on proof; until then its score stays just above the limit.
         """
         self._counts[reason] = self._counts.get(reason, 0) + 1
-        cost = max(price_of(reason), PROOF_POINTS if proven else 0)
+        cost = max(points_for(reason), PROOF_POINTS if proven else 0)
         if cost == 0:
             return Verdict(self.score(now, peer), 0)
         record = self._record(now, peer)

@@ -27,7 +27,7 @@ class StakeGuard:
         self._chain, self._mempool = chain, mempool
         # Cache of `_last_holder`: (head hash, result).
         self._cached_holder: tuple[bytes, bytes | None] = b"", None
-        # The sender that `suspect` has named, until `pooled_ending` has checked it.
+        # The sender that `suspect` has named, until `find_in_pool` has checked it.
         self._suspect: bytes | None = None
 
     def check(self, transaction: Transaction) -> None:
@@ -49,7 +49,7 @@ class StakeGuard:
                 "account and its node enrolled, or first enroll a node for another account (`raclette node enroll`)",
             )
 
-    def pooled_ending(self) -> Transaction | None:
+    def find_in_pool(self) -> Transaction | None:
         """Return a pooled transaction that would end the chain: a relayed one, or one that was harmless at first."""
         holder = self._last_holder()
         suspect, self._suspect = self._suspect, None
@@ -58,7 +58,7 @@ class StakeGuard:
         return None if holder is None else self._find_ending(self._pending(holder))
 
     def suspect(self, transaction: Transaction) -> None:
-        """Let the next `pooled_ending` also check the sender of this transaction, which a proposer left out as ending.
+        """Let the next `find_in_pool` also check the sender of this transaction, which a proposer left out as ending.
 
         That need not be the last holder: a contract, or a spend of several owners' UTXOs, can take another's stake.
         """
