@@ -1,5 +1,6 @@
 """Parsing of Ansible inventories in INI format: each host's address, user and SSH port.
 
+`host_lists` calls this module if the file given to `--hosts` looks like an inventory.
 Host lines are shell words, not INI, so `configparser` reads only the sections of variables.
 """
 
@@ -18,7 +19,7 @@ from raclette.primitives.text import TextError
 _SECTION = re.compile(r"\[([\w.-]+)(?::([a-z]+))?\]")
 _COMMENT = re.compile(r"(?:^|\s)[#;].*")
 _WITH_PORT = re.compile(r"(?:\[[0-9a-fA-F:.]+\]|(?:[^:\[]|\[[^\]]*\])+):(\d+)")
-_READ = ("ansible_host", "ansible_user", "ansible_port")
+_USED_VARIABLES = ("ansible_host", "ansible_user", "ansible_port")
 
 
 class InventoryHost(NamedTuple):
@@ -38,7 +39,7 @@ class _Host:
 
 
 def is_ansible(text: str) -> bool:
-    """Return whether a line is a section's header, or sets a variable after a host."""
+    """Return whether any line looks like Ansible's: `[section]`, or a host followed by `NAME=VALUE`."""
     lines = (bare(_COMMENT.sub("", line)) for line in text.split("\n"))
     return any(_SECTION.fullmatch(line) or re.match(r'[^\s,;"]+\s+\w+\s*=', line) for line in lines)
 
@@ -52,78 +53,82 @@ def parse_inventory(text: str, expand: Callable[[str], Iterable[str]]) -> tuple[
     parents: dict[str, set[str]] = defaultdict(set)
     variables: dict[str, dict[str, str]] = defaultdict(dict)
     group, kind = "ungrouped", "hosts"
-    for number, written in enumerate(text.split("\n"), 1):
-        line = bare(_COMMENT.sub("", written))
+    for number, raw_line in enumerate(text.split("\n"), 1):
+        line = bare(_COMMENT.sub("", raw_line))
         with at_line(number):
             if section := _SECTION.fullmatch(line):
                 group, kind = section[1], section[2] or "hosts"
                 if kind not in ("hosts", "vars", "children"):
                     raise TextError(f"unknown section {quoted(line)}; accepted: [GROUP], :vars and :children")
             elif line and kind == "vars":
-                variables[group] |= _group_variable(line)
+                variables[group] |= _parse_group_variable(line)
             elif line and kind == "children":
                 parents[line].add(group)
             elif line:
-                pattern, own = _host_line(bare(written))
+                pattern, host_variables = _parse_host_line(bare(raw_line))
                 for name in expand(pattern):
-                    _add(hosts.setdefault(name, _Host(number)), name, group, own)
-    found, unread = [], set[str]()
+                    _add_to_group(hosts.setdefault(name, _Host(number)), name, group, host_variables)
+    resolved, unread = [], set[str]()
     for name, host in hosts.items():
         with at_line(host.line):
-            merged = _inherited(host.groups, parents, variables) | host.variables
+            merged = _inherited_variables(host.groups, parents, variables) | host.variables
             if merged.get("ansible_connection") == "local" and len(hosts) > 1:
                 raise TextError(f"{quoted(name)} is Ansible's own machine; accepted: only hosts that run a node")
-        unread |= merged.keys() - _READ
-        address, user, port = (merged.get(key, "") for key in _READ)
-        found.append(InventoryHost(host.line, address or name, user, port))
+        unread |= merged.keys() - _USED_VARIABLES
+        address, user, port = (merged.get(key, "") for key in _USED_VARIABLES)
+        resolved.append(InventoryHost(host.line, address or name, user, port))
     groups = sorted({group for host in hosts.values() for group in host.groups})
     notes = [f"groups read, each host once: {listing(groups)}", "the folders group_vars and host_vars are not read"]
-    return found, notes + [f"variables not read: {listing(sorted(unread))}"] * bool(unread)
+    return resolved, notes + [f"variables not read: {listing(sorted(unread))}"] * bool(unread)
 
 
-def _key(name: str) -> str:
-    """Return today's name of a variable."""
+def _current_name(name: str) -> str:
+    """Return a variable's current name: `ansible_ssh_host` is an older name of `ansible_host`, and so on."""
     return re.sub(r"^ansible_ssh_(host|user|port)$", r"ansible_\1", name)
 
 
-def _group_variable(line: str) -> dict[str, str]:
+def _parse_group_variable(line: str) -> dict[str, str]:
     parser = configparser.ConfigParser(delimiters=("=",), interpolation=None)
     try:
         parser.read_string(f"[vars]\n{line}")
     except configparser.Error:
         raise TextError(f"{quoted(line)} is no variable; accepted: NAME=VALUE") from None
-    return {_key(name): value.strip("\"'") for name, value in parser["vars"].items()}
+    return {_current_name(name): value.strip("\"'") for name, value in parser["vars"].items()}
 
 
-def _host_line(line: str) -> tuple[str, dict[str, str]]:
+def _parse_host_line(line: str) -> tuple[str, dict[str, str]]:
     """Return a line's host or range, and its variables."""
+    # Join `NAME = VALUE` into one word. A word that begins with ";" starts a comment.
     words = shlex.split(re.sub(r"\s*=\s*(?=[^\s=]+(?:\s|$))", "=", line), comments=True)
-    name, *pairs = words[: next((place for place, word in enumerate(words) if word.startswith(";")), None)]
+    name, *pairs = words[: next((index for index, word in enumerate(words) if word.startswith(";")), None)]
     if "=" in name or any("=" not in pair for pair in pairs):
         raise TextError(f"{quoted(line)}; accepted: one host a line, then NAME=VALUE pairs")
-    if with_port := _WITH_PORT.fullmatch(name):  # Ansible means the SSH port, lists of hosts the peer port
+    if with_port := _WITH_PORT.fullmatch(name):  # the SSH port in Ansible, but the peer port in a plain host list
         accepted = f"ansible_port={with_port[1]} for SSH, or a list or table for a peer port"
         raise TextError(f"the port of {quoted(name)} is ambiguous; accepted: {accepted}")
-    return name, {_key(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
+    return name, {_current_name(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
 
 
-def _add(host: _Host, name: str, group: str, own: dict[str, str]) -> None:
-    for key in _READ:
-        if key in own and host.variables.get(key, own[key]) != own[key]:
+def _add_to_group(host: _Host, name: str, group: str, variables: dict[str, str]) -> None:
+    """Record a line that lists `host` in `group`. Raises TextError if it contradicts an earlier line."""
+    for key in _USED_VARIABLES:
+        if key in variables and host.variables.get(key, variables[key]) != variables[key]:
             raise TextError(f"{quoted(name)} has another {key} in an earlier line; accepted: one value")
     host.groups.add(group)
-    host.variables |= own
+    host.variables |= variables
 
 
-def _inherited(groups: set[str], parents: dict[str, set[str]], variables: dict[str, dict[str, str]]) -> dict[str, str]:
+def _inherited_variables(
+    groups: set[str], parents: dict[str, set[str]], variables: dict[str, dict[str, str]]
+) -> dict[str, str]:
     """Merge the variables of groups and their ancestors in Ansible's order: by depth, then by name."""
     depths = {"all": 0}
 
-    def depth(group: str, below: tuple[str, ...]) -> int:
-        if group in below or len(below) > 100:
+    def depth(group: str, descendants: tuple[str, ...]) -> int:
+        if group in descendants or len(descendants) > 100:
             raise TextError(f"the group {quoted(group)} contains itself; accepted: a hierarchy of groups")
         if group not in depths:
-            depths[group] = 1 + max((depth(parent, (*below, group)) for parent in parents[group]), default=0)
+            depths[group] = 1 + max((depth(parent, (*descendants, group)) for parent in parents[group]), default=0)
         return depths[group]
 
     for group in sorted(groups):

@@ -1,4 +1,8 @@
-"""The ranges of blocks that nodes announce to `raclette join`, and the gap that pruning has left between them."""
+"""Checks for `raclette join` whether other nodes still have the blocks that the joining node needs.
+
+A `GenesisSource` is a contacted node, or a tracker (a server that lists peers). Its attribute `first` is its first
+reply, in which it offers the blocks from `first.first` to `first.final`. Both numbers are 0 if it announces no range.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -11,17 +15,18 @@ from raclette.primitives.errors import PeerFault
 
 
 class Gap(NamedTuple):
-    """Blocks that no asked node has: from `start` to before the first block of the node `beyond`."""
+    """A run of blocks that no asked node has. It begins at `start`, and ends where the blocks of `beyond` begin."""
 
     start: int
     beyond: GenesisSource
 
 
 def ask_nodes(source: GenesisSource, peers: Sequence[PeerAddress], seed: bytes, head: int) -> list[GenesisSource]:
-    """Return the nodes whose ranges decide whether a node at block `head` can catch up.
+    """Return the nodes whose ranges decide whether a node at block `head` can catch up. `seed` is our private key.
 
-    That is `source` alone if it has the next block, so a peer's false range cannot prevent joining; also if it is too
-    old to announce a range. Otherwise it is those of `source` and `peers` that answer and have blocks of its chain.
+    If `source` has the next block, nobody else is asked, so a peer's false range cannot prevent joining. The same holds
+    if its release is too old to announce a range. Otherwise `peers` are contacted too, and the result has every node
+    that offers blocks of the same chain.
     """
     first, last = source.first.first, source.first.final
     if not source.is_tracker and (first <= head + 1 <= last or first == last == 0):

@@ -1,4 +1,4 @@
-"""Files for Docker Compose in a new network: `compose.yaml` and the build context of the image.
+"""Writes the files of `raclette new network --compose`: `compose.yaml` and the build context of the image.
 
 The context holds this installation's code, its lock file and the Dockerfile. Keys, configuration and data are mounted.
 """
@@ -14,13 +14,13 @@ from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder, visible, write_file
 from raclette.version import MANUAL_FOLDER, software
 
-# Containers of a network on one machine: the fewest that tolerate a fault under a committee protocol.
+# Number of containers in a network on one machine: the fewest with which a BFT protocol tolerates a fault.
 NODES = 4
 # The image's user. It runs the nodes of a network that root has created.
 IMAGE_USER = 10001
 # The ports that the Dockerfile sets inside each container.
 RPC_INSIDE, METRICS_INSIDE = 8545, 9100
-# Files of the build context that the manual's folder holds, in a clone and in a wheel.
+# Copied into the build context from `manual`: the folder that holds Raclette's manual, in a Git clone or a wheel.
 BUILD_FILES = ("Dockerfile", "requirements/run.txt")
 _PACKAGE = Path(__file__).parents[1]
 
@@ -46,45 +46,55 @@ def check_compose(machines: Sequence[Machine], has_tracker: bool, manual: Path) 
 
 
 def write_compose(
-    found: CreatedNetwork,
+    network: CreatedNetwork,
     machines: Sequence[Machine],
     manual: Path,
     *,
     is_one_machine: bool,
     newcomer: Machine | None = None,
 ) -> None:
-    """Write one project for all nodes, or one into each machine's folder; one more for the ports of `newcomer`.
+    """Write the Compose projects of a new network. Raises OSError.
 
-    Raises OSError.
+    With `is_one_machine`, one project runs all nodes; otherwise each node's folder gets a project of its own.
+    `newcomer` has the ports of a node that joins later, which always gets a separate project.
     """
     is_root = os.geteuid() == 0
     user = (IMAGE_USER, IMAGE_USER) if is_root else (os.geteuid(), os.getegid())
     services = []
-    for number, (name, machine) in enumerate(zip(found.names, machines, strict=True)):
-        folder = found.folder / name
-        _hand_over(folder, user)
-        earlier = number if is_one_machine else sum(other.host == machine.host for other in machines[:number])
+    for number, (name, machine) in enumerate(zip(network.names, machines, strict=True)):
+        folder = network.folder / name
+        _prepare_node_folder(folder, user)
+        port_offset = number if is_one_machine else sum(other.host == machine.host for other in machines[:number])
         mounted = f"./{name}" if is_one_machine else "."
-        service = _service(name, machine, user, METRICS_INSIDE + earlier, mounted, has_peer_port=not is_one_machine)
+        service = _service_yaml(
+            name, machine, user, METRICS_INSIDE + port_offset, mounted, has_peer_port=not is_one_machine
+        )
         if is_one_machine:
             services.append(service)
         else:
             _write_project(folder, name, [service], manual)
-    project = found.folder.resolve().name
+    project = network.folder.resolve().name
     if is_one_machine:
-        _write_project(found.folder, project, services, manual)
+        _write_project(network.folder, project, services, manual)
     if newcomer is not None:
-        _hand_over(found.folder / found.newcomer, user)
-        # On the founders' machine it takes the next published ports, and joins their network.
-        earlier = len(machines) if is_one_machine else 0
-        newcomer = replace(newcomer, rpc_port=newcomer.rpc_port + earlier)
-        parts = [_service(found.newcomer, newcomer, user, METRICS_INSIDE + earlier, ".", has_peer_port=not earlier)]
+        _prepare_node_folder(network.folder / network.newcomer, user)
+        # If all nodes share one machine, the newcomer takes the next ports, and joins their Docker network.
+        port_offset = len(machines) if is_one_machine else 0
+        newcomer = replace(newcomer, rpc_port=newcomer.rpc_port + port_offset)
+        parts = [
+            _service_yaml(
+                network.newcomer, newcomer, user, METRICS_INSIDE + port_offset, ".", has_peer_port=not port_offset
+            )
+        ]
         parts += [f'networks: {{default: {{name: "{project.lower()}_default", external: true}}}}\n'] * is_one_machine
-        _write_project(found.folder / found.newcomer, found.newcomer, parts, manual)
+        _write_project(network.folder / network.newcomer, network.newcomer, parts, manual)
 
 
-def _hand_over(folder: Path, user: tuple[int, int]) -> None:
-    """Give a node's folder its `data`, which Docker would create for root; as root, give both to the image's user."""
+def _prepare_node_folder(folder: Path, user: tuple[int, int]) -> None:
+    """Create the node's `data` folder, which Docker would otherwise create with root as its owner.
+
+    If this process runs as root, also make `user` (user id, group id) the owner of the node's whole folder.
+    """
     make_folder(folder / "data")
     if os.geteuid() == 0:
         for path in (folder, *folder.rglob("*")):
@@ -105,15 +115,17 @@ def _write_project(folder: Path, name: str, services: Sequence[str], manual: Pat
     write_file(folder / "compose.yaml", head + "".join(services), 0o600)
 
 
-def _service(
+def _service_yaml(
     name: str, machine: Machine, user: tuple[int, int], metrics_port: int, folder: str, *, has_peer_port: bool
 ) -> str:
+    """Return the YAML of one node's service, which mounts `folder`."""
+    uid, gid = user
     # No `ulimits`: any entry makes Podman drop its configured limits, and ask for more than it may be allowed.
     peer_port = f', "{machine.port}:{machine.port}"' if has_peer_port else ""
     return f"""\
   "{name.lower()}":
     build: ./image
-    user: "${{RACLETTE_UID:-{user[0]}}}:${{RACLETTE_GID:-{user[1]}}}"
+    user: "${{RACLETTE_UID:-{uid}}}:${{RACLETTE_GID:-{gid}}}"
     read_only: true
     tmpfs: [/tmp]
     cap_drop: [ALL]

@@ -1,4 +1,4 @@
-"""Arithmetic of the benchmarks on CPU times of local nodes. None means not measured."""
+"""Sums and rates of CPU times, for benchmarks. A time is None if it was not measured, as for a remote node."""
 
 
 def total(*seconds: float | None) -> float | None:
@@ -8,5 +8,5 @@ def total(*seconds: float | None) -> float | None:
 
 
 def used_per(units: float, before: float | None, after: float | None) -> float | None:
-    """Return the difference of two readings divided by `units`, or None if one was not measured."""
+    """Return the CPU seconds used between two readings, per unit of work; None if a reading is missing."""
     return None if before is None or after is None else (after - before) / units

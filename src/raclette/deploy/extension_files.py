@@ -1,4 +1,4 @@
-"""Files of a custom protocol or ledger that a node on another machine needs."""
+"""Finds and copies the Python files of a user's own protocol or ledger, which each node's folder must contain."""
 
 import sys
 from pathlib import Path
@@ -10,22 +10,25 @@ from raclette.store.files import make_folder, visible, write_file
 
 
 def own_code(protocol: str, ledger: str) -> list[Path]:
-    """Return the custom modules and the siblings that they import, excluding installed packages."""
-    found: dict[Path, None] = {}
+    """Return the paths of the user's protocol and ledger modules, and of the imported modules in the same folders.
+
+    Built-in and installed extensions are left out.
+    """
+    paths: dict[Path, None] = {}
     for kind, name, built_in in ((extensions.PROTOCOL, protocol, PROTOCOLS), (extensions.LEDGER, ledger, LEDGERS)):
         module = None if name in built_in else extensions.find(kind, name)
         path = None if module is None else extensions.place_of(module)
         if path is not None:
-            found |= dict.fromkeys((path, *_imported_from(path.parent)))
-    return list(found)
+            paths |= dict.fromkeys((path, *_imported_from(path.parent)))
+    return list(paths)
 
 
 def _imported_from(folder: Path) -> list[Path]:
     """Return the top-level modules and packages that this process imported from `folder`."""
-    used = [getattr(module, "__file__", None) for name, module in list(sys.modules.items()) if "." not in name]
-    files = [Path(file) for file in used if file is not None]
-    places = [file.parent if file.name == "__init__.py" else file for file in files]
-    return sorted(place for place in places if place.parent == folder)
+    file_names = [getattr(module, "__file__", None) for name, module in list(sys.modules.items()) if "." not in name]
+    files = [Path(file) for file in file_names if file is not None]
+    paths = [file.parent if file.name == "__init__.py" else file for file in files]
+    return sorted(path for path in paths if path.parent == folder)
 
 
 def copy_into(folder: Path, path: Path) -> None:

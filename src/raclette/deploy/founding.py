@@ -1,4 +1,9 @@
-"""The genesis of a new community with its own currency (`spec/treasury.md`)."""
+"""Adds a community's own currency to the genesis of a new network (the option `--currency`; `spec/treasury.md`).
+
+The *treasury* is the part of the ledger that manages this currency. All money exists from genesis on: what the first
+accounts do not hold is in the *reserve* account, from which treasurers issue it. In a *recovery*, an administrator
+moves a member's account to a new key, unless the old key refuses within a waiting time.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -15,7 +20,8 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.protocols import find_protocol
 
-# A block may repeat its parent's time, so an idle chain could date a recovery back by its whole pause.
+# Interval of empty blocks on a chain with recovery. A block may repeat its parent's timestamp, so without empty blocks
+# a recovery could be backdated to the start of a long idle period, which would shorten its waiting time.
 RECOVERY_IDLE_MS = 3_600_000
 _DAY_S = 86_400
 
@@ -31,7 +37,7 @@ class Founding(NamedTuple):
         if not traits_of(ledger).optional_treasury:
             known = ledgers_with(lambda traits: traits.optional_treasury)
             raise ConfigError(f"--currency: the ledger {ledger} has no treasury; accepted: {known}")
-        if find_protocol(protocol).seals or find_protocol(protocol).enrolls:
+        if find_protocol(protocol).seals or find_protocol(protocol).enrolls:  # proof of work, or of stake
             raise ConfigError(
                 f"--currency: {protocol} pays miners or weighs votes by money, which treasurers would control; "
                 f"accepted: a protocol with a list of validators, such as {DEFAULT_PROTOCOL}"
@@ -44,21 +50,24 @@ class Founding(NamedTuple):
 
     def notes(self) -> Iterator[str]:
         """Yield what founders must know before members join."""
-        wait, ceiling = self.settings.recovery_seconds, self.settings.currency.show(self.ceiling)
+        wait_s, ceiling = self.settings.recovery_seconds, self.settings.currency.show(self.ceiling)
         yield "names, balances and payments are public: everyone who reaches the page can read them"
         yield (
             f"one administrator alone can issue up to {ceiling}, suspend members and remove the other administrators; "
             "currency, ceiling and recovery can never be changed"
         )
-        if wait is None:
+        if wait_s is None:
             yield "without --recovery, a member who loses key and backup loses balance and name"
         else:
-            time = f"{wait / _DAY_S:g} days" if wait >= 2 * _DAY_S else f"only {wait:,} s"
+            time = f"{wait_s / _DAY_S:g} days" if wait_s >= 2 * _DAY_S else f"only {wait_s:,} s"
             yield f"one administrator can also take over the account of a member who does not refuse within {time}"
 
 
 def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
-    """Add the treasury to a genesis that restricts `send`; the reserve gets the ceiling's rest. Raises ConfigError."""
+    """Return `genesis` with the treasury and its reserve; unchanged if `founding` is None. Raises ConfigError.
+
+    `genesis` must already restrict the permission `send`, which decides who is a member.
+    """
     if founding is None:
         return genesis
     if RESERVE in owners_of(genesis.alloc):
@@ -66,14 +75,14 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
             f"the first accounts include the reserve, {checksum_address(RESERVE)}; accepted: the output of "
             "`raclette db alloc` without this entry. Each of its accounts becomes a member, also a suspended one"
         )
-    plain, show = ledger_of(genesis), founding.settings.currency.show
-    given = plain.supply(plain.genesis(genesis.alloc).items())
-    if given > founding.ceiling:
+    ledger, format_money = ledger_of(genesis), founding.settings.currency.show
+    allocated = ledger.supply(ledger.genesis(genesis.alloc).items())
+    if allocated > founding.ceiling:
         raise ConfigError(
-            f"--ceiling is {show(founding.ceiling)}; accepted: at least the first accounts' {show(given)}"
+            f"--ceiling is {format_money(founding.ceiling)}; accepted: at least the first accounts' {format_money(allocated)}"
         )
     permissions = {**genesis.ledger_parameters[PERMISSIONS], ISSUE: []}
-    if ORGANISE in permissions:  # a role would keep the first members from being recovered (TRE-16)
+    if ORGANISE in permissions:  # no first holders, since a holder cannot be recovered (TRE-16)
         permissions[ORGANISE] = []
     genesis = replace(
         genesis,
@@ -82,18 +91,18 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
             PERMISSIONS: permissions,
             TREASURY: founding.settings.section(),
         },
-        alloc={**genesis.alloc, checksum_address(RESERVE): {"balance": str(founding.ceiling - given)}},
+        alloc={**genesis.alloc, checksum_address(RESERVE): {"balance": str(founding.ceiling - allocated)}},
     )
-    ledger_of(genesis).genesis(genesis.alloc)
+    ledger_of(genesis).genesis(genesis.alloc)  # builds the initial state, only to validate it
     return genesis
 
 
-def check_kept(founding: Founding, kept: Genesis, where: object) -> None:
-    """Raise ConfigError unless an existing chain was founded so."""
-    ledger = ledger_of(kept)
-    found = kept.ledger_parameters.get(TREASURY), ledger.supply(ledger.genesis(kept.alloc).items())
-    if found != (founding.settings.section(), founding.ceiling):
+def check_kept(founding: Founding, stored: Genesis, folder: object) -> None:
+    """Raise ConfigError unless the stored genesis in `folder` has the settings and the ceiling of `founding`."""
+    ledger = ledger_of(stored)
+    actual = stored.ledger_parameters.get(TREASURY), ledger.supply(ledger.genesis(stored.alloc).items())
+    if actual != (founding.settings.section(), founding.ceiling):
         raise ConfigError(
-            f"{where} has a network with other money, which genesis fixes; omit --currency and its options, or name "
+            f"{folder} has a network with other money, which genesis fixes; omit --currency and its options, or name "
             "another --folder"
         )

@@ -1,4 +1,8 @@
-"""Defaults for the genesis of a new network."""
+"""Applies defaults and command-line options to the genesis of a new network, for `raclette up` and `new network`.
+
+`chosen` always holds the protocol parameters that the user has set, which override the defaults. *Idle blocks* are
+empty blocks that a chain makes while it has no transactions. A ledger's *traits* say which features it supports.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -30,7 +34,8 @@ from raclette.protocols import find_protocol
 # Ethereum clients wait for confirmations and contracts read the time, so chains with contracts make idle blocks. Mined
 # chains do so anyway.
 IDLE_INTERVAL_MS = 5_000
-# Default base fee in wei per gas: the floor of Ethereum's. Some libraries take 0 for a chain from before EIP-1559.
+# Default base fee in wei per gas: the lowest to which Ethereum's can fall. With a base fee of 0, some libraries would
+# assume a chain from before EIP-1559.
 BASE_FEE = 7
 
 
@@ -42,7 +47,7 @@ def with_idle_blocks(protocol: str, ledger: str, chosen: Mapping[str, Any]) -> d
 
 
 def with_free_gas(ledger: str, chosen: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Return the protocol's parameters, by default without idle blocks, and the ledger's. Raises ConfigError."""
+    """Return (protocol parameters, ledger parameters) for the option --free-gas. Raises ConfigError."""
     if traits_of(ledger).model != "accounts":
         known = ledgers_with(lambda traits: traits.model == "accounts")
         raise ConfigError(f"--free-gas: the ledger {ledger} has no such setting; accepted: {known}")
@@ -59,7 +64,7 @@ def with_contracts(ledger: str) -> dict[str, Any]:
 
 
 def free_gas_notes(genesis: Genesis) -> Iterator[str]:
-    """Yield what free gas does not achieve on this chain."""
+    """Yield warnings for the user if the chain has free gas."""
     if not genesis.ledger_parameters.get(FREE_GAS):
         return
     if SEND not in genesis.ledger_parameters.get(PERMISSIONS, ()):
@@ -68,7 +73,7 @@ def free_gas_notes(genesis: Genesis) -> Iterator[str]:
             "--permissions send admits only known accounts (`raclette docs permissions`)"
         )
     protocol = find_protocol(genesis.protocol)
-    if protocol.seals:
+    if protocol.seals:  # proof of work
         yield f"{genesis.protocol} mines, so an idle chain can still grow; {DEFAULT_PROTOCOL} makes no empty blocks"
 
 
@@ -94,8 +99,9 @@ def with_permissions(
     has_elections = ELECTIONS in traits_of(genesis.ledger, genesis.ledger_parameters).capabilities
     if has_elections and "organisers" not in genesis.ledger_parameters:
         restricted = [*restricted, ORGANISE]
-    first = {SEND: ALLOC, ORGANISE: ALLOC, DEPLOY: [], CONNECT: list(map(format_subject, nodes))}
-    section = {ADMIN: list(map(format_subject, admins))} | {name: first[name] for name in restricted}
+    # ALLOC stands for all accounts of genesis except contracts. Administrators may deploy without being listed.
+    initial_holders = {SEND: ALLOC, ORGANISE: ALLOC, DEPLOY: [], CONNECT: list(map(format_subject, nodes))}
+    section = {ADMIN: list(map(format_subject, admins))} | {name: initial_holders[name] for name in restricted}
     genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, PERMISSIONS: section})
     if permissions_of(ledger_of(genesis)) is None:
         raise ConfigError(f"--permissions: the ledger {genesis.ledger} does not enforce permissions")

@@ -1,4 +1,8 @@
-"""Parsing of host lists: one host per line, a table with a header, /etc/hosts or an Ansible inventory."""
+"""Parsing of host lists: one host per line, a table with a header, /etc/hosts or an Ansible inventory.
+
+`raclette new network --hosts FILE` calls `hosts_in`. Its result, a `Reading`, holds the hosts, their line numbers and a
+summary for the user. `primitives.tables` splits the text into rows and finds the columns.
+"""
 
 import re
 from collections.abc import Iterator
@@ -15,7 +19,7 @@ _IP_COLUMNS = ("ip", "ip address", "ansible host", "address")
 _NAME_COLUMNS = ("host", "hostname", "host name", "server", "machine")
 _USER_COLUMNS = ("user", "username", "user name", "login", "ssh user", "ansible user")
 _SSH_PORT_COLUMNS = ("ssh port", "ansible port")
-# Formats that look like a list of words, each with its name.
+# Unsupported formats that could be mistaken for a list of hosts, each with its name for the error message.
 _OTHER_FORMATS = (
     (re.compile(r"^[ ]+hosts:", re.MULTILINE), "YAML"),
     (
@@ -33,7 +37,7 @@ _RANGE_MAX = 1_000
 
 
 class ListedHost(NamedTuple):
-    """A machine as `--hosts` spells it (user@host:port, as far as given), and its SSH port; 0 for the default."""
+    """A machine from a list. `word` is `[user@]host[:peer port]`, as in `--hosts`. `ssh_port` 0 means the default."""
 
     word: str
     ssh_port: int = 0
@@ -42,20 +46,22 @@ class ListedHost(NamedTuple):
         return f"{self.word} (SSH port {self.ssh_port})" if self.ssh_port else self.word
 
 
+# (line number, key by which `collect` detects duplicates, host)
 _Entry = tuple[int, str, ListedHost]
 
 
 def hosts_in(text: str) -> Reading[ListedHost]:
     """Return the distinct machines in a file's text. Raises TextError with the line."""
-    for form, name in _OTHER_FORMATS:
-        if found := form.search(text):
-            said = f"this is {name}; accepted: one host a line, a table, or an Ansible inventory in INI format"
-            raise TextError(said, text.count("\n", 0, found.start()) + 1)
+    for pattern, name in _OTHER_FORMATS:
+        if match := pattern.search(text):
+            message = f"this is {name}; accepted: one host a line, a table, or an Ansible inventory in INI format"
+            raise TextError(message, text.count("\n", 0, match.start()) + 1)
     if is_ansible(text):
         hosts, notes = parse_inventory(text, expanded)
         entries = (entry for host in hosts for entry in _entries(host.line, host.address, host.user, host.ssh_port))
         return collect("host", entries, lambda: notes)
     column = ItemColumn("host", (*_IP_COLUMNS, *_NAME_COLUMNS), ("hosts",), _is_address)
+    # Lines that begin with "; " are comments.
     table = column.parse(re.sub(r"^[ ]*;[ ].*", "#", text, flags=re.MULTILINE))
     if table.header is None and table.delimiter in " \t":
         _drop_system_entries(table)
@@ -66,18 +72,21 @@ def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
     if "port" in table.names:
         raise table.error("column 'port' is ambiguous; accepted: 'ssh port' or 'peer port'")
     cells = column.cells(table)
+    # In a column of IP addresses, a bare word such as "tbd" is a mistake, unless the header announces host names.
     needs_address = (
         table.width > 1
         and any(_is_address(cell) for _, cell in cells)
-        and not any(table.names[place] in _NAME_COLUMNS for place in table.used if table.header)
+        and not any(table.names[index] in _NAME_COLUMNS for index in table.used if table.header)
     )
-    others = [table.column(names) for names in (_USER_COLUMNS, _SSH_PORT_COLUMNS, ("peer port",))]
+    extra_columns = [table.column(names) for names in (_USER_COLUMNS, _SSH_PORT_COLUMNS, ("peer port",))]
     for row, cell in cells:
         if needs_address and not _is_address(cell) and "." not in cell:
             raise TextError(f"{quoted(cell)} is no address; accepted: an IP address or a full host name", row.line)
-        user, ssh_port, port = ("" if place is None else table.cell(row, place, optional=True) for place in others)
+        user, ssh_port, port = (
+            "" if index is None else table.cell(row, index, optional=True) for index in extra_columns
+        )
         if port:
-            cell = f"[{cell}]:{port}" if isinstance(_ip(cell), IPv6Address) else f"{cell}:{port}"
+            cell = f"[{cell}]:{port}" if isinstance(_parse_ip(cell), IPv6Address) else f"{cell}:{port}"
         yield from _entries(row.line, cell, user, ssh_port)
 
 
@@ -97,24 +106,29 @@ def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
 
 def _drop_system_entries(table: Table) -> None:
     """Leave out the lines of /etc/hosts that name no other machine. Raises TextError for a name with IPv4 and IPv6."""
-    named = [(row, address) for row in table.rows if len(row.cells) > 1 and (address := _ip(row.cells[0]))]
-    lines = {
-        row.line for row, address in named if address.is_multicast or address.is_unspecified or address.is_reserved
+    ip_rows = [(row, address) for row in table.rows if len(row.cells) > 1 and (address := _parse_ip(row.cells[0]))]
+    dropped = {
+        row.line for row, address in ip_rows if address.is_multicast or address.is_unspecified or address.is_reserved
     }
-    own = lines | {row.line for row, address in named if address.is_loopback}
-    lines = own if len(own) < len(table.rows) else lines - {row.line for row, address in named if address.is_loopback}
-    if lines:
-        table.rows = [row for row in table.rows if row.line not in lines]
-        table.notes.append(f"loopback and reserved addresses are not read: lines {listing(sorted(lines))}")
-    seen: dict[str, tuple[Row, int]] = {}
-    for row, address in named:
-        for name in " ".join(row.cells[1:]).split() if row.line not in lines else ():
+    # Drop the loopback lines too, unless no host would remain: then they are the hosts that the user means.
+    with_loopback = dropped | {row.line for row, address in ip_rows if address.is_loopback}
+    dropped = (
+        with_loopback
+        if len(with_loopback) < len(table.rows)
+        else dropped - {row.line for row, address in ip_rows if address.is_loopback}
+    )
+    if dropped:
+        table.rows = [row for row in table.rows if row.line not in dropped]
+        table.notes.append(f"loopback and reserved addresses are not read: lines {listing(sorted(dropped))}")
+    seen: dict[str, tuple[Row, int]] = {}  # host name -> (its first row, IP version)
+    for row, address in ip_rows:
+        for name in " ".join(row.cells[1:]).split() if row.line not in dropped else ():
             first, version = seen.setdefault(name, (row, address.version))
             if version != address.version:
                 raise TextError(f"{quoted(name)} has an address in line {first.line}; accepted: one a host", row.line)
 
 
-def _ip(text: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
     try:
         return ip_address(text)
     except ValueError:
@@ -123,23 +137,25 @@ def _ip(text: str) -> IPv4Address | IPv6Address | None:
 
 def expanded(word: str) -> Iterator[str]:
     """Expand a range such as 10.0.0.1-4; yield other words unchanged. Raises ConfigError for an invalid range."""
-    found = next(filter(None, (form.fullmatch(word) for form in _RANGES)), None)
-    if found is None:
+    match = next(filter(None, (pattern.fullmatch(word) for pattern in _RANGES)), None)
+    if match is None:
         yield word
         return
-    low, high = int(found["low"]), int(found["high"])
+    low, high = int(match["low"]), int(match["high"])
     if not low <= high < low + _RANGE_MAX:
         raise ConfigError(f"{word!r}: accepted: a range from the lower to the higher number, as 10.0.0.1-4")
-    width = len(found["low"]) if found["low"].startswith("0") else 0
+    width = len(match["low"]) if match["low"].startswith("0") else 0
     for number in range(low, high + 1):
-        yield from expanded(f"{found['before']}{number:0{width}}{found['after']}")
+        yield from expanded(f"{match['before']}{number:0{width}}{match['after']}")
 
 
 def is_wrong_address(host: str) -> bool:
     """Return whether this is a malformed IP address; no host name ends in a numeric label (RFC 3696)."""
     is_range = any(form.fullmatch(host) for form in _RANGES)
     return (
-        not (_ip(host) or is_range) and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None and ":" not in host
+        not (_parse_ip(host) or is_range)
+        and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None
+        and ":" not in host
     )
 
 
@@ -152,5 +168,5 @@ def _is_address(cell: str) -> bool:
     """Return whether a cell is an IP address, even a mistyped one, or a range; with or without user and port."""
     host = cell.rpartition("@")[2]
     host = host.partition(":")[0] if host.count(":") == 1 else re.sub(r"^\[(.*)\](?::\d+)?$", r"\1", host)
-    is_like = re.fullmatch(r"\d+(?:\.\d+){3}", host) or any(form.fullmatch(cell) for form in _RANGES)
-    return " " not in cell and bool(is_like or _ip(host))
+    looks_like_address = re.fullmatch(r"\d+(?:\.\d+){3}", host) or any(form.fullmatch(cell) for form in _RANGES)
+    return " " not in cell and bool(looks_like_address or _parse_ip(host))

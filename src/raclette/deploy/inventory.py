@@ -1,6 +1,7 @@
-"""Testbed inventory: a TOML file with `control` (this machine's address as the hosts see it) and the hosts.
+"""Reads the inventory: the TOML file that lists the machines on which nodes are started over SSH.
 
-It is written by hand, so it accepts the notations of SSH and shells.
+It has `hosts`, and `control`: the address of this machine as the hosts see it. The file is written by hand, so it
+accepts the notations of SSH and shells. `remote_hosts` starts the nodes.
 """
 
 import re
@@ -22,8 +23,8 @@ from raclette.system.shell import quote
 
 # Peers, RPC and metrics.
 PORTS_PER_NODE = 3
-# `user@host:port`, as ssh's own ssh:// has it; an address of IPv6 has brackets before a port. Nothing begins like an
-# option of ssh.
+# `user@host:port`, as ssh's own ssh:// has it; an IPv6 address needs brackets if a port follows. Neither user nor host
+# may begin with "-", which ssh would read as an option.
 _SSH = re.compile(
     r"(?:ssh://)?(?P<user>[^-@\s][^@\s]*@)?"
     r"(?P<host>\[[^\]\s]+\]|[^-\s:@/\[\]][^\s:@/\[\]]*|[0-9a-fA-F]*:[0-9a-fA-F:.]*:[^\s@/]*)"
@@ -33,7 +34,8 @@ _SSH = re.compile(
 _HOME = re.compile(r"^\$(?:HOME|\{HOME\})(?=/|$)")
 
 
-def _reached_by_ssh(values: dict[str, Any]) -> str:
+def _ssh_host_name(values: dict[str, Any]) -> str:
+    """Return the default of `Host.address`, given the fields that pydantic has validated so far."""
     found = _SSH.fullmatch(values.get("ssh", ""))
     return found["host"] if found else ""
 
@@ -46,7 +48,7 @@ class Host(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=True)
     ssh: str
-    address: str = Field(default_factory=_reached_by_ssh, validate_default=True)
+    address: str = Field(default_factory=_ssh_host_name, validate_default=True)
     raclette: str = "raclette"
     folder: str = "/tmp/raclette-testbed"
     first_port: int = Field(default=17_100, ge=1_024, le=60_000)
@@ -54,24 +56,24 @@ class Host(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _may_be_no_more_than_a_login(cls, given: Any) -> Any:
+    def _accept_bare_string(cls, given: Any) -> Any:
         return {"ssh": given} if isinstance(given, str) else given
 
     @field_validator("ssh")
     @classmethod
-    def _is_for_ssh(cls, text: str) -> str:
+    def _check_ssh(cls, text: str) -> str:
         if not _SSH.fullmatch(text):
             raise ValueError("accepted: user@host or user@host:port; options of ssh go into ~/.ssh/config")
         return text
 
     @field_validator("address")
     @classmethod
-    def _is_an_address(cls, text: str) -> str:
+    def _check_address(cls, text: str) -> str:
         return _plain_host(text)
 
     @field_validator("raclette", "folder")
     @classmethod
-    def _is_a_path(cls, text: str) -> str:
+    def _check_path(cls, text: str) -> str:
         text = _HOME.sub("~", text)
         if not text or "$" in text or (text.startswith("~") and text[1:2] not in ("", "/")):
             raise ValueError("accepted: an absolute path, or one from the home directory, such as ~/raclette")
@@ -80,11 +82,11 @@ class Host(BaseModel):
     @property
     def ssh_words(self) -> tuple[str, ...]:
         """The arguments for `ssh` that select this host."""
-        port = ("-p", self._ssh["port"]) if self._ssh["port"] else ()
-        return (*port, (self._ssh["user"] or "") + self._ssh["host"].strip("[]"))
+        port = ("-p", self._ssh_parts["port"]) if self._ssh_parts["port"] else ()
+        return (*port, (self._ssh_parts["user"] or "") + self._ssh_parts["host"].strip("[]"))
 
     @property
-    def _ssh(self) -> re.Match[str]:
+    def _ssh_parts(self) -> re.Match[str]:
         found = _SSH.fullmatch(self.ssh)
         if found is None:
             raise ConfigError(f"{self.ssh}: no host for ssh")
@@ -100,12 +102,12 @@ class Inventory(BaseModel):
 
     @field_validator("hosts", mode="before")
     @classmethod
-    def _may_be_one(cls, given: Any) -> Any:
+    def _accept_single_host(cls, given: Any) -> Any:
         return [given] if isinstance(given, (dict, str)) else given
 
     @field_validator("control")
     @classmethod
-    def _is_an_address(cls, text: str) -> str:
+    def _check_address(cls, text: str) -> str:
         return _plain_host(text)
 
 
@@ -134,27 +136,29 @@ def read_inventory(path: Path) -> Inventory:
             raise ConfigError(f"--hosts {path}: a plain list; accepted: TOML with `control` and `hosts`") from None
         raise ConfigError(f"--hosts {error}") from None
     except ValidationError as error:
-        mistakes = [f"--hosts {path}: {_explain(one)}" for one in error.errors() if not _follows(one)]
+        mistakes = [f"--hosts {path}: {_explain(one)}" for one in error.errors() if not _is_secondary(one)]
         raise ConfigError("\n".join(mistakes)) from None
 
 
-_NEEDED = {
+# What each required key holds, for the error that reports it as missing.
+_REQUIRED_KEYS = {
     "control": "the address under which the hosts reach this machine",
     "hosts": "a table [[hosts]] for each machine",
     "ssh": "user@host, as ssh takes it",
 }
 
 
-def _follows(detail: Any) -> bool:
+def _is_secondary(detail: Any) -> bool:
     """Return whether this error only results from another one, such as no address because `ssh` is invalid."""
-    none_is_right = detail["type"] == "too_short" and bool(detail["input"])
-    return none_is_right or detail["type"] == "default_factory_not_called"
+    all_hosts_invalid = detail["type"] == "too_short" and bool(detail["input"])
+    return all_hosts_invalid or detail["type"] == "default_factory_not_called"
 
 
 def _explain(detail: Any) -> str:
+    """Describe one of pydantic's validation errors for the user."""
     where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])
     if detail["type"] == "missing":
-        return f"{where}: missing; needed is {_NEEDED[key]}"
+        return f"{where}: missing; needed is {_REQUIRED_KEYS[key]}"
     if detail["type"] == "extra_forbidden":
         known = list((Inventory if len(detail["loc"]) == 1 else Host).model_fields)
         return f"{where}: unknown key; {did_you_mean(key, known)}accepted: {', '.join(known)}"
@@ -163,19 +167,21 @@ def _explain(detail: Any) -> str:
 
 def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
     """Assign a host and a first port to each node, round-robin within the slots. Raises ConfigError."""
-    room = sum(host.slots for host in hosts)
-    if room < nodes:
-        raise ConfigError(f"hosts: {room} slots for {nodes} nodes; accepted are at least {nodes}: raise `slots`")
-    places: list[tuple[Host, int]] = []
-    turn = 0
-    while len(places) < nodes:
-        free = [host for host in hosts if turn < host.slots]
-        places += [(host, host.first_port + PORTS_PER_NODE * turn) for host in free][: nodes - len(places)]
-        turn += 1
-    taken = [(host.address, port + offset) for host, port in places for offset in range(PORTS_PER_NODE)]
-    if twice := next((where for where in taken if taken.count(where) > 1), None):
-        raise ConfigError(f"hosts: two nodes would listen on {host_and_port(*twice)}; give one host another first_port")
-    return places
+    total_slots = sum(host.slots for host in hosts)
+    if total_slots < nodes:
+        raise ConfigError(f"hosts: {total_slots} slots for {nodes} nodes; accepted are at least {nodes}: raise `slots`")
+    placements: list[tuple[Host, int]] = []
+    slot = 0
+    while len(placements) < nodes:
+        free = [host for host in hosts if slot < host.slots]
+        placements += [(host, host.first_port + PORTS_PER_NODE * slot) for host in free][: nodes - len(placements)]
+        slot += 1
+    taken = [(host.address, port + offset) for host, port in placements for offset in range(PORTS_PER_NODE)]
+    if duplicate := next((endpoint for endpoint in taken if taken.count(endpoint) > 1), None):
+        raise ConfigError(
+            f"hosts: two nodes would listen on {host_and_port(*duplicate)}; give one host another first_port"
+        )
+    return placements
 
 
 def remote_path(path: str) -> str:

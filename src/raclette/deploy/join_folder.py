@@ -1,6 +1,14 @@
-"""Creation of a joining node's folder: genesis file, database, key, configuration and service.
+"""Implements `raclette join`: creates a node's folder with genesis file, database, key, configuration and service.
 
-A new folder is created atomically; an empty one is filled, with the configuration last. Nothing is replaced.
+The files are first written to a temporary *draft* folder. A new folder then appears atomically; an existing empty one
+is filled, with the configuration last. Nothing is overwritten.
+
+- The *source* is the node or *tracker* (a server that lists peers) at the address that the user typed. `source.first`
+  is its first reply, with its chain, its peers, and the number of its oldest block (`source.first.first`).
+- A chain's *fingerprint* is the hash of block 0. The wallet *pins* it, to recognise the chain at an RPC address.
+- A *term* is the period of one validator set. A *reset*, stored as a `Border`, begins a term without a vote. Nothing
+  proves a reset, so the user must supply its file.
+- A *sample chain* is a test chain of `raclette up`, whose accounts have publicly known keys.
 """
 
 import asyncio
@@ -53,13 +61,14 @@ from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins
 
-# An account that is made because the wallet has none.
+# Name of the account that is created if the wallet has none.
 ACCOUNT = "me"
 FAUCET_KEY = "sample-faucet.key"
-# In the wallet's folder: the key of a node that a network has refused, until `join` succeeds with it.
+# A file in the wallet's folder. If a network admits only permitted nodes, the future node's key waits there until an
+# administrator has permitted it and `join` succeeds.
 WAITING_KEY = "joining-node.key"
-_DRAFT = ".raclette-join-"
-# Characters of the machine's name, and digits of the node's id, in the node's name: a tracker takes each name once.
+_DRAFT_PREFIX = ".raclette-join-"
+# A node's default name is the start of the host name plus the start of the node id: a tracker needs unique names.
 _HOST_CHARS, _ID_DIGITS = 32, 6
 
 
@@ -79,7 +88,7 @@ class Joined(NamedTuple):
 
 
 class Dialogue(Display, Protocol):
-    """The user's side of `join_network`."""
+    """The output and prompts of `join_network`, which the command line implements."""
 
     def new_passphrase(self) -> str:
         """Return the passphrase for a new account."""
@@ -102,56 +111,60 @@ def join_network(
 ) -> Joined:
     """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
 
-    Without `mines` the node mines only on request. Resets are taken from `reset_files` alone; a source that has another
-    is refused, unless the folder has that one already. An existing node of the chain is returned, if the options fit
-    it. Raises PeerFault ("wrong-genesis": another fingerprint), ConfigError, StoreRefused; then nothing is
-    stored, except `WAITING_KEY`, and a node with block 0 only if the last step fails: `state_sync.sync_state`.
-    `ask_name` supplies another name for a new node if the tracker has given `name` to another account.
+    If the folder already has a node of this chain, and the options match its settings, that node is returned. Without
+    `mines` the node mines only on request. Every reset that the source follows must be in `reset_files`, or in the
+    existing folder. `ask_name` supplies another name if the tracker has given `name` to another account.
+
+    Raises PeerFault ("wrong-genesis" for another fingerprint), ConfigError or StoreRefused. A failure leaves no node
+    behind, though `WAITING_KEY` stays. Only if the last step, `sync_state`, fails does a node with block 0 remain.
     """
     set_up_logs("warning", for_person=True)
     _check_name(name)
     wallet = Wallet(wallet_folder)
     if account and not wallet.has(account):
         wallet.check_free(account)
-    where = host_and_port(*address)
-    waiting = wallet.folder / WAITING_KEY
-    source, uses_waiting = _contact(address, folder, waiting)
+    source_address = host_and_port(*address)
+    waiting_key = wallet.folder / WAITING_KEY
+    source, uses_waiting = _contact(address, folder, waiting_key)
     chain = source.first.chain
+    # A trusted block can be checked this early only if it is block 0.
     is_trusted = trusted is None or trusted.number > 0 or trusted.hash == chain.genesis_hash
     if not is_trusted or (fingerprint and chain.genesis_hash != fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
     resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
-    successor = None if folder else chain
+    successor = None if folder else chain  # in a default folder, the node may reuse the ports of old sample chains
     folder = folder or default_folder(chain)
     if sync.file is not None:
         check_file(sync.file, chain.genesis_hash)
-    if _has_node(folder, chain, where):
-        joined = _existing(folder, chain)
+    # An existing node only gets current addresses, and perhaps a snapshot.
+    if _has_node(folder, chain, source_address):
+        joined = _load_node(folder, chain)
         _check_unchanged(joined, wallet, name, account, trusted, mines=mines)
         if not {*resets} <= {*joined.resets}:
             raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
         _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
-        joined = _follow_source(joined, source, user)
-        _take_address_back(joined, wallet, user)
+        joined = _update_moved_addresses(joined, source, user)
+        _restore_pin(joined, wallet, user)
         for warning in _address_warnings(joined, source):
             user.say(f"warning: {warning}")
         return _synced(joined, source, sync, user)
+    # Otherwise, build a new node in a draft folder.
     if source.first.first > 1 and not sync.full_history:
-        refuse_on_windows(f"joining by a snapshot, since {where} has pruned its blocks,")
+        refuse_on_windows(f"joining by a snapshot, since {source_address} has pruned its blocks,")
     _check_resets(source, resets, "add --reset FILE")
-    _check_choice(wallet, account)
+    _check_account_choice(wallet, account)
     if name and ask_name is not None:
-        name, account = _free_name(source, wallet, name, account, user, ask_name)
-    place = Path(os.path.realpath(folder))
-    with _drafting(place) as draft:
-        _write_service(draft, place)  # before the download, since it refuses some paths
+        name, account = _choose_free_name(source, wallet, name, account, user, ask_name)
+    target = Path(os.path.realpath(folder))
+    with _draft_folder(target) as draft:
+        _write_service(draft, target)  # before the download, since it refuses some paths
         key_file = draft / DATA / "node.key"
         if uses_waiting:
             make_folder(key_file.parent)
-            create_file(key_file, waiting.read_bytes(), 0o600)
+            create_file(key_file, waiting_key.read_bytes(), 0o600)
         node_id = Ed25519Signer(load_or_create_key(key_file)).public_key
         _fetch(source, draft / GENESIS, user)
-        rules = _begin_chain(draft, where, chain, user).genesis
+        rules = _begin_chain(draft, source_address, chain, user).genesis
         user.say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
         user.say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
         if trusted is not None:
@@ -160,13 +173,16 @@ def join_network(
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        _write(draft, rules, source, name, owner, reserved_ports(wallet.folder, place, successor), trusted, mines=mines)
+        _write(
+            draft, rules, source, name, owner, reserved_ports(wallet.folder, target, successor), trusted, mines=mines
+        )
         load_config(NodeConfigFile, draft / CONFIG)
     if uses_waiting:
-        waiting.unlink()
-    with suppress(OSError), (wallet.folder / JOINED).open("ab") as listed:
-        listed.write(os.fsencode(place) + b"\n")
-    joined = _existing(folder, chain)._replace(is_new=True)
+        waiting_key.unlink()
+    with suppress(OSError), (wallet.folder / JOINED).open("ab") as folder_list:
+        folder_list.write(os.fsencode(target) + b"\n")
+    # Pin the chain in the wallet, but leave the RPC address to another chain that is pinned there and is not a sample.
+    joined = _load_node(folder, chain)._replace(is_new=True)
     try:
         pins, url = Pins(wallet.folder), f"http://{joined.config.rpc.listen}"
         is_taken = pins.keeps_for_another(url, chain.genesis_hash)
@@ -179,7 +195,7 @@ def join_network(
 
 
 def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
-    """Give the node a snapshot, if it can take one and that is the better way."""
+    """Run `sync_state` with all known peers, and return `joined` with the result."""
     listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
     named = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
     peers = _reachable((*named, *joined.config.peers), is_here=True)
@@ -193,20 +209,22 @@ def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: D
     return joined._replace(synced=synced)
 
 
-def _contact(address: tuple[str, int], folder: Path | None, waiting: Path) -> tuple[GenesisSource, bool]:
-    """Contact a node with a throwaway key; if that is not permitted, with existing nodes' keys, then with `waiting`.
+def _contact(address: tuple[str, int], folder: Path | None, waiting_key: Path) -> tuple[GenesisSource, bool]:
+    """Contact `address`; return the source and whether `waiting_key` was used. Raises PeerFault, ConfigError.
 
-    `waiting` is created if missing, so that the refusal names the id of the future node. Returns the source, and
-    whether `waiting` was used. Raises PeerFault, ConfigError.
+    A network may admit only permitted node keys. This tries a throwaway key, then the keys of existing nodes, and last
+    the key file `waiting_key`. That file is created if missing, so that the refusal names the id of the future node.
     """
-    files = (place / DATA / "node.key" for place in ([folder] if folder else sorted(Path().glob("chain-*"))))
+    files = (
+        node_folder / DATA / "node.key" for node_folder in ([folder] if folder else sorted(Path().glob("chain-*")))
+    )
     for file in (None, *filter(Path.is_file, files)):
         try:
             return asyncio.run(contact(*address, secrets.token_bytes(32) if file is None else load_key(file))), False
         except PeerFault as fault:
             if fault.reason != NOT_PERMITTED:
                 raise
-    return asyncio.run(contact(*address, load_or_create_key(waiting))), True
+    return asyncio.run(contact(*address, load_or_create_key(waiting_key))), True
 
 
 def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str) -> None:
@@ -224,30 +242,30 @@ def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str
 
 
 @contextmanager
-def _drafting(place: Path) -> Iterator[Path]:
-    """Yield a temporary folder whose contents appear at `place` if the block succeeds. Raises ConfigError.
+def _draft_folder(target: Path) -> Iterator[Path]:
+    """Yield a temporary folder whose contents appear at `target` if the block succeeds. Raises ConfigError.
 
     An existing folder is not replaced, since it may be a shell's current folder or a mount point.
     """
-    nearest = next(path for path in (place, *place.parents) if os.path.lexists(path))
+    nearest = next(path for path in (target, *target.parents) if os.path.lexists(path))
     try:
-        temporary = tempfile.TemporaryDirectory(prefix=_DRAFT, dir=nearest)
+        temporary = tempfile.TemporaryDirectory(prefix=_DRAFT_PREFIX, dir=nearest)
     except OSError as error:
-        raise ConfigError(f"{place}: cannot be created in {nearest}: {error.strerror}") from None
+        raise ConfigError(f"{target}: cannot be created in {nearest}: {error.strerror}") from None
     with temporary:
         draft = Path(temporary.name) / "node"
         make_folder(draft)
         yield draft
-        if not _is_vacant(place):
-            raise ConfigError(f"{place} has got other files meanwhile, and nothing is overwritten")
-        if place.exists():
+        if not _is_vacant(target):
+            raise ConfigError(f"{target} has got other files meanwhile, and nothing is overwritten")
+        if target.exists():
             for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):
-                rename(path, place / path.name)
-            sync_folder(place)
+                rename(path, target / path.name)
+            sync_folder(target)
         else:
-            make_folder(place.parent, is_private=False)
-            rename(draft, place)
-            sync_folder(place.parent)
+            make_folder(target.parent, is_private=False)
+            rename(draft, target)
+            sync_folder(target.parent)
 
 
 def _is_vacant(folder: Path) -> bool:
@@ -277,10 +295,13 @@ def _check_unchanged(
         )
 
 
-def _free_name(
+def _choose_free_name(
     source: GenesisSource, wallet: Wallet, name: str, account: str, user: Dialogue, ask_name: Callable[[], str]
 ) -> tuple[str, str]:
-    """Return a node name that no other wallet has at the tracker, and the account: a new namesake is renamed too."""
+    """Ask for node names until one is free at the tracker, or is this wallet's own. Return (node name, account name).
+
+    If a new account was to be named like the node, it gets the new name too.
+    """
     tracker, chosen = _find_tracker(source)[0], name
     own = {one.address for one in wallet.accounts()}
     is_namesake = account == name and not wallet.has(account)
@@ -310,7 +331,7 @@ def _check_name(name: str) -> None:
         raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
 
 
-def _check_choice(wallet: Wallet, name: str) -> None:
+def _check_account_choice(wallet: Wallet, name: str) -> None:
     """Raise ConfigError if the account is ambiguous."""
     if not name and len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
         names = ", ".join(account.name for account in accounts)
@@ -318,6 +339,7 @@ def _check_choice(wallet: Wallet, name: str) -> None:
 
 
 def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
+    """Return the account for the node's rewards: the named or the default one, created if it is missing."""
     if name or not wallet.accounts():
         name = name or ACCOUNT
         if wallet.has(name):
@@ -327,7 +349,7 @@ def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
     return wallet.default()
 
 
-def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
+def _has_node(folder: Path, chain: ChainIdentity, source_address: str) -> bool:
     """Return whether the folder has a node of this chain; False if missing or empty.
 
     A node without a database gets an empty one. Raises ConfigError, StoreRefused.
@@ -337,31 +359,34 @@ def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
     file = folder / CONFIG
     data = load_config(NodeConfigFile, file).node.data_dir if file.is_file() else folder / DATA
     finish_swap(data)
-    if not (data / "db" / "CURRENT").exists():
+    if not (data / "db" / "CURRENT").exists():  # every RocksDB database has this file
         if not file.is_file():
             raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder with --folder")
-        _create_database(load_config(NodeConfigFile, file), chain, where)
-    store, found = open_existing(data / "db")
+        _create_database(load_config(NodeConfigFile, file), chain, source_address)
+    store, identity = open_existing(data / "db")
     store.close()
-    if (found.chain_id, found.genesis_hash) != chain:
+    if (identity.chain_id, identity.genesis_hash) != chain:
         raise StoreRefused(
-            f"{folder} has data of chain {found.chain_id} (0x{found.genesis_hash.hex()[:16]}…), and {where} is on "
-            f"chain {chain.chain_id} (0x{chain.genesis_hash.hex()[:16]}…); name another folder with --folder"
+            f"{folder} has data of chain {identity.chain_id} (0x{identity.genesis_hash.hex()[:16]}…), and "
+            f"{source_address} is on chain {chain.chain_id} (0x{chain.genesis_hash.hex()[:16]}…); "
+            "name another folder with --folder"
         )
     if not file.is_file():
         raise ConfigError(f"{folder} has a database of this chain, but no {CONFIG}; name another folder with --folder")
     return True
 
 
-def _create_database(config: NodeConfigFile, chain: ChainIdentity, where: str) -> None:
+def _create_database(config: NodeConfigFile, chain: ChainIdentity, source_address: str) -> None:
     """Give a configured node the empty database that its start would make. Raises ConfigError, StoreRefused."""
     node = config.node
     if chain_identity(read_genesis(node.genesis)) != chain:
-        raise StoreRefused(f"{node.genesis} is not the genesis of {where}'s chain; name another folder with --folder")
+        raise StoreRefused(
+            f"{node.genesis} is not the genesis of {source_address}'s chain; name another folder with --folder"
+        )
     open_origin(node.genesis, node.data_dir, with_chain=True, options=config.storage.options()).store.close()
 
 
-def _existing(folder: Path, chain: ChainIdentity) -> Joined:
+def _load_node(folder: Path, chain: ChainIdentity) -> Joined:
     config = load_config(NodeConfigFile, folder / CONFIG)
     node_id = Ed25519Signer(load_or_create_key(config.key_path)).public_key
     protocol = find_protocol(read_genesis(config.node.genesis).protocol)
@@ -379,27 +404,28 @@ def _existing(folder: Path, chain: ChainIdentity) -> Joined:
 
 
 def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
+    """Download the genesis file."""
     with user.progress("genesis file, KiB", source.first.size >> 10) as report, file.open("wb") as opened:
         asyncio.run(source.save(opened, lambda done: report(done >> 10)))
         opened.flush()
         sync_file(opened.fileno())
 
 
-def _begin_chain(draft: Path, where: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
+def _begin_chain(draft: Path, source_address: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
     """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
     file = draft / GENESIS
     try:
         with user.progress("first state of the chain", None):
             origin = open_origin(file, draft / DATA, with_chain=True)
     except ConfigError as error:
-        said = str(error).replace(f"genesis file {file}: ", "").replace("\n", "; ")
-        raise ConfigError(f"{where} sent a genesis file that cannot be used here: {said}") from error
+        reason = str(error).replace(f"genesis file {file}: ", "").replace("\n", "; ")
+        raise ConfigError(f"{source_address} sent a genesis file that cannot be used here: {reason}") from error
     origin.store.close()
     if origin.chain != chain:
-        made = origin.chain.genesis_hash.hex()
+        actual_hash = origin.chain.genesis_hash.hex()
         raise PeerFault(
             "wrong-genesis",
-            f"its genesis file has hash 0x{made}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
+            f"its genesis file has hash 0x{actual_hash}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
         )
     return origin
 
@@ -418,9 +444,10 @@ def _write(
     """Write the configuration, with ports that are not in `taken`, and copy custom modules."""
     protocol = find_protocol(rules.protocol)
     is_here = is_loopback(source.ip)
-    others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
+    peers = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
     tracker, listen = _find_tracker(source)
-    # `rules` lacks the accounts, and only a sample chain is worth reading them again.
+    # On a sample chain that is open to other machines, the node gets a faucet. That needs the genesis accounts, which
+    # `rules` lacks, so the file is read again.
     is_open_sample = rules.extra_data == SAMPLE_MARK and not is_loopback(listen)
     payer = sample_payer(read_genesis(draft / GENESIS), owner.address) if is_open_sample else None
     if payer is not None:
@@ -434,6 +461,7 @@ def _write(
                 "genesis": GENESIS,
                 "beneficiary": checksum_address(owner.address),
                 "account_key": owner.public_key.hex(),
+                # A new node can take part by mining (`seals`), by stake (`enrolls`), or in a later term.
                 "active": protocol.seals or protocol.enrolls or has_terms(protocol),
                 **({"joined": True} if has_terms(protocol) else {}),
                 **({} if mines else {"miner_threads": 0}),
@@ -441,19 +469,19 @@ def _write(
             },
             "network": {
                 "listen": host_and_port(listen, claim_port(PEER_PORT, taken)),
-                "peers": [str(peer) for peer in others],
+                "peers": [str(peer) for peer in peers],
                 "tracker": str(tracker or ""),
             },
             "rpc": {"listen": f"127.0.0.1:{claim_port(RPC_PORT, taken)}"},
             **({} if payer is None else {"faucet": {"key_file": FAUCET_KEY}}),
         },
     )
-    for own in own_code(rules.protocol, rules.ledger):
-        copy_into(draft, own)
+    for path in own_code(rules.protocol, rules.ledger):
+        copy_into(draft, path)
 
 
 def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
-    """Return the address of the source's tracker from here, if it has one, and the host at which a member listens."""
+    """Return (the tracker's address as seen from this machine, or None; the host at which the new node listens)."""
     tracker = source.tracker
     if tracker is not None and not source.is_tracker and is_loopback(tracker.host):
         # It runs on the source's machine, and only its own answer tells whether other machines reach it.
@@ -466,13 +494,14 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
         return source.node, listen_host_of_member(source.ip, source.first.tracker.host, source.node.host)
     if tracker is None or is_loopback(tracker.host):
         return tracker if is_loopback(source.ip) else None, listen_host(source.ip)
-    # The node announces its end of the link with the tracker, and the source may use the other IP version.
+    # The node announces the local address of its connection to the tracker, so it must listen on that IP version. The
+    # source may use the other version.
     listen = listen_host(tracker.host)
     return tracker, EVERYWHERE if listen_host(source.ip) == EVERYWHERE else listen
 
 
-def _follow_source(joined: Joined, source: GenesisSource, user: Dialogue) -> Joined:
-    """Store the typed address for the configured tracker or peer that has proved its key there."""
+def _update_moved_addresses(joined: Joined, source: GenesisSource, user: Dialogue) -> Joined:
+    """Update node.toml if the source is a configured peer or tracker that now has another address."""
     network, file = joined.config.network, joined.folder / CONFIG
     current = {source.node.node_id: source.node}
     if any(peer.node_id == source.node.node_id and peer != source.node for peer in joined.config.peers):
@@ -508,8 +537,8 @@ def _taken_address_warning(url: str, fingerprint: bytes) -> str:
     return f"warning: the wallet knows another chain at {url}. To sign for this one there: {command}"
 
 
-def _take_address_back(joined: Joined, wallet: Wallet, user: Dialogue) -> None:
-    """Let the wallet expect a pinned chain at its node's address again, if a sample chain has had that meanwhile."""
+def _restore_pin(joined: Joined, wallet: Wallet, user: Dialogue) -> None:
+    """Pin this chain at its node's RPC address again, if a sample chain has been pinned there meanwhile."""
     pins, url, fingerprint = Pins(wallet.folder), f"http://{joined.config.rpc.listen}", joined.chain.genesis_hash
     with suppress(ConfigError, OSError):  # the commands that need the pins report it
         is_displaced = pins.find(fingerprint) is not None and pins.chain_at(url) not in (None, fingerprint)
@@ -520,7 +549,7 @@ def _take_address_back(joined: Joined, wallet: Wallet, user: Dialogue) -> None:
 
 
 def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
-    """Yield the addresses of an existing folder that look outdated. They stay, since its user may have set them."""
+    """Yield warnings about addresses in node.toml that look outdated, but that the user may have set on purpose."""
     network, file = joined.config.network, joined.folder / CONFIG
     if not source.is_tracker:
         return
@@ -537,17 +566,17 @@ def _address_warnings(joined: Joined, source: GenesisSource) -> Iterator[str]:
         yield f"other machines can reach the tracker, but not this node; for that, set {setting} in {file}"
 
 
-def _write_service(draft: Path, place: Path) -> None:
-    """Write the service; `place` is the folder's final path. Raises ConfigError if a unit cannot hold it."""
+def _write_service(draft: Path, target: Path) -> None:
+    """Write the service; `target` is the folder's final path. Raises ConfigError if a unit cannot hold it."""
     program = Path(python_program()).with_name("raclette")
-    service = re.sub(r"[^A-Za-z0-9-]", "-", place.name).lstrip("-") or "raclette"
-    write_service(draft, service, str(program) if program.exists() else "raclette", place)
+    service = re.sub(r"[^A-Za-z0-9-]", "-", target.name).lstrip("-") or "raclette"
+    write_service(draft, service, str(program) if program.exists() else "raclette", target)
 
 
 def _reachable(peers: Sequence[PeerAddress], *, is_here: bool) -> list[PeerAddress]:
-    """Return distinct peers, without loopback addresses if they come from another machine."""
-    found: dict[bytes, PeerAddress] = {}
+    """Return distinct peers. Loopback addresses count only with `is_here`: if the list comes from this machine."""
+    by_id: dict[bytes, PeerAddress] = {}
     for peer in peers:
         if is_here or not is_loopback(peer.host):
-            found.setdefault(peer.node_id, peer)
-    return list(found.values())
+            by_id.setdefault(peer.node_id, peer)
+    return list(by_id.values())

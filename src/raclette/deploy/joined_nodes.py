@@ -1,8 +1,8 @@
-"""The nodes that a machine already has, and the folder and ports that they leave to a new one.
+"""Chooses the folder and ports for `raclette join`, avoiding those of the nodes that this machine already has.
 
-Each `raclette up` without a folder starts another sample chain with the same id. A laptop follows one at a time, so
-their nodes get separate folders but the same ports, at which commands look by default. The next chain that
-the laptop joins gets these ports too, whether or not it is a sample chain.
+A *sample chain* is a test chain of `raclette up`. Each run without a folder starts a new one, with the same chain id
+but another *fingerprint* (the hash of block 0). A user follows only one of them at a time. So the next chain that the
+user joins gets a separate folder, but reuses the sample chain's ports, where commands look for a node by default.
 """
 
 import os
@@ -33,29 +33,30 @@ def default_folder(chain: ChainIdentity) -> Path:
 
     Raises StoreRefused if the node of such a chain still runs, since commands would reach it instead.
     """
-    usual = Path(f"chain-{chain.chain_id}")
-    own = Path(f"{usual}-{chain.genesis_hash.hex()[:_FINGERPRINT_DIGITS]}")
-    if not own.exists() and not _has_other_sample(usual, chain):
-        return usual
+    plain = Path(f"chain-{chain.chain_id}")
+    with_fingerprint = Path(f"{plain}-{chain.genesis_hash.hex()[:_FINGERPRINT_DIGITS]}")
+    if not with_fingerprint.exists() and not _has_other_sample(plain, chain):
+        return plain
     for folder in _default_folders(Path(), chain.chain_id):
         if (process := lock_holder(folder / DATA / "db")) and _has_other_sample(folder, chain):
             raise StoreRefused(
                 f"the node in {folder} still runs on another sample chain, as {process_called(process)}; stop it with "
                 "Ctrl-C and repeat this command, or name another folder with --folder to run both"
             )
-    return own
+    return with_fingerprint
 
 
-def reserved_ports(wallet: Path, place: Path, successor: ChainIdentity | None) -> set[int]:
-    """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet.
+def reserved_ports(wallet: Path, new_folder: Path, successor: ChainIdentity | None) -> set[int]:
+    """Return the ports that other nodes have configured, even if these nodes are stopped now.
 
-    Other sample chains in default folders beside `place` leave their ports to a `successor`.
+    This covers the nodes beside `new_folder`, and all that were joined with this wallet. `successor`, if given, is the
+    chain being joined. It may reuse the ports of other sample chains in default folders beside `new_folder`.
     """
-    files, ports = set(visible(place.parent, f"*/{CONFIG}")), set()
+    files, ports = set(visible(new_folder.parent, f"*/{CONFIG}")), set()
     with suppress(OSError):
         files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet / JOINED).read_bytes().splitlines()}
     if successor is not None:
-        folders = _default_folders(place.parent)
+        folders = _default_folders(new_folder.parent)
         files -= {folder / CONFIG for folder in folders if _has_other_sample(folder, successor)}
     for file in files:
         with suppress(OSError, ValueError, ConfigError):
@@ -74,8 +75,8 @@ def _default_folders(parent: Path, chain_id: int | None = None) -> list[Path]:
 def _has_other_sample(folder: Path, chain: ChainIdentity) -> bool:
     """Return whether `join` has made this folder for a sample chain other than `chain`; False if it is unreadable."""
     try:
-        store, found = open_existing(folder / DATA / "db")
+        store, identity = open_existing(folder / DATA / "db")
         store.close()
-        return found.genesis_hash != chain.genesis_hash and read_genesis(folder / GENESIS).extra_data == SAMPLE_MARK
+        return identity.genesis_hash != chain.genesis_hash and read_genesis(folder / GENESIS).extra_data == SAMPLE_MARK
     except (RacletteError, OSError):
         return False

@@ -1,4 +1,11 @@
-"""A local network that persists in a folder and resumes from it, without silently replacing any file."""
+"""The local network of `raclette up`, which persists in a folder and resumes from it.
+
+On a restart, the options are compared with the stored genesis, lost files are reported, and each process gets its
+previous port if that is free. Besides the nodes there is a *tracker*, which tells them each other's addresses.
+
+A *term* is the period of one validator set. A *reset* is a file with which operators begin a term without a vote. The
+*wallet page* is a browser wallet that the first node serves.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
@@ -66,28 +73,31 @@ def kept_genesis(folder: Path) -> Genesis | None:
     return read_genesis(file) if file.exists() else None
 
 
-def sample_owners(kept: Genesis) -> dict[str, Any]:
+def sample_owners(stored: Genesis) -> dict[str, Any]:
     """Return the sample accounts in `alloc`: those with names, unlike the faucet and contracts."""
-    return {address: entry for address, entry in kept.alloc.items() if "name" in entry}
+    return {address: entry for address, entry in stored.alloc.items() if "name" in entry}
 
 
-def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
-    """Return `plan` with the values of the folder's existing network for all options not in `said`."""
-    kept = kept_genesis(plan.folder)
-    if kept is None:
+def as_kept(plan: NetworkPlan, typed_options: Collection[str]) -> NetworkPlan:
+    """Return `plan` with the settings of the folder's existing network, except for the options that the user typed."""
+    stored = kept_genesis(plan.folder)
+    if stored is None:
         return plan
-    owners = sample_owners(kept)
-    if not {"accounts", "start"} & set(said):
+    owners = sample_owners(stored)
+    if not {"accounts", "start"} & set(typed_options):
         plan = replace(plan, alloc=owners, accounts=len(owners))
-    was = {
-        "protocol": kept.protocol,
-        "ledger": kept.ledger,
-        "chain_id": kept.chain_id,
-        "nodes": len(kept.protocol_parameters.get("validators") or list(plan.folder.glob("node-*/"))),
+    stored_values = {
+        "protocol": stored.protocol,
+        "ledger": stored.ledger,
+        "chain_id": stored.chain_id,
+        "nodes": len(stored.protocol_parameters.get("validators") or list(plan.folder.glob("node-*/"))),
     }
-    unsaid: dict[str, Any] = {name: value for name, value in was.items() if name not in said}
-    has_faucet = any(not {"name", "code"} & set(entry) for entry in kept.alloc.values())
-    return replace(plan, faucet=FAUCET_COINS if has_faucet and TREASURY not in kept.ledger_parameters else 0, **unsaid)
+    inherited: dict[str, Any] = {name: value for name, value in stored_values.items() if name not in typed_options}
+    # Sample accounts have a name and contracts have code. Any other account is the faucet, or a currency's reserve.
+    has_faucet = any(not {"name", "code"} & set(entry) for entry in stored.alloc.values())
+    return replace(
+        plan, faucet=FAUCET_COINS if has_faucet and TREASURY not in stored.ledger_parameters else 0, **inherited
+    )
 
 
 class PersistentNetwork(LocalNetwork):
@@ -102,12 +112,12 @@ class PersistentNetwork(LocalNetwork):
         self._first_rpc_port = rpc_port
         self._kept = kept_genesis(plan.folder)
         self.notes: list[str] = []
-        self._term = None if self._kept is None else _later_term(plan, self._kept)
+        self._term = None if self._kept is None else _latest_term(plan, self._kept)
         if self._kept is None:
             plan = replace(plan, parameters=with_idle_blocks(plan.protocol, plan.ledger, plan.parameters))
         else:
-            _compare(plan, self._kept)
-            self.notes = _missing(plan, self._kept, self._term) + _share_resets(plan)
+            _check_same_network(plan, self._kept)
+            self.notes = _notes_on_lost_files(plan, self._kept, self._term) + _share_resets(plan)
             if not (plan.folder / "faucet.key").exists():
                 plan = replace(plan, faucet=0)
         avoid_ports(_last_ports(plan.folder))
@@ -127,13 +137,13 @@ class PersistentNetwork(LocalNetwork):
 
     async def _start(self) -> None:
         """Start all processes, and again on other ports if a port was taken after its choice."""
-        if any(node.is_far for node in self.nodes):  # the inventory fixes their ports
+        if any(node.is_far for node in self.nodes):  # nodes on other machines have fixed ports
             await super()._start()
             return
         restarts = 0
         while taken := await self._spawn_all():
             if restarts == RESTARTS_MAX:
-                self.check()
+                self.check()  # raises, since the process whose port was taken has exited
             restarts += 1
             await self.stop()
             self._replace_ports(taken)
@@ -161,27 +171,31 @@ class PersistentNetwork(LocalNetwork):
         self.moved += port_warnings(moves)
         if page := [parse_host_port(address) for address in self.plan.wallet_page]:
             moves.clear()
-            port = usable("wallet page", page[0][1])
+            _, page_port = page[0]  # all its addresses have the same port
+            port = usable("wallet page", page_port)
             self.plan = replace(self.plan, wallet_page=tuple(f"{host}:{port}" for host, _ in page))
             self.moved += [warning + (_PAGE_MOVED if self._kept else "") for warning in port_warnings(moves)]
         super()._write_tracker_config(self.tracker.folder)
         for node in self.members:
             self._write_node_config(node)
 
-    def _prefer(self, listener: str, wanted: int, other: int) -> int:
-        """Return the `wanted` port, unless it is 0 or taken; else the `other` one."""
+    def _choose_port(self, listener: str, wanted: int, fallback: int) -> int:
+        """Return the `wanted` port, unless it is 0 or taken; else the `fallback` one."""
         if wanted and can_listen(wanted):
             return wanted
         if wanted:
-            self._moves.append(MovedPort(listener, wanted, other))
-        return other
+            self._moves.append(MovedPort(listener, wanted, fallback))
+        return fallback
 
     def _peer_port(self, config: Path, usual: int) -> int:
-        """Return a process's last port for peers; else the `usual` one if a firewall has to admit it, or 0 for any."""
+        """Return the preferred port for peers, or 0 for any: the previous run's port if there is one.
+
+        Otherwise, a network that is open to other machines takes the `usual` port, since a firewall has to admit it.
+        """
         return _last_port(config) or (usual if self.plan.open_at else 0)
 
     def _write_tracker_config(self, folder: Path) -> None:
-        self.tracker_port = self._prefer(
+        self.tracker_port = self._choose_port(
             "tracker", self._peer_port(folder / "tracker.toml", TRACKER_PORT), self.tracker_port
         )
         super()._write_tracker_config(folder)
@@ -191,8 +205,8 @@ class PersistentNetwork(LocalNetwork):
 
     def _member(self, index: int) -> LocalNode:
         node = super()._member(index)
-        node.port = self._prefer("peer", self._peer_port(node.folder / "node.toml", PEER_PORT + index), node.port)
-        port = self._prefer("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
+        node.port = self._choose_port("peer", self._peer_port(node.folder / "node.toml", PEER_PORT + index), node.port)
+        port = self._choose_port("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
         if port != node.rpc_port:
             node.serve_at(port, node.metrics_port)
         return node
@@ -201,26 +215,26 @@ class PersistentNetwork(LocalNetwork):
 def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[NetworkPlan, list[str]]:
     """Return `plan` with the wallet page on loopback and the address `lan`, and a warning if its port is taken.
 
-    Browsers store accounts by address and port, so the folder's last port is preferred, then the one that belongs to
-    the first `rpc_port` unless that is 0. The page never takes a port of the nodes.
+    Browsers store accounts by address and port, so the previous run's port is preferred. Next comes `rpc_port` plus
+    `PAGE_PORT_OFFSET`, unless `rpc_port` is 0, and then any free port. The page never takes a port of the nodes.
     """
-    last = 0
+    previous_port = 0
     with suppress(OSError, ConfigError, LookupError, TypeError):
-        last = parse_host_port(read_toml(plan.folder / "node-0" / "node.toml")["wallet_page"]["listen"][0])[1]
-    of_nodes = {*_last_ports(plan.folder), *(range(rpc_port, rpc_port + plan.nodes + plan.late) if rpc_port else ())}
-    avoid_ports(of_nodes)
+        previous_port = parse_host_port(read_toml(plan.folder / "node-0" / "node.toml")["wallet_page"]["listen"][0])[1]
+    node_ports = {*_last_ports(plan.folder), *(range(rpc_port, rpc_port + plan.nodes + plan.late) if rpc_port else ())}
+    avoid_ports(node_ports)
     hosts = dict.fromkeys(host for host in (LOOPBACK, lan) if host)
-    usual = rpc_port and rpc_port + PAGE_PORT_OFFSET
+    default_port = rpc_port and rpc_port + PAGE_PORT_OFFSET
     port = next(
         port
-        for port in chain((last, usual), iter(free_port, None))
+        for port in chain((previous_port, default_port), iter(free_port, None))
         if 0 < port < 2**16
-        and port not in of_nodes
+        and port not in node_ports
         and all(can_listen(port, host) for host in hosts)
         and hold_port(port)
     )
-    moved = port_warnings([MovedPort("wallet page", last or usual or port, port)])
-    consequence = _PAGE_MOVED if last else ""
+    moved = port_warnings([MovedPort("wallet page", previous_port or default_port or port, port)])
+    consequence = _PAGE_MOVED if previous_port else ""
     addresses = tuple(f"{host}:{port}" for host in hosts)
     return replace(plan, wallet_page=addresses), [warning + consequence for warning in moved]
 
@@ -237,20 +251,21 @@ def _last_ports(folder: Path) -> list[int]:
     return [_last_port(config) for config in (*folder.glob("node-*/node.toml"), folder / "tracker" / "tracker.toml")]
 
 
-def _later_term(plan: NetworkPlan, kept: Genesis) -> Term | None:
+def _latest_term(plan: NetworkPlan, stored: Genesis) -> Term | None:
     """Return the last term in the nodes' databases; None if the validators are still those of genesis."""
     terms = []
-    for database in plan.folder.glob("node-*/db/CURRENT") if has_terms(find_protocol(kept.protocol)) else ():
+    for database in plan.folder.glob("node-*/db/CURRENT") if has_terms(find_protocol(stored.protocol)) else ():
         folder = database.parents[1]
         with suppress(RacletteError, OSError):  # the node reports its own trouble when it starts
             signer = Ed25519Signer(load_key(folder / "node.key"))
             with stopped_node(plan.folder / "genesis.json", folder, signer, HISTORY_ALL) as node:
-                terms += [known.current] if (known := node.view.terms()) and known.borders else []
+                # `borders` has an entry for each change of term.
+                terms += [history.current] if (history := node.view.terms()) and history.borders else []
     return max(terms, key=lambda term: term.number, default=None)
 
 
 def has_secret_election(folder: Path) -> bool:
-    """Return whether any stopped node of the network in `folder` has one on its chain."""
+    """Return whether the chain of any stopped node in `folder` holds an election with encrypted ballots."""
     for database in folder.glob("node-*/db/CURRENT"):
         with suppress(RacletteError, OSError):
             if not read_genesis(folder / "genesis.json").ledger_parameters.get("secretBallots"):
@@ -263,46 +278,58 @@ def has_secret_election(folder: Path) -> bool:
 
 
 def _share_resets(plan: NetworkPlan) -> list[str]:
-    """Give each node the others' resets, or it would continue the abandoned term; return notes. Raises ConfigError."""
+    """Copy each reset file to the nodes that lack it, and return notes for the user. Raises ConfigError.
+
+    A node without the file would continue the abandoned term.
+    """
     notes = []
     for file in sorted(plan.folder.glob(f"node-*/{FOLDER}/term-*.json")):
         for index in range(plan.nodes):
-            own = plan.folder / f"node-{index}" / FOLDER / file.name
-            if not own.exists():
-                make_folder(own.parent)
-                create_file(own, file.read_bytes(), 0o644)
+            copy = plan.folder / f"node-{index}" / FOLDER / file.name
+            if not copy.exists():
+                make_folder(copy.parent)
+                create_file(copy, file.read_bytes(), 0o644)
                 notes.append(f"node-{index} lacked the reset {file}, and has a copy now")
-            elif own.read_bytes() != file.read_bytes():
+            elif copy.read_bytes() != file.read_bytes():
                 remedy = f"delete one, and at its node {GIVE_UP_DATABASE}"
-                raise ConfigError(f"{own} and {file} are different resets; {remedy}")
+                raise ConfigError(f"{copy} and {file} are different resets; {remedy}")
     return notes
 
 
-def _compare(plan: NetworkPlan, kept: Genesis) -> None:
+def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     """Raise ConfigError if the stored network differs. Unspecified parameters are ignored, as defaults may change."""
-    validators = kept.protocol_parameters.get("validators")
+    validators = stored.protocol_parameters.get("validators")
     nodes = len(validators) if isinstance(validators, list) else plan.nodes
-    asked, owners = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)), _balances(sample_owners(kept))
-    if plan.chain_id != kept.chain_id:
+    planned_balances, stored_balances = (
+        _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)),
+        _balances(sample_owners(stored)),
+    )
+    if plan.chain_id != stored.chain_id:
         raise ConfigError(
-            f"{plan.folder} has a network of chain id {kept.chain_id}; repeat or omit it, or name another --folder"
+            f"{plan.folder} has a network of chain id {stored.chain_id}; repeat or omit it, or name another --folder"
         )
     if plan.founding is not None:
-        check_kept(plan.founding, kept, plan.folder)
-    restricted, wanted = set(kept.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
+        check_kept(plan.founding, stored, plan.folder)
+    # Genesis may have gained ISSUE and ORGANISE automatically, so they do not count as a difference.
+    restricted, wanted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
         raise ConfigError(
             f"{plan.folder} has a network with other permissions, which genesis fixes; omit --permissions, or name "
             "another --folder"
         )
-    if plan.ledger_parameters.get(FREE_GAS) and not kept.ledger_parameters.get(FREE_GAS):
+    if plan.ledger_parameters.get(FREE_GAS) and not stored.ledger_parameters.get(FREE_GAS):
         raise ConfigError(f"{plan.folder} has a network without free gas; omit --free-gas, or name another --folder")
-    if plan.ledger_parameters.get(CONTRACTS) and not kept.ledger_parameters.get(CONTRACTS):
+    if plan.ledger_parameters.get(CONTRACTS) and not stored.ledger_parameters.get(CONTRACTS):
         raise ConfigError(f"{plan.folder} has a network without contracts; omit --contracts, or name another --folder")
-    other = any(kept.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
-    if other or (plan.protocol, plan.ledger, plan.nodes, asked) != (kept.protocol, kept.ledger, nodes, owners):
+    parameters_differ = any(stored.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
+    if parameters_differ or (plan.protocol, plan.ledger, plan.nodes, planned_balances) != (
+        stored.protocol,
+        stored.ledger,
+        nodes,
+        stored_balances,
+    ):
         raise ConfigError(
-            f"{plan.folder} has another network: {kept.protocol}, {kept.ledger}, {len(owners)} accounts, "
+            f"{plan.folder} has another network: {stored.protocol}, {stored.ledger}, {len(stored_balances)} accounts, "
             f"{nodes} nodes; repeat or omit these options, or name another --folder"
         )
 
@@ -311,35 +338,44 @@ def _balances(alloc: Mapping[str, Any]) -> dict[str, Any]:
     return {address: entry.get("balance") for address, entry in alloc.items()}
 
 
-def _missing(plan: NetworkPlan, kept: Genesis, term: Term | None) -> list[str]:
+def _notes_on_lost_files(plan: NetworkPlan, stored: Genesis, term: Term | None) -> list[str]:
     """Describe missing files and their consequences. Raises ConfigError if the network cannot resume."""
-    validators = kept.protocol_parameters.get("validators")
+    validators = stored.protocol_parameters.get("validators")
     names = [f"node-{index}" for index in range(plan.nodes)]
-    lost = [name for name in names if not (plan.folder / name / "node.key").exists()]
-    if term is None and isinstance(validators, list) and lost and find_protocol(kept.protocol).has_fixed_committee:
-        if 3 * (len(validators) - len(lost)) <= 2 * len(validators):
+    without_key = [name for name in names if not (plan.folder / name / "node.key").exists()]
+    if (
+        term is None
+        and isinstance(validators, list)
+        and without_key
+        and find_protocol(stored.protocol).has_fixed_committee
+    ):
+        if 3 * (len(validators) - len(without_key)) <= 2 * len(validators):
             raise ConfigError(
-                f"{plan.folder}: the keys of {', '.join(lost)} are gone, and without more than two thirds of its "
-                f"{len(validators)} validators the network decides nothing; put them back, or name another --folder"
+                f"{plan.folder}: the keys of {', '.join(without_key)} are gone, and without more than two thirds "
+                f"of its {len(validators)} validators the network decides nothing; put them back, "
+                "or name another --folder"
             )
-        notes = [f"{name} had lost its key and has a new one: it follows the chain, but has no vote" for name in lost]
+        notes = [
+            f"{name} had lost its key and has a new one: it follows the chain, but has no vote" for name in without_key
+        ]
     else:
-        is_elected = isinstance(validators, list) and find_protocol(kept.protocol).seals
+        # With both validators and proof of work (`seals`), the miners elect the validators.
+        is_elected = isinstance(validators, list) and find_protocol(stored.protocol).seals
         halt = "; the chain may halt until miners elect the next committee" if is_elected else ""
-        notes = [f"{name} has a new key: there was none{halt}" for name in lost]
+        notes = [f"{name} has a new key: there was none{halt}" for name in without_key]
     if term is not None:
-        keys = (plan.folder / name / "node.key" for name in names if name not in lost)
-        others = {*term.record.validators} - {Ed25519Signer(load_key(key)).public_key for key in keys}
+        keys = (plan.folder / name / "node.key" for name in names if name not in without_key)
+        external_ids = {*term.record.validators} - {Ed25519Signer(load_key(key)).public_key for key in keys}
         notes += [
             f"validator 0x{node_id.hex()} of term {term.number} is no node of this folder: start it yourself"
-            for node_id in sorted(others)
+            for node_id in sorted(external_ids)
         ]
-    without = [name for name in names if not (plan.folder / name / "db").exists()]
-    if len(without) < len(names):  # else it has not run yet
+    without_database = [name for name in names if not (plan.folder / name / "db").exists()]
+    if len(without_database) < len(names):  # else it has not run yet
         notes += [
             f"{name} had lost its database: it fetches the chain from the others, and has forgotten how it voted"
-            for name in without
-            if name not in lost
+            for name in without_database
+            if name not in without_key
         ]
     if plan.faucet and not (plan.folder / "faucet.key").exists():
         notes.append("the faucet's key is gone, and with it its money: there is no faucet")

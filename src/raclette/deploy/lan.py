@@ -10,11 +10,15 @@ from raclette.primitives.spelling import quoted
 from raclette.system.network import interface_addresses
 
 # An address for documentation (RFC 5737), which only the default route reaches.
-_ELSEWHERE = ("192.0.2.1", 9)
+_ROUTE_PROBE = ("192.0.2.1", 9)
 
 
 def lan_address(named: str = "") -> str:
-    """Return `named`, or this machine's private IPv4 address, at best the default route's. Raises ConfigError."""
+    """Return the address for the option --lan. Raises ConfigError.
+
+    If the user has `named` an address, check that it is this machine's. Otherwise choose a private IPv4 address,
+    preferably that of the default route.
+    """
     if named:
         with suppress(ValueError, OSError), socket.socket() as probe:
             if not (address := IPv4Address(named)).is_unspecified and not address.is_multicast:
@@ -32,11 +36,11 @@ def lan_address(named: str = "") -> str:
 
 def own_addresses() -> Iterator[IPv4Address]:
     """Yield this machine's IPv4 addresses besides loopback, first that of the default route."""
-    return (address for address in _own_addresses() if not (address.is_loopback or address.is_unspecified))
+    return (address for address in _all_addresses() if not (address.is_loopback or address.is_unspecified))
 
 
-def _own_addresses() -> Iterator[IPv4Address]:
+def _all_addresses() -> Iterator[IPv4Address]:
     with socket.socket(type=socket.SOCK_DGRAM) as probe, suppress(OSError):
-        probe.connect(_ELSEWHERE)  # looks up the route, and sends nothing
+        probe.connect(_ROUTE_PROBE)  # looks up the route, and sends nothing
         yield IPv4Address(probe.getsockname()[0])
     yield from map(IPv4Address, interface_addresses())

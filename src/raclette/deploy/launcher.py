@@ -1,9 +1,11 @@
-"""The launcher: a process that imports a node's modules once, and forks local nodes and trackers on request.
+"""The launcher: a fork server that imports a node's modules once, so that local nodes and trackers start quickly.
 
-Each owner, such as `up` or a test run, starts one on first use. The launcher is a fresh interpreter, so it has none of
-the owner's keys, files or threads. A request carries arguments, environment, working directory, the log and a channel.
-On the channel the new process sends its id, and the launcher later its exit code. The channel is also the standard
-input of that process, which therefore ends when the owner exits in any way.
+The *owner* is the process that wants nodes, such as `raclette up` or a test run. It uses `Launcher`, which starts a
+fresh interpreter that runs `serve`. The launcher thus has none of the owner's keys, files or threads.
+
+A request carries arguments, environment, working directory, and two descriptors: the log, and a socket to the owner,
+the *channel*. On the channel the child sends its process id, and the launcher later sends the child's exit code. The
+channel is also the child's standard input, so the child sees the end of input and stops when the owner exits.
 """
 
 import asyncio
@@ -43,6 +45,7 @@ class ForkedProcess:
         asyncio.get_running_loop().add_reader(channel, self._read)
 
     def _read(self) -> None:
+        """Handle one message on the channel: the process id, the exit code, or the end of the stream."""
         report = json.loads(self._channel.recv(_MESSAGE_BYTES_MAX) or "{}")
         self._answered.set()
         if "pid" in report:
@@ -59,7 +62,7 @@ class ForkedProcess:
             await self._answered.wait()
         except asyncio.CancelledError:
             if self.returncode is None:
-                self._channel.shutdown(socket.SHUT_RDWR)  # a process that has not sent its id yet fails to, and exits
+                self._channel.shutdown(socket.SHUT_RDWR)  # the child exits if it cannot send its id
                 if not self.pid:
                     self._read()
                 self.kill()
@@ -144,6 +147,7 @@ def _start_variables() -> dict[str, str]:
 def serve() -> None:
     """Fork for each request on standard input, and exit at its end. Returns only in a child, with `sys.argv` set."""
     channels: dict[int, socket.socket] = {}
+    # SIGCHLD writes to `wakeup`, so `exits` becomes readable when a child has exited.
     exits, wakeup = socket.socketpair()
     with socket.socket(fileno=os.dup(0)) as requests, exits, wakeup:
         wakeup.setblocking(False)
@@ -154,11 +158,11 @@ def serve() -> None:
                 exits.recv(_MESSAGE_BYTES_MAX)
                 _report_exits(channels)
                 continue
-            request, descriptors, _, _ = socket.recv_fds(requests, _MESSAGE_BYTES_MAX, 2)
+            request, descriptors, _, _ = socket.recv_fds(requests, _MESSAGE_BYTES_MAX, maxfds=2)
             if not request:
                 sys.exit()
             channel, log = socket.socket(fileno=descriptors[0]), descriptors[1]
-            modules, *child = json.loads(request)
+            modules, *child_settings = json.loads(request)
             with importing():
                 for module in modules:
                     import_module(module)
@@ -169,12 +173,13 @@ def serve() -> None:
                 channel.close()
             else:
                 channels[pid] = channel
+        # Only a child gets here.
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         signal.set_wakeup_fd(-1)
-    _set_up_child(*child)
+    _set_up_child(*child_settings)
     _report(channel, pid=os.getpid())
-    for standard, descriptor in enumerate((channel.fileno(), log, log)):
-        os.dup2(descriptor, standard)
+    for standard_fd, descriptor in enumerate((channel.fileno(), log, log)):  # stdin, stdout, stderr
+        os.dup2(descriptor, standard_fd)
     os.close(log)
     for inherited in (channel, *channels.values()):
         inherited.close()

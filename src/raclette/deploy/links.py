@@ -1,4 +1,7 @@
-"""Interface of the network between a testbed's processes, and its loopback implementation."""
+"""`Wires`, the interface through which `LocalNetwork` addresses and starts its nodes, and its default, `Loopback`.
+
+Other implementations run the nodes on other machines (`remote_hosts.Hosts`), or behind an emulator of delay and loss.
+"""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -10,7 +13,10 @@ LOOPBACK = "127.0.0.1"
 
 
 class Wires(Protocol):
-    """Network between numbered nodes; -1 is the controller. `name` appears in the report."""
+    """The network between nodes, which are numbered from 0.
+
+    Number -1 stands for the controlling side: the tracker and the RPC clients. `name` labels the network in reports.
+    """
 
     name: str
 
@@ -22,13 +28,13 @@ class Wires(Protocol):
         """Return the address at which the node listens and is reached."""
 
     def prefix(self, node: int) -> list[str]:
-        """Return the words to put before the node's command."""
+        """Return the arguments to put before the node's command line, such as those that enter a network namespace."""
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
-        """Return a node that needs a special way of starting, or None for a local process."""
+        """Return a node that starts in a special way, or None for a local process. `seed` is its private key."""
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Send a command to the emulator: see `emulator.Emulator.command`."""
+        """Send the command `words` to the emulator, and return its reply: see `emulator.Emulator.command`."""
 
     async def close(self) -> None:
         """Release all resources."""

@@ -1,4 +1,7 @@
-"""The warning for processes that do not get their usual ports, since clients of such a port reach something else."""
+"""Warnings for a process that had to use another port, because its usual port was taken.
+
+The user needs to know, since a client that connects to the usual port reaches another program.
+"""
 
 import json
 from collections.abc import Sequence
@@ -21,12 +24,15 @@ class MovedPort(NamedTuple):
 
 
 def port_warnings(moves: Sequence[MovedPort], holder: str = "network") -> list[str]:
-    """Return one warning for each kind of listener. `holder` is the word for a Raclette process that has its port."""
-    known = {port for network in running_networks() for port in network.ports}
+    """Return warnings such as "RPC port 8545 is taken by another Raclette network; using 20001".
+
+    Moves of the same kind share a warning. `holder` is the noun after "another Raclette".
+    """
+    raclette_ports = {port for network in running_networks() for port in network.ports}
     groups: dict[tuple[str, bool], list[MovedPort]] = {}
     for move in moves:
         if move.wanted != move.used:
-            is_raclette = move.wanted in known or (move.listener == "RPC" and _serves_raclette(move.wanted))
+            is_raclette = move.wanted in raclette_ports or (move.listener == "RPC" and _serves_raclette(move.wanted))
             groups.setdefault((move.listener, is_raclette), []).append(move)
     return [_warning(group, is_raclette, holder) for (_, is_raclette), group in groups.items()]
 

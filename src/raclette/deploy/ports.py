@@ -3,6 +3,9 @@
 A port from bind(0) is in the ephemeral range, so any outgoing connection may take it before the child listens. These
 ports come from below that range. Concurrent programs, such as tests, reserve blocks of ports through lock files, which
 the system releases when the owner exits.
+
+`free_port` returns any port of that range. `claim_port` reserves a preferred port or one after it, and `hold_port`
+exactly the given port.
 """
 
 import socket
@@ -36,11 +39,12 @@ class PortPool:
     def __init__(self, folder: Path) -> None:
         """Use `folder` for the lock files; it is created on demand."""
         self._folder = folder
-        self._held: list[IO[bytes]] = []
-        self._claimed: list[IO[bytes]] = []
-        self._single: dict[int, IO[bytes]] = {}
+        # Lock files of `take`, `claim` and `hold`. They stay open, since closing a file releases its lock.
+        self._block_locks: list[IO[bytes]] = []
+        self._claim_locks: list[IO[bytes]] = []
+        self._hold_locks: dict[int, IO[bytes]] = {}
         self._avoided: set[int] = set()
-        self._ports = self._walk()
+        self._ports = self._candidate_ports()
 
     def take(self) -> int:
         """Return a free port, wrapping around at the end of the range. Raises NoPort."""
@@ -49,7 +53,7 @@ class PortPool:
                 if port not in self._avoided and is_free(port):
                     return port
             if attempt == 0:
-                self._ports = self._walk()
+                self._ports = self._candidate_ports()
         raise NoPort(f"no free port from {FIRST} to {END - 1}")
 
     def claim(self, first: int, tries: int = 100, *, taken: Container[int] = ()) -> int:
@@ -62,11 +66,11 @@ class PortPool:
             if port in taken or not can_listen(port):
                 continue
             try:
-                held = self._locked(port)
+                lock_file = self._locked(port)
             except OSError:
                 return port
-            if held is not None:
-                self._claimed.append(held)
+            if lock_file is not None:
+                self._claim_locks.append(lock_file)
                 return port
         return first
 
@@ -76,39 +80,40 @@ class PortPool:
 
     def hold(self, port: int) -> bool:
         """Reserve this very port until the process exits; return False if another program holds it."""
-        if port not in self._single:
+        if port not in self._hold_locks:
             with suppress(OSError):  # an unusable lock folder, as in `claim`
-                if (held := self._locked(f"only-{port}")) is None:
+                if (lock_file := self._locked(f"only-{port}")) is None:
                     return False
-                self._single[port] = held
+                self._hold_locks[port] = lock_file
         self._avoided.add(port)
         return True
 
-    def _walk(self) -> Iterator[int]:
+    def _candidate_ports(self) -> Iterator[int]:
         """Yield the ports of this pool's blocks, then those of blocks that can be locked."""
-        own = [int(Path(held.name).stem) for held in self._held]
-        for first in own:
+        own_blocks = [int(Path(lock_file.name).stem) for lock_file in self._block_locks]
+        for first in own_blocks:
             yield from range(first, first + BLOCK)
         for first in range(FIRST, END, BLOCK):
-            if first not in own and self._lock(first):
+            if first not in own_blocks and self._lock(first):
                 yield from range(first, first + BLOCK)
 
     def _lock(self, first: int) -> bool:
-        held = self._locked(first)
-        if held is not None:
-            self._held.append(held)
-        return held is not None
+        """Try to reserve the block of ports that begins at `first`; return whether that worked."""
+        lock_file = self._locked(first)
+        if lock_file is not None:
+            self._block_locks.append(lock_file)
+        return lock_file is not None
 
     def _locked(self, port: int | str) -> IO[bytes] | None:
-        """Return the locked file of this port, or None if another program holds it."""
-        claim_folder(self._folder)
-        held = (self._folder / f"{port}.lock").open("ab")
+        """Open and lock the file `PORT.lock`, and return it; None if another program holds the lock."""
+        claim_folder(self._folder)  # creates it, or raises if other users control it
+        lock_file = (self._folder / f"{port}.lock").open("ab")
         try:
-            lock(held.fileno())
+            lock(lock_file.fileno())
         except OSError:
-            held.close()
+            lock_file.close()
             return None
-        return held
+        return lock_file
 
 
 def is_free(port: int) -> bool:
@@ -124,7 +129,7 @@ def is_free(port: int) -> bool:
 def can_listen(port: int, host: str | None = None) -> bool:
     """Return whether a server can have the port at `host`, or else at the loopback addresses of IPv4 and IPv6.
 
-    Unlike for `is_free`, a closed connection may linger there.
+    Unlike `is_free`, this accepts a port with a closed connection in the state TIME_WAIT.
     """
     if host is None:
         with suppress(OSError), socket.socket(socket.AF_INET6) as probe:  # the machine may lack IPv6
@@ -150,14 +155,14 @@ def can_listen(port: int, host: str | None = None) -> bool:
 def _pool() -> PortPool:
     """Return this process's pool.
 
-    Locks are in the temporary folder, or the user's cache if another user has the name.
+    Locks are in the temporary folder, or in the user's cache if another user has taken the lock folder's name.
     """
     folder = Path(tempfile.gettempdir()) / f"raclette-ports-{user_id()}"
     try:
         claim_folder(folder)
     except OSError:
-        own = default_cache()
-        folder = folder if own is None else own / "ports"
+        user_cache = default_cache()
+        folder = folder if user_cache is None else user_cache / "ports"
     return PortPool(folder)
 
 

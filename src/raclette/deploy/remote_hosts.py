@@ -1,7 +1,8 @@
-"""Nodes on other machines, controlled over SSH; the hosts need only Raclette.
+"""Runs the nodes of a `LocalNetwork` on other machines over SSH; the hosts need only Raclette.
 
-The tracker runs locally. RPC ports are tunnelled through SSH, not opened to the network. Delays are those of the real
-network; partitions and loss are not emulated.
+`raclette up` and the testbed call `open_hosts` with an inventory, the file that lists the machines. The tracker (the
+server that lists peers) runs locally. RPC ports are tunnelled through SSH, not opened to the network. Delays are those
+of the real network; partitions and loss are not emulated.
 """
 
 import asyncio
@@ -30,29 +31,29 @@ from raclette.system.shell import quote
 
 SSH = ("ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ExitOnForwardFailure=yes")
 # Timeout of one SSH command, such as a kill or a copy.
-WORD_TIMEOUT_S = 30.0
+COMMAND_TIMEOUT_S = 30.0
 # Connections to one host that may log in at the same time: sshd drops some of those beyond ten (`MaxStartups`).
 LOGINS_AT_ONCE = 8
-# A session's first output, and the polling interval of its log until then.
-_LOGGED_IN, _LOOK_S = "session-begun", 0.05
+# A session prints this marker once it has logged in. Its log is polled until the marker appears.
+_LOGGED_IN, _POLL_INTERVAL_S = "session-begun", 0.05
 # Where pip and pipx put programs of one user, which a shell without a terminal does not look through.
 _PATH = 'PATH="$PATH:$HOME/.local/bin"'
 # A node's profile, beside its database.
 _PROFILE = "node.prof"
 
 # Event loop -> host -> the semaphore that limits concurrent logins.
-_gates: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Semaphore]] = WeakKeyDictionary()
+_login_limiters: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Semaphore]] = WeakKeyDictionary()
 
 
-def login(host: Host) -> asyncio.Semaphore:
+def login_limiter(host: Host) -> asyncio.Semaphore:
     """Return the semaphore to hold while a connection to this host logs in."""
-    gates = _gates.setdefault(asyncio.get_running_loop(), {})
-    return gates.setdefault(host.ssh, asyncio.Semaphore(LOGINS_AT_ONCE))
+    limiters = _login_limiters.setdefault(asyncio.get_running_loop(), {})
+    return limiters.setdefault(host.ssh, asyncio.Semaphore(LOGINS_AT_ONCE))
 
 
 async def tell(host: Host, command: str, content: bytes = b"") -> None:
-    """Run one command there. Raises ProcessFailed that repeats what it said."""
-    async with login(host):
+    """Run a shell command on the host, with `content` as input. Raises ProcessFailed with its last line of output."""
+    async with login_limiter(host):
         await _tell(host, command, content)
 
 
@@ -62,18 +63,18 @@ async def _tell(host: Host, command: str, content: bytes) -> None:
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
     )  # fmt: skip
     try:
-        said, _ = await asyncio.wait_for(process.communicate(content), WORD_TIMEOUT_S)
+        output, _ = await asyncio.wait_for(process.communicate(content), COMMAND_TIMEOUT_S)
     except TimeoutError:
         process.kill()
-        raise ProcessFailed(f"{host.ssh} did not answer within {WORD_TIMEOUT_S:.0f} s") from None
+        raise ProcessFailed(f"{host.ssh} did not answer within {COMMAND_TIMEOUT_S:.0f} s") from None
     if process.returncode:
-        words = said.decode(errors="replace").strip().splitlines()
-        raise ProcessFailed(f"{host.ssh}: {words[-1] if words else f'ended with {process.returncode}'}")
+        lines = output.decode(errors="replace").strip().splitlines()
+        raise ProcessFailed(f"{host.ssh}: {lines[-1] if lines else f'ended with {process.returncode}'}")
 
 
 async def fetch(host: Host, path: str, into: Path) -> None:
-    """Copy a file from there, if there is one."""
-    async with login(host):
+    """Copy a file from the host, if it exists. `path` must already be quoted for the shell."""
+    async with login_limiter(host):
         await _fetch(host, path, into)
 
 
@@ -83,10 +84,10 @@ async def _fetch(host: Host, path: str, into: Path) -> None:
         stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.DEVNULL,
     )  # fmt: skip
     try:
-        content, _ = await asyncio.wait_for(process.communicate(), WORD_TIMEOUT_S)
+        content, _ = await asyncio.wait_for(process.communicate(), COMMAND_TIMEOUT_S)
     except TimeoutError:
         process.kill()
-        raise ProcessFailed(f"{host.ssh} did not answer within {WORD_TIMEOUT_S:.0f} s") from None
+        raise ProcessFailed(f"{host.ssh} did not answer within {COMMAND_TIMEOUT_S:.0f} s") from None
     if not process.returncode:
         into.write_bytes(content)
 
@@ -99,26 +100,28 @@ def claim_remotely(folder: str) -> str:
     """
     path = remote_path(folder)
     owned = '-maxdepth 0 \\( -user "$(id -u)" -o -user 0 \\)'
-    closed = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
-    found = f'[ -n "$(find {path} {owned})" ] && [ -n "$(find {path}/. {owned} {closed})" ]'
+    protected = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
+    is_safe = f'[ -n "$(find {path} {owned})" ] && [ -n "$(find {path}/. {owned} {protected})" ]'
     refusal = quote(f"{folder}: other users can change it; name another `folder` in the inventory")
-    return f"(umask 077 && mkdir -p {path}) && {{ {found} || {{ echo {refusal}; exit 1; }}; }}"
+    return f"(umask 077 && mkdir -p {path}) && {{ {is_safe} || {{ echo {refusal}; exit 1; }}; }}"
 
 
 class RemoteNode(LocalNode):
     """A node that runs in an SSH session; signals are sent through separate sessions."""
 
     def __init__(self, name: str, folder: Path, seed: bytes, host: Host, port: int, *, keep: bool = False) -> None:
-        """Reuse the host's existing database if `keep`."""
+        """Use `port` and the next two ports on the host. With `keep`, reuse the database that the host has."""
         super().__init__(name, folder, seed, host.address)
         self._host = host
         self.is_far = True
         self._copied = False
         self._keep = keep
         self._profile: Path | None = None
-        self._home = remote_path(f"{host.folder}/{name}")
+        self._remote_folder = remote_path(f"{host.folder}/{name}")
         self.files = {"data_dir": ".", "genesis": "genesis.json"}
         self.listen_host, self.local_host = listen_host(host.address), LOOPBACK
+        # The local ports that the base class chose become the local ends of the tunnels, which clients use. The port
+        # attributes then get the host's ports, since they go into node.toml.
         tunnels = {"rpc": (self.rpc_port, port + 1), "metrics": (self.metrics_port, port + 2)}
         self.rpc_url = f"http://{LOOPBACK}:{self.rpc_port}"
         self.metrics_url = f"http://{LOOPBACK}:{self.metrics_port}"
@@ -129,15 +132,15 @@ class RemoteNode(LocalNode):
     async def spawn(self) -> None:
         """Copy the node's files on the first call, then start it in an SSH session."""
         if not self._copied:
-            await self._copy()
+            await self._upload_files()
         program = remote_program(self._host.raclette)
-        start = f"cd {self._home} && echo $$ > pid && echo {_LOGGED_IN} && export {_PATH} && "
+        start = f"cd {self._remote_folder} && echo $$ > pid && echo {_LOGGED_IN} && export {_PATH} && "
         start += f"exec {program} node --config node.toml"
-        # It ends with the session, and so with us.
+        # The node stops when its standard input closes, so it cannot outlive the session or this process.
         start += " --end-with-input"
         if self._profile is not None:
             start += f" --profile {_PROFILE}"
-        async with login(self._host):
+        async with login_limiter(self._host):
             await self._begin_session(start)
 
     async def _begin_session(self, start: str) -> None:
@@ -148,32 +151,34 @@ class RemoteNode(LocalNode):
                 *SSH, *self._forward, *self._host.ssh_words, start,
                 stdin=asyncio.subprocess.PIPE, stdout=log, stderr=log, start_new_session=True,
             )  # fmt: skip
-        deadline = asyncio.get_running_loop().time() + WORD_TIMEOUT_S
+        deadline = asyncio.get_running_loop().time() + COMMAND_TIMEOUT_S
         while self.running and asyncio.get_running_loop().time() < deadline:
             if _LOGGED_IN.encode() in self.log.read_bytes()[size:]:
                 return
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
 
-    async def _copy(self) -> None:
-        home, packed = self._home, io.BytesIO()
+    async def _upload_files(self) -> None:
+        home, packed = self._remote_folder, io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for path in (self.folder / "node.key", self.folder / "node.toml", self.folder.parent / "genesis.json"):
                 archive.add(path, path.name)
             genesis = read_genesis(self.folder.parent / "genesis.json")
             for path in own_code(genesis.protocol, genesis.ledger):
                 archive.add(path, path.name)
-        empty = "" if self._keep else f"rm -rf {home} && "
+        remove_old = "" if self._keep else f"rm -rf {home} && "
         claim = claim_remotely(self._host.folder)
-        await self.word(f"umask 077 && {claim} && {empty}mkdir -p {home} && tar xof - -C {home}", packed.getvalue())
+        await self._run_on_host(
+            f"umask 077 && {claim} && {remove_old}mkdir -p {home} && tar xof - -C {home}", packed.getvalue()
+        )
         self._copied = True
 
-    async def word(self, command: str, content: bytes = b"") -> None:
-        """Run one command there. Raises ProcessFailed that repeats what it said."""
+    async def _run_on_host(self, command: str, content: bytes = b"") -> None:
+        """Run a shell command on this node's host, as `tell` does."""
         await tell(self._host, command, content)
 
-    async def _there(self, signal_name: str) -> None:
+    async def _send_signal(self, signal_name: str) -> None:
         if self.running:
-            await self.word(f"kill -{signal_name} $(cat {self._home}/pid)")
+            await self._run_on_host(f"kill -{signal_name} $(cat {self._remote_folder}/pid)")
 
     async def kill(self) -> None:
         """Send SIGKILL on the host."""
@@ -184,7 +189,7 @@ class RemoteNode(LocalNode):
         was_running = self.running
         await self._end("TERM")
         if was_running and self._profile is not None:
-            await fetch(self._host, f"{self._home}/{_PROFILE}", self._profile)
+            await fetch(self._host, f"{self._remote_folder}/{_PROFILE}", self._profile)
 
     def profile_into(self, path: Path) -> None:
         """Enable profiling; the file is copied from the host on stop."""
@@ -192,27 +197,29 @@ class RemoteNode(LocalNode):
         self._profile = path
 
     async def _end(self, signal_name: str) -> None:
-        """Signal it, and return when it is gone; then end the session, which would wait for its tunnels."""
+        """Signal the node and wait for its exit. Then kill the local ssh, which would wait for its tunnels."""
         if self._process is None or not self.running:
             return
-        pid = f"$(cat {self._home}/pid)"
+        pid = f"$(cat {self._remote_folder}/pid)"
         # A zombie counts as exited: its session reaps it only after the tunnels close.
-        look = 'case "$(ps -o state= -p $p)" in ""|Z*) exit 0;; esac'
-        gone = f"for i in $(seq {10 * int(STOP_TIMEOUT_S)}); do {look}; sleep 0.1; done"
-        await self.word(f"p={pid}; kill -{signal_name} $p; {gone}; kill -KILL $p")
+        exit_if_gone = 'case "$(ps -o state= -p $p)" in ""|Z*) exit 0;; esac'
+        wait_loop = f"for i in $(seq {10 * int(STOP_TIMEOUT_S)}); do {exit_if_gone}; sleep 0.1; done"
+        await self._run_on_host(f"p={pid}; kill -{signal_name} $p; {wait_loop}; kill -KILL $p")
         with suppress(ProcessLookupError):
             self._process.kill()
         await self._process.wait()
 
     async def suspend(self) -> None:
-        await self._there("STOP")
+        await self._send_signal("STOP")
 
     async def resume(self) -> None:
-        await self._there("CONT")
+        await self._send_signal("CONT")
 
     async def wipe(self) -> None:
         program = remote_program(self._host.raclette)
-        await self.word(f"cd {self._home} && rm -rf db && export {_PATH} && {program} db sign-again . --yes")
+        await self._run_on_host(
+            f"cd {self._remote_folder} && rm -rf db && export {_PATH} && {program} db sign-again . --yes"
+        )
 
     def cpu_seconds(self, *, alone: bool = False) -> float | None:
         """Return None: remote CPU time is not measured."""
@@ -228,27 +235,27 @@ class Hosts:
     def __init__(self, inventory: Inventory, nodes: int, *, keep: bool = False) -> None:
         """Place the nodes; `keep` is as for `RemoteNode`. Raises ConfigError if there are too few slots."""
         self._inventory = inventory
-        self._places = place_nodes(inventory.hosts, nodes)
+        self._placements = place_nodes(inventory.hosts, nodes)
         self._keep = keep
 
     async def check(self) -> None:
         """Check that each host is reachable and has Raclette. Raises ConfigError with a line per failing host."""
-        hosts = dict.fromkeys(host for host, _ in self._places)
-        found = await asyncio.gather(*(_look_for_raclette(host) for host in hosts), return_exceptions=True)
-        wrong = [error for error in found if isinstance(error, BaseException)]
-        if other := next((error for error in wrong if not isinstance(error, ProcessFailed)), None):
-            raise other
-        if wrong:
-            raise ConfigError("\n".join(map(str, wrong)))
+        hosts = dict.fromkeys(host for host, _ in self._placements)
+        results = await asyncio.gather(*(_look_for_raclette(host) for host in hosts), return_exceptions=True)
+        errors = [error for error in results if isinstance(error, BaseException)]
+        if unexpected := next((error for error in errors if not isinstance(error, ProcessFailed)), None):
+            raise unexpected
+        if errors:
+            raise ConfigError("\n".join(map(str, errors)))
 
     def address(self, node: int) -> str:
-        return self._inventory.control if node < 0 else self._places[node][0].address
+        return self._inventory.control if node < 0 else self._placements[node][0].address
 
     def prefix(self, node: int) -> list[str]:
         return []
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> LocalNode | None:
-        host, port = self._places[index]
+        host, port = self._placements[index]
         return RemoteNode(name, folder, seed, host, port, keep=self._keep)
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:

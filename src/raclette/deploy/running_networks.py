@@ -1,6 +1,7 @@
-"""The user's networks of `raclette up` that run now, so that commands in other terminals can find them.
+"""A registry of this user's running `raclette up` networks, so that commands in other terminals can find them.
 
-Each has a file in a private folder, and holds its lock. The file of a killed process has no lock, and does not count.
+Each network writes a JSON file into a private folder, and keeps the file locked while it runs. An unlocked file was
+left by a killed process, and does not count.
 """
 
 import json
@@ -29,11 +30,11 @@ class RunningNetwork(NamedTuple):
 
     @property
     def wallet(self) -> Path:
-        """The folder of its sample accounts."""
+        """The wallet folder, with the keys of the network's test accounts."""
         return Path(self.folder, "wallet")
 
     def has(self, url: str) -> bool:
-        """Return whether an address, in any spelling, is that of one of its nodes or pages."""
+        """Return whether a URL, once normalised by `node_of`, points to one of this network's nodes or web pages."""
         from raclette.wallet.pins import node_of
 
         return node_of(url) in (*self.urls, *(f"http://127.0.0.1:{port}" for port in self.ports))
@@ -41,14 +42,15 @@ class RunningNetwork(NamedTuple):
 
 @contextmanager
 def announced(network: RunningNetwork) -> Iterator[None]:
-    """List the network within the block, unless the home folder cannot be written."""
-    with ExitStack() as ending:
+    """Register the network while the `with` block runs. Do nothing if the home folder cannot be written."""
+    with ExitStack() as stack:
         with suppress(OSError, ConfigError):
             folder = parse_path(FOLDER)
             make_folder(folder)
-            claim_folder(folder)
+            claim_folder(folder)  # raises if other users control it
             file = folder / f"{os.urandom(8).hex()}.json"
-            ending.enter_context(published(file, json.dumps(network._asdict()).encode()))
+            # `published` writes and locks the file, and deletes it on exit.
+            stack.enter_context(published(file, json.dumps(network._asdict()).encode()))
         yield
 
 
@@ -64,12 +66,13 @@ def running_networks() -> list[RunningNetwork]:
 
 
 def _read_if_locked(path: Path) -> RunningNetwork | None:
+    """Return the network in a file that is still locked; otherwise delete the stale file and return None."""
     with suppress(OSError, ConfigError, LookupError):
         with path.open("rb") as file:
             try:
                 lock(file.fileno(), is_shared=True)
             except BlockingIOError:
-                said = read_json(path)
-                return RunningNetwork._make(said[key] for key in RunningNetwork._fields)
+                fields = read_json(path)
+                return RunningNetwork._make(fields[key] for key in RunningNetwork._fields)
         path.unlink()  # Windows deletes no open file
     return None

@@ -1,7 +1,7 @@
-"""The faucet of a node that joins an open network of `raclette up`.
+"""Chooses the account for the faucet (the service that funds new accounts) of a node that joins `raclette up --open`.
 
-That network's own faucet answers only on its machine. The keys of its sample accounts are public, so each joined node
-pays its users from one of them.
+That network's own faucet answers only on its machine. But its genesis has *sample accounts*, numbered test accounts
+whose private keys everyone knows, so each joined node pays its users from one of them.
 """
 
 from collections.abc import Mapping
@@ -14,19 +14,24 @@ from raclette.ledgers.permissions import PERMISSIONS, SEND
 from raclette.primitives.keys import AccountKey
 from raclette.wallet.chain_facts import SAMPLE_MARK
 
-# The sample accounts that the wallet of `raclette up` has.
-_IN_WALLET = 4
+# The wallet of `raclette up` holds this many sample accounts, starting with the first.
+_ACCOUNTS_IN_WALLET = 4
 
 
 def sample_payer(genesis: Genesis, owner: bytes) -> AccountKey | None:
-    """Return the sample key with which this owner's node pays; None unless the chain has test money for all.
+    """Return the key for the faucet of `owner`'s node; None unless this is a test chain on which anyone may pay.
 
-    Nodes spread over the accounts, and leave those of the sample wallet and of validators alone if there are others.
+    The choice depends on the address `owner`, which spreads the nodes over the accounts. If possible, it avoids the
+    accounts in the wallet of `raclette up`, and validators' accounts, whose entries have the key "node".
     """
-    is_free = traits_of(genesis.ledger).has_payments and SEND not in genesis.ledger_parameters.get(PERMISSIONS, ())
-    if genesis.extra_data != SAMPLE_MARK or not is_free:
+    anyone_may_pay = traits_of(genesis.ledger).has_payments and SEND not in genesis.ledger_parameters.get(
+        PERMISSIONS, ()
+    )
+    if genesis.extra_data != SAMPLE_MARK or not anyone_may_pay:
         return None
-    named: Mapping[str, Any] = {entry.get("name", ""): entry for entry in genesis.alloc.values()}
-    samples = [index for index in range(len(named)) if sample_name(index) in named]
-    choice = [index for index in samples[_IN_WALLET:] if "node" not in named[sample_name(index)]] or samples
-    return sample_key(choice[int.from_bytes(owner) % len(choice)]) if choice else None
+    by_name: Mapping[str, Any] = {entry.get("name", ""): entry for entry in genesis.alloc.values()}
+    samples = [index for index in range(len(by_name)) if sample_name(index) in by_name]
+    candidates = [
+        index for index in samples[_ACCOUNTS_IN_WALLET:] if "node" not in by_name[sample_name(index)]
+    ] or samples
+    return sample_key(candidates[int.from_bytes(owner) % len(candidates)]) if candidates else None

@@ -1,6 +1,12 @@
-"""The way by which `raclette join` gives a node the chain: all blocks, or the state of a recent one from a snapshot.
+"""Decides for `raclette join` whether a node gets all blocks or a snapshot, and installs the snapshot.
 
-Each step can be repeated after a kill: the download resumes, and the database is replaced at once or not at all.
+A *snapshot* is the state at a recent block, with its proof. Only protocols with *terms* (periods of one validator set)
+have snapshots. Blocks are not downloaded here: the node fetches them once it runs.
+
+`source` is the node that the user named. Its first reply, `source.first`, offers the blocks from `source.first.first`
+to `source.first.final`. `Known` is what the joining node already trusts; a snapshot is verified against it.
+
+Each step can be repeated after a kill: the download resumes, and the database is replaced atomically.
 """
 
 import asyncio
@@ -45,7 +51,7 @@ MEBIBYTES_MAX = 512
 
 
 class Display(Protocol):
-    """The user's side of `sync_state`."""
+    """The output of `sync_state`, which the command line implements."""
 
     def say(self, line: str) -> None:
         """Show a line of text."""
@@ -55,7 +61,7 @@ class Display(Protocol):
 
 
 class SyncOptions(NamedTuple):
-    """The user's choices: every block, a snapshot in `file`, or a peer's; and the limit of a snapshot."""
+    """The user's options: fetch all blocks, read a snapshot from `file`, or download one (`from_snapshot`)."""
 
     full_history: bool = False
     file: Path | None = None
@@ -80,22 +86,25 @@ class Synced(NamedTuple):
 
 def check_file(file: Path, genesis_hash: bytes) -> None:
     """Raise StoreRefused unless the file begins as a snapshot of this chain; OSError."""
-    with file.open("rb") as opened, _naming(file):
+    with file.open("rb") as opened, _blame_file(file):
         check_manifest(RowReader(opened, str(file), KIND).manifest, genesis_hash)
 
 
 def sync_state(
     config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], options: SyncOptions, user: Display
 ) -> Synced:
-    """Give a node a snapshot of `source` or else of `peers`, if the user asks, the node prunes or `source` has pruned.
+    """Install a snapshot if the node needs one or the user wants one, and return how the node gets the chain.
 
-    A node that has blocks gets one only from a file, or if `source` has pruned those that it needs next. Raises
-    ConfigError, StoreRefused; PeerFault ("no-way", "no-blocks") if it can get neither. The database is then unchanged.
+    A new node gets a snapshot if the user asks for it, if the node will prune anyway, or if `source` has pruned. A node
+    that has blocks gets one only from a file, or if `source` has pruned the blocks that it needs next.
+
+    Raises ConfigError or StoreRefused; or PeerFault ("no-way", "no-blocks") if neither blocks nor a snapshot are
+    available, with a text that the command completes to a sentence. The database is then unchanged.
     """
     data_dir, protocol = config.node.data_dir, read_genesis(config.node.genesis).protocol
     has_snapshots = has_terms(find_protocol(protocol))
     if options.full_history or not (has_snapshots or options.file):
-        first, head = _own_blocks(config)
+        first, head = _own_block_range(config)
         if options.full_history:
             _check_keeps_all(config, first)
         _check_blocks(config, source, peers, head)
@@ -105,18 +114,18 @@ def sync_state(
     with explained(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
         remove_leftovers(data_dir)
         if options.file is not None:
-            known = _known(config)
-            with _naming(options.file):
-                snapshot = _verified(options.file, str(options.file), known, options, user)
-            _check_blocks(config, source, peers, snapshot.headers[0].number)
+            known = _load_known(config)
+            with _blame_file(options.file):
+                snapshot = _verify_file(options.file, str(options.file), known, options, user)
+            _check_blocks(config, source, peers, snapshot.headers[0].number)  # the newest header
             return _install(config, snapshot, known, user)._replace(why=str(options.file))
-        synced = _from_peers(config, _deciding_node(config, source, peers), peers, options, user)
+        synced = _sync_from_peers(config, _deciding_node(config, source, peers), peers, options, user)
         if synced.way == "snapshot" or not synced.failures:
             discard_downloads(data_dir)
         return synced
 
 
-def _own_blocks(config: NodeConfigFile) -> tuple[int, int]:
+def _own_block_range(config: NodeConfigFile) -> tuple[int, int]:
     """Return the numbers of the node's first kept block and of its head."""
     store, _ = open_existing(config.node.data_dir / "db")
     with closing(store):
@@ -144,7 +153,7 @@ def _check_blocks(config: NodeConfigFile, source: GenesisSource, peers: Sequence
 
 def _deciding_node(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress]) -> GenesisSource:
     """Return the node whose range decides between blocks and a snapshot: `source` if it is ahead of this node."""
-    _, head = _own_blocks(config)
+    _, head = _own_block_range(config)
     if source.first.final > head:
         return source
     nodes = ask_nodes(source, peers, load_key(config.key_path), head)
@@ -153,44 +162,47 @@ def _deciding_node(config: NodeConfigFile, source: GenesisSource, peers: Sequenc
     return nodes[0] if nodes else source
 
 
-def _from_peers(
+def _sync_from_peers(
     config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], options: SyncOptions, user: Display
 ) -> Synced:
-    first, final, where = source.first.first, source.first.final, _where(source.node)
+    """Decide whether to download a snapshot. If so, try `source` and then `peers` until one supplies it."""
+    first, final, address = source.first.first, source.first.final, _address_of(source.node)
     if not final:
-        return Synced("blocks", f"{where} offers no snapshot: it has no blocks, or an older version")
+        return Synced("blocks", f"{address} offers no snapshot: it has no blocks, or an older version")
     if final <= RETENTION.snapshot_headers and first <= 1:
         return Synced("blocks", f"the chain has only {final:,} final blocks")
-    known, failures = _known(config), list[str]()
+    known, failures = _load_known(config), list[str]()
     is_needed = first > known.final.number + 1
     if known.final.number and not is_needed:
-        return Synced("blocks", f"the node has {known.final.number:,} blocks, and {where} has the next ones")
+        return Synced("blocks", f"the node has {known.final.number:,} blocks, and {address} has the next ones")
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
     refuse_on_windows("replacing the database by a snapshot")
     if is_needed:
-        user.say(f"{where} has pruned the blocks below {first:,}, so this node takes a snapshot")
+        user.say(f"{address} has pruned the blocks below {first:,}, so this node takes a snapshot")
         user.say("To get the blocks from its peers instead, join with --full-history.")
     for peer in [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)][:SNAPSHOT_PEERS_MAX]:
         try:
-            snapshot = _fetched(peer, config, known, options, user)
+            snapshot = _download_snapshot(peer, config, known, options, user)
             if (block := snapshot.headers[0].number) + 1 < first:
-                raise PeerFault("old", f"it ends at block {block:,}, and {where} has pruned those below {first:,}")
+                raise PeerFault("old", f"it ends at block {block:,}, and {address} has pruned those below {first:,}")
         except PeerFault as fault:
-            failures.append(f"no snapshot from {_where(peer)}: {_cause(fault)}")
+            failures.append(f"no snapshot from {_address_of(peer)}: {_describe_fault(fault)}")
             user.say(failures[-1])
         else:
-            return _install(config, snapshot, known, user)._replace(why=f"from {_where(peer)}", failures=failures)
+            return _install(config, snapshot, known, user)._replace(why=f"from {_address_of(peer)}", failures=failures)
     if is_needed:
         raise PeerFault("no-way", f"the blocks below {first:,}, and no snapshot came ({'; '.join(failures)})")
     return Synced("blocks", "no node gave a snapshot", failures=failures)
 
 
-def _fetched(peer: PeerAddress, config: NodeConfigFile, known: Known, options: SyncOptions, user: Display) -> Snapshot:
+def _download_snapshot(
+    peer: PeerAddress, config: NodeConfigFile, known: Known, options: SyncOptions, user: Display
+) -> Snapshot:
     """Download and verify one node's snapshot. Raises PeerFault, OSError."""
     data_dir, seed = config.node.data_dir, load_key(config.key_path)
     while True:
-        with user.progress(f"snapshot from {_where(peer)}, KiB", None) as report:
+        with user.progress(f"snapshot from {_address_of(peer)}, KiB", None) as report:
             download = Download(
                 peer,
                 seed,
@@ -200,20 +212,21 @@ def _fetched(peer: PeerAddress, config: NodeConfigFile, known: Known, options: S
             )
             file = asyncio.run(download.run())
         try:
-            return _verified(file, "its file", known, options, user)
+            return _verify_file(file, "its file", known, options, user)
         except (PeerFault, StoreRefused) as error:
             discard_downloads(data_dir)
-            # The earlier bytes may be another node's, or lost in a power cut.
+            # Retry a resumed download from the start: its earlier bytes may have come from another node, or have been
+            # lost in a power cut.
             if not download.is_resumed:
                 raise error if isinstance(error, PeerFault) else PeerFault("damaged", str(error)) from None
 
 
-def _verified(file: Path, name: str, known: Known, options: SyncOptions, user: Display) -> Snapshot:
+def _verify_file(file: Path, name: str, known: Known, options: SyncOptions, user: Display) -> Snapshot:
     with file.open("rb") as opened, user.progress("verifying the snapshot", None):
         return verify_snapshot(RowReader(opened, name, KIND), known, options.mebibytes_max * MEBIBYTE)
 
 
-def _known(config: NodeConfigFile) -> Known:
+def _load_known(config: NodeConfigFile) -> Known:
     """Read what the stopped node knows. Raises ConfigError, StoreRefused, StoreDamaged."""
     node = config.node
     origin = open_origin(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
@@ -229,29 +242,32 @@ def _install(config: NodeConfigFile, snapshot: Snapshot, known: Known, user: Dis
     data_dir = config.node.data_dir
     keep_as = f"db.until-{known.final.number}" if known.final.number and not config.node.keep_blocks else ""
     with user.progress("writing the database", None), replacing(data_dir, config.storage.options(), keep_as) as stores:
-        install_snapshot(*stores, snapshot, known)
-        # TERM-53 cannot see signatures below a snapshot, so a validator's empty database counts as a lost one.
+        old_store, new_store = stores
+        install_snapshot(old_store, new_store, snapshot, known)
+        # A node notices that it has lost its voting record when it finds its own signatures in blocks (TERM-53). A
+        # snapshot skips those blocks, so a validator with an empty database is assumed to have lost its record.
         node_id = Ed25519Signer(load_key(config.key_path)).public_key
-        if not known.final.number and is_new(stores[0]) and node_id in snapshot.terms.current.record.validators:
-            mark_lost(stores[1], os.urandom(RANDOM_BYTES))
+        if not known.final.number and is_new(old_store) and node_id in snapshot.terms.current.record.validators:
+            mark_lost(new_store, os.urandom(RANDOM_BYTES))
             user.say("This validator has no voting record, and does not sign: `raclette status` will say what to do.")
     replaced = (data_dir / "db").resolve().with_name(keep_as) if keep_as else None
     return Synced("snapshot", "", snapshot.headers[0].number, snapshot.kept.block, replaced=replaced)
 
 
-def _where(peer: PeerAddress) -> str:
+def _address_of(peer: PeerAddress) -> str:
     return host_and_port(peer.host, peer.port)
 
 
-def _cause(fault: PeerFault) -> str:
-    if fault.reason == "control-kind":
+def _describe_fault(fault: PeerFault) -> str:
+    if fault.reason == "control-kind":  # the peer does not know the request for a snapshot
         return "it runs an older version"
     return f"{fault}; --snapshot-limit raises the limit" if fault.reason == "too-large" else str(fault)
 
 
 @contextmanager
-def _naming(file: Path) -> Iterator[None]:
+def _blame_file(file: Path) -> Iterator[None]:
+    """Turn a PeerFault from verifying a local file into a StoreRefused that names the file."""
     try:
         yield
     except PeerFault as fault:
-        raise StoreRefused(f"{file}: refused: {_cause(fault)}") from None
+        raise StoreRefused(f"{file}: refused: {_describe_fault(fault)}") from None

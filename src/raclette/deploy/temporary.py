@@ -1,4 +1,4 @@
-"""Temporary folder of a local network, which is preserved if it holds keys that the user made or a secret election."""
+"""The temporary folder in which `raclette up` runs a network if it has no `--folder`."""
 
 import shutil
 import tempfile
@@ -19,10 +19,11 @@ KEPT = "~/.raclette/networks"
 
 
 class TemporaryNetwork:
-    """Context manager for a network's folder, which is deleted on exit unless its wallet has keys not in `known`.
+    """Context manager that creates a network's folder, and deletes it on exit unless the user would lose something.
 
-    Such a folder, or one whose chain has a secret election, is moved to KEPT, or stays in place if that fails. `kept`
-    is its final path, `own_keys` those key files.
+    `known` has the addresses of the built-in test accounts. The folder is preserved if its wallet has any other key, or
+    if its chain holds an election with secret ballots. It then moves to KEPT, or stays in place if that fails. After
+    the exit, `kept` is its path (None if it was deleted), and `own_keys` lists the user's key files.
     """
 
     def __init__(self, known: Iterable[bytes]) -> None:
@@ -37,7 +38,7 @@ class TemporaryNetwork:
     def __exit__(self, *_: object) -> None:
         self.own_keys = find_own_keys(self.folder / "wallet", self._known)
         if self.own_keys or has_secret_election(self.folder):
-            self.kept = _moved(self.folder)
+            self.kept = _preserve(self.folder)
         else:
             delete_folder(self.folder)
 
@@ -59,16 +60,16 @@ def find_own_keys(wallet: Path, known: Collection[bytes]) -> list[Path]:
     return [path for path in keystores_in(wallet) if addresses.get(path) not in known]
 
 
-def _moved(folder: Path) -> Path:
+def _preserve(folder: Path) -> Path:
     """Move the folder to KEPT if possible; return its path."""
     with suppress(OSError, ConfigError):
-        place = parse_path(KEPT)
-        make_folder(place)
-        kept = place / folder.name.removeprefix(TEMPORARY_PREFIX)
+        parent = parse_path(KEPT)
+        make_folder(parent)
+        target = parent / folder.name.removeprefix(TEMPORARY_PREFIX)
         try:
-            rename(folder, kept)
+            rename(folder, target)
         except OSError:  # it is on another drive, or Windows has one of its files open
-            shutil.copytree(folder, kept, symlinks=True)
-            shutil.rmtree(folder, ignore_errors=True)  # whatever is left, only the copy is whole
-        return kept
+            shutil.copytree(folder, target, symlinks=True)
+            shutil.rmtree(folder, ignore_errors=True)  # leftovers do not matter, since the copy is complete
+        return target
     return folder

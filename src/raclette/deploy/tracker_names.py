@@ -1,4 +1,4 @@
-"""Lookup of a name at a tracker, without joining it."""
+"""Asks a tracker (the server that lists a network's peers) whether a node name is taken, for `raclette join`."""
 
 import asyncio
 
@@ -13,30 +13,33 @@ from raclette.primitives.errors import PeerFault
 
 
 async def find_holder(tracker: PeerAddress, chain: ChainIdentity, seed: bytes, name: str) -> PeerRecord | None:
-    """Return the record that has this name, online or not; None if it is free, or without a valid answer."""
+    """Return the record of the peer with this name, even if it is offline. `seed` is our private key.
+
+    Returns None if the name is free, or if the tracker gives no valid answer in time.
+    """
     transport = TlsTransport(seed, chain)
-    question = _Question(transport, name)
-    await transport.start(question)
+    lookup = _NameLookup(transport, name)
+    await transport.start(lookup)
     try:
-        transport.want(tracker)
+        transport.want(tracker)  # dials it
         async with asyncio.timeout(ANSWER_SECONDS):
             while True:
-                said = parse(await question.frames.get())
-                if said.HasField("resolved"):
-                    is_held = said.resolved.HasField("record")
-                    return PeerRecord.from_wire(said.resolved.record, chain.chain_id) if is_held else None
+                message = parse(await lookup.frames.get())
+                if message.HasField("resolved"):
+                    is_held = message.resolved.HasField("record")
+                    return PeerRecord.from_wire(message.resolved.record, chain.chain_id) if is_held else None
     except (TimeoutError, PeerFault):
         return None
     finally:
         await transport.stop()
 
 
-class _Question:
+class _NameLookup:
     """A `TransportHandler` that asks for a name on each new link, and queues the tracker's frames."""
 
     def __init__(self, transport: TlsTransport, name: str) -> None:
         self._transport = transport
-        self._request = encode(resolve=wire.Resolve(question=1, name=name))
+        self._request = encode(resolve=wire.Resolve(question=1, name=name))  # `question` is the request's id
         self.frames: asyncio.Queue[bytes] = asyncio.Queue()
 
     def on_up(self, hello: PeerHello) -> None:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from raclette.testing.tester import RacletteBackend
 
 # Public name -> the module that has it.
-_HOMES = {
+_MODULE_BY_NAME = {
     "ETHER": "raclette.primitives.units",
     "Account": "raclette.testing.account",
     "AsyncRacletteProvider": "raclette.testing.provider",
@@ -52,18 +52,18 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     """Import a public name on first use. Raises ImportError with an install hint if a library is missing."""
-    if name not in _HOMES:
+    if name not in _MODULE_BY_NAME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     try:
-        value = getattr(import_module(_HOMES[name]), name)
+        value = getattr(import_module(_MODULE_BY_NAME[name]), name)
     except ModuleNotFoundError as missing:
         library = (missing.name or "").partition(".")[0]
         if library not in ("web3", "eth_tester"):
             raise
         from raclette.store.installation import install_command
 
-        said = f"{name} needs {library.replace('_', '-')}, which comes with: {install_command('testing')}"
-        raise ImportError(said) from None
+        message = f"{name} needs {library.replace('_', '-')}, which comes with: {install_command('testing')}"
+        raise ImportError(message) from None
     globals()[name] = value
     return value
 

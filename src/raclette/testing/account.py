@@ -1,4 +1,8 @@
-"""`Account`: an address with access to its balance, code and storage on a test chain."""
+"""`Account`: an address with access to its balance, code and storage on a test chain.
+
+Reads go through `Chain.look`, which applies a function to the newest state. Setters use `Chain.edit`, which changes the
+state directly, without a transaction.
+"""
 
 from typing import TYPE_CHECKING
 

@@ -16,8 +16,8 @@ _MARKERS = (_FOUNDRY, *(f"hardhat.config.{ending}" for ending in ("js", "ts", "c
 def artifact_of(name: str) -> Path | None:
     """Return the project's compiled file of a contract; None if the project has no such contract.
 
-    Raises ConfigError if there are several files, or a source without one: a bundled contract of that name must not
-    take its place.
+    Raises ConfigError if several files match, or if the contract has a source file but is not compiled. With None in
+    that case, `Chain.deploy` could silently deploy a contract of the same name that comes with Raclette.
     """
     root = _project_root()
     foundry = _foundry_folders(root)
@@ -43,7 +43,11 @@ def artifact_of(name: str) -> Path | None:
 
 
 def _project_root() -> Path:
-    """Return the nearest folder with compiled contracts here or a tool's configuration, relative to the current one."""
+    """Return the project's folder, relative to the current one.
+
+    That is the current folder if it has build output. Otherwise it is the nearest folder upwards with a configuration
+    of Foundry or Hardhat, if there is one.
+    """
     here = Path.cwd()
     if not any((here / folder).is_dir() for folder in ("out", "artifacts")):
         for folder in (here, *here.parents):

@@ -1,4 +1,8 @@
-"""`Chain`: the in-process EVM chain on which tests deploy and call contracts."""
+"""`Chain`: the in-process EVM chain on which tests deploy and call contracts.
+
+`Chain` checks a test's arguments and decodes the results. The work is done by its attribute `silent`, an
+`InProcessChain`: the development chain of `raclette dev` without a server. An `Interface` is a contract's parsed ABI.
+"""
 
 import json
 import sys
@@ -71,6 +75,7 @@ class Chain:
         self.accounts = [self.account(address) for address in self.keys]
         self._interfaces: dict[bytes, Interface] = {}
         open_chains.add(self)
+        # Have the chain restored after each Hypothesis example and, under pytest, after each test.
         self.silent.before_use = ExampleIsolation(self.remember).before_use
         if (plugin := sys.modules.get("raclette.testing.plugin")) is not None:
             plugin.keep_chains()
@@ -103,7 +108,7 @@ class Chain:
         `what` is a file of solc, Foundry or Hardhat (FILE:NAME if it has several), the name of a contract compiled here
         or bundled with Raclette, or an object with `abi` and `bytecode`. `sent` may have `sender`, `value` and `gas`.
         """
-        compiled = _find(what)
+        compiled = _find_contract(what)
         data = compiled.code + encoded(compiled.interface.constructor, values)
         created = self._transact(None, data, compiled.interface, **sent).result.created
         return self._known(created or b"", compiled.interface)
@@ -111,10 +116,11 @@ class Chain:
     def at(self, address: object, what: str | PathLike[str] | Mapping[str, Any] | list[Any]) -> Contract:
         """Return a proxy of an existing contract. `what` is as for `deploy`, or a bare ABI."""
         abi = what.get("abi") if isinstance(what, Mapping) else what
-        interface = Interface(abi) if isinstance(abi, list) else _find(what, interface_in).interface
+        interface = Interface(abi) if isinstance(abi, list) else _find_contract(what, interface_in).interface
         return self._known(to_bytes(address), interface)
 
     def _known(self, address: bytes, interface: Interface) -> Contract:
+        """Record the contract's ABI, for decoding its events and errors, and return its proxy."""
         self._interfaces[address] = interface
         return Contract(self, self.account(address), interface)
 
@@ -137,9 +143,10 @@ class Chain:
         """Send a transaction with raw data. Raises Reverted, and Refused if no block can contain it."""
         address = to_bytes(to)
         interface = self._interfaces.get(address)
-        done, block, result = self._transact(address, data, interface, sender=sender, value=value, gas=gas)
+        # `read` decodes the output for `Receipt.returned`.
+        transaction_hash, block, result = self._transact(address, data, interface, sender=sender, value=value, gas=gas)
         events = [self._event(log) for log in result.logs]
-        return Receipt(done, block, result.gas_used, read(result.output), events)
+        return Receipt(transaction_hash, block, result.gas_used, read(result.output), events)
 
     def _transact(
         self,
@@ -182,16 +189,16 @@ class Chain:
     def _event(self, log: Log) -> Event:
         """Decode a log by the contract's ABI; without one, return raw topics and data."""
         interface = self._interfaces.get(log.address)
-        named = None if interface is None else interface.event(log)
+        decoded = None if interface is None else interface.event(log)
         contract = self.account(log.address)
-        if named is None:
+        if decoded is None:
             return Event(contract, "", {"topics": log.topics, "data": log.data})
-        parts = zip(named.entry.inputs, named.values, strict=True)
+        parts = zip(decoded.entry.inputs, decoded.values, strict=True)
         values = {
-            part.name or str(place): received(part.type, value, self.account)
-            for place, (part, value) in enumerate(parts)
+            part.name or str(index): received(part.type, value, self.account)
+            for index, (part, value) in enumerate(parts)
         }
-        return Event(contract, named.entry.name, values)
+        return Event(contract, decoded.entry.name, values)
 
     # Blocks and time
 
@@ -211,7 +218,7 @@ class Chain:
         if seconds <= self.time:
             raise Misuse(f"it is {self.time} already, and time does not go back; `undoing` does")
         self.silent.before_use()
-        self._dev.clock.fixed = seconds
+        self._dev.clock.fixed = seconds  # the next block's timestamp
         self.mine()
 
     def mine(self, blocks: int = 1) -> None:
@@ -221,11 +228,11 @@ class Chain:
     @contextmanager
     def undoing(self) -> Iterator[None]:
         """Restore everything at the end: blocks, accounts, time, and all that JSON-RPC can set."""
-        return_here = self.remember()
+        restore = self.remember()
         try:
             yield
         finally:
-            return_here()
+            restore()
 
     def remember(self) -> "Return":
         """Return a callable that restores the chain's current state."""
@@ -251,7 +258,7 @@ class Chain:
     @cached_property
     def web3(self) -> "Web3":
         """A web3.py client of this chain."""
-        provider = import_module("raclette.testing").RacletteProvider(self)  # gives an install hint
+        provider = import_module("raclette.testing").RacletteProvider(self)  # explains how to install a missing web3
         from raclette.testing.provider import client_of
 
         web3 = client_of(provider)
@@ -277,13 +284,13 @@ class Return(NamedTuple):
     interfaces: dict[bytes, Interface]
 
     def __call__(self) -> None:
-        """Restore the moment. Raises Misuse if the chain was reset meanwhile."""
+        """Restore the chain to this point. Raises Misuse if the chain was reset meanwhile."""
         if not self.chain.silent.is_closed:
             self.chain.silent.go_back(self.mark)
             self.chain._interfaces = self.interfaces
 
 
-def _find(
+def _find_contract(
     what: str | PathLike[str] | Mapping[str, Any] | list[Any], read: Callable[[str], Compiled] = compiled_in
 ) -> Compiled:
     """Resolve `what` to a compiled contract. Raises ConfigError."""

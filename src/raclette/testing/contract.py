@@ -1,4 +1,8 @@
-"""Contract proxies for tests: contract functions are called like Python methods."""
+"""Contract proxies for tests: contract functions are called like Python methods.
+
+`Chain.deploy` and `Chain.at` create them. An `Interface` is a contract's parsed ABI, and an `Entry` one of its items,
+such as a function.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -13,7 +17,7 @@ from raclette.testing.values import given, received
 if TYPE_CHECKING:
     from raclette.testing.chain import Chain
 
-_READS = ("view", "pure")
+_READ_ONLY = ("view", "pure")
 
 
 class Reverted(RacletteError):
@@ -97,25 +101,31 @@ class Function:
 
     def __call__(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Any:
         """Return the result of a read-only function, else the transaction's Receipt. Raises Reverted."""
-        if self._chosen(values).mutability in _READS:
+        if self._overload_for(values).mutability in _READ_ONLY:
             return self.call(*values, sender=sender, value=value)
         return self.send(*values, sender=sender, value=value, gas=gas)
 
     def call(self, *values: Any, sender: object = None, value: int = 0) -> Any:
         """Return the function's result without changing the state. Raises Reverted."""
-        entry = self._chosen(values)
-        output = self._chain.call(self._address, self._data(entry, values), sender=sender, value=value)
-        return self._read(entry, output)
+        entry = self._overload_for(values)
+        output = self._chain.call(self._address, self._call_data(entry, values), sender=sender, value=value)
+        return self._decode_output(entry, output)
 
     def send(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Receipt:
         """Call the function in a transaction. Raises Reverted."""
-        entry = self._chosen(values)
-        data = self._data(entry, values)
+        entry = self._overload_for(values)
+        data = self._call_data(entry, values)
         return self._chain.send(
-            self._address, data, sender=sender, value=value, gas=gas, read=lambda output: self._read(entry, output)
+            self._address,
+            data,
+            sender=sender,
+            value=value,
+            gas=gas,
+            read=lambda output: self._decode_output(entry, output),
         )
 
-    def _chosen(self, values: tuple[Any, ...]) -> Entry:
+    def _overload_for(self, values: tuple[Any, ...]) -> Entry:
+        """Return the overload that takes this many arguments. Raises Misuse if that is ambiguous."""
         fitting = [entry for entry in self._entries if len(entry.inputs) == len(values)] or self._entries
         if len(fitting) > 1:
             choices = ", ".join(f'["{entry.signature}"]' for entry in fitting)
@@ -123,26 +133,28 @@ class Function:
         return fitting[0]
 
     @staticmethod
-    def _data(entry: Entry, values: tuple[Any, ...]) -> bytes:
+    def _call_data(entry: Entry, values: tuple[Any, ...]) -> bytes:
+        """Return the call data: the function's selector of four bytes, and the encoded arguments."""
         return entry.hash[:4] + encoded(entry, values)
 
-    def _read(self, entry: Entry, output: bytes) -> Any:
-        kinds = [part.type for part in entry.outputs]
+    def _decode_output(self, entry: Entry, output: bytes) -> Any:
+        """Decode a function's output: None for no value, the value itself for one, and a tuple for several."""
+        abi_types = [part.type for part in entry.outputs]
         try:
-            found = [
-                received(kind, value, self._chain.account)
-                for kind, value in zip(kinds, decode(kinds, output), strict=True)
+            results = [
+                received(abi_type, value, self._chain.account)
+                for abi_type, value in zip(abi_types, decode(abi_types, output), strict=True)
             ]
-        except DecodeError as wrong:
+        except DecodeError as error:
             raise Misuse(
-                f"{entry.signature} at {self._address} returned data that does not match its ABI: {wrong}"
+                f"{entry.signature} at {self._address} returned data that does not match its ABI: {error}"
             ) from None
-        return found[0] if len(found) == 1 else tuple(found) or None
+        return results[0] if len(results) == 1 else tuple(results) or None
 
 
 def encoded(entry: Entry, values: tuple[Any, ...]) -> bytes:
     """ABI-encode a call's arguments. Raises Misuse."""
-    kinds = [part.type for part in entry.inputs]
-    if len(kinds) != len(values):
-        raise Misuse(f"{entry.signature} takes {len(kinds)} values, not {len(values)}")
-    return encode(kinds, [given(kind, value) for kind, value in zip(kinds, values, strict=True)])
+    abi_types = [part.type for part in entry.inputs]
+    if len(abi_types) != len(values):
+        raise Misuse(f"{entry.signature} takes {len(abi_types)} values, not {len(values)}")
+    return encode(abi_types, [given(abi_type, value) for abi_type, value in zip(abi_types, values, strict=True)])

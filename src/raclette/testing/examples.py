@@ -17,7 +17,11 @@ if TYPE_CHECKING:
 
 
 class ExampleIsolation:
-    """Restore points of one chain for the running examples. The example that creates the chain keeps its changes."""
+    """Undoes each example's changes to one chain, except those of the example that created the chain.
+
+    The chain calls `before_use` before anything that can change it. `remember` saves the chain's state, and returns a
+    function that restores it.
+    """
 
     def __init__(self, remember: Callable[[], "Return"]) -> None:
         self._remember = remember

@@ -1,4 +1,9 @@
-"""Development chain without a server: its event loop runs in the caller's thread, only during a call."""
+"""Development chain without a server: its event loop runs in the caller's thread, only during a call.
+
+`testing.Chain` is the public wrapper of this class. `DevChain` holds the blocks and the state, and `DevBackend` mines
+and serves the RPC methods. A *forked* chain continues the chain of a remote node, `dev.origin`, and fetches state from
+it on demand; `Elsewhere` is the error for a failure of that node.
+"""
 
 import asyncio
 import json
@@ -35,8 +40,8 @@ from raclette.rpc.table import Context
 
 T = TypeVar("T")
 
-# Contracts start on the Python EVM. After LOAD_S CPU seconds the native EVM is loaded if it is compiled; after
-# COMPILE_S it is compiled, once per machine.
+# Contracts first run on the Python EVM. Once the chain has used LOAD_S CPU seconds, it switches to the faster native
+# EVM if that is already compiled. After COMPILE_S it switches in any case, and compiles it (once per machine).
 LOAD_S, COMPILE_S = 0.2, 10.0
 
 
@@ -49,7 +54,7 @@ class Outcome(NamedTuple):
 
 
 class Mark(NamedTuple):
-    """A restore point of a chain and its backend's mode."""
+    """A restore point: the chain, its saved state, and the backend's settings, such as automatic mining."""
 
     dev: DevChain
     point: Point
@@ -65,22 +70,23 @@ class InProcessChain:
         finalize(self, self._loop.close)  # also without `close`
         # Serialises requests and direct access from several threads.
         self._lock = RLock()
-        self._helper: ThreadPoolExecutor | None = None
-        self._spent, self._patience = 0.0, LOAD_S
+        self._loop_thread: ThreadPoolExecutor | None = None
+        self._cpu_used_s, self._switch_after_s = 0.0, LOAD_S
         self.is_closed = False
         # Called in the caller's thread before anything that can change the chain.
         self.before_use: Callable[[], None] = lambda: None
         dev = self.run(start(options))
         dev.clock.stop()
-        self.backend = DevBackend(dev, self._hear)
-        self._newest: Mined | None = None
+        self.backend = DevBackend(dev, self._on_block)
+        self._newest_block: Mined | None = None
         self._feed = Feed(self.backend, LoopTimeBudget())
         self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
         table = methods_of(self.backend)
-        self._fit, self.backend.on_begin = self.backend.on_begin, self._begin
+        # The backend calls `on_begin` when a reset has replaced the chain. Extend it to stop the new chain's clock.
+        self._original_on_begin, self.backend.on_begin = self.backend.on_begin, self._on_chain_replaced
         self._methods = table.methods
         self._dispatcher = Dispatcher(table, LIMITS)
-        self.backend.impersonates_all = True
+        self.backend.impersonates_all = True  # any account may send without its key
         self._signing = Signing(self.backend, keys_of(dev.genesis))
 
     @property
@@ -88,8 +94,8 @@ class InProcessChain:
         """The chain: another one after `anvil_reset` to a node's chain."""
         return self.backend.dev
 
-    def _begin(self) -> None:
-        self._fit()
+    def _on_chain_replaced(self) -> None:
+        self._original_on_begin()
         self.dev.clock.stop()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
@@ -101,26 +107,27 @@ class InProcessChain:
             self.before_use()
             began = time.thread_time()
             if _is_in_loop():  # a thread cannot run two loops
-                self._helper = self._helper or ThreadPoolExecutor(1, "raclette-testing")
-                result = self._helper.submit(self._loop.run_until_complete, work).result()
+                self._loop_thread = self._loop_thread or ThreadPoolExecutor(1, "raclette-testing")
+                result = self._loop_thread.submit(self._loop.run_until_complete, work).result()
             else:
                 result = self._loop.run_until_complete(work)
-            self._spent += time.thread_time() - began
-        if self._spent > self._patience:
-            self._quicken()
+            self._cpu_used_s += time.thread_time() - began
+        if self._cpu_used_s > self._switch_after_s:
+            self._try_native_evm()
         return result
 
-    def _quicken(self) -> None:
+    def _try_native_evm(self) -> None:
         from raclette.ledgers.evm.native.machine import is_compiled
 
-        if self._spent > COMPILE_S or is_compiled():
-            best_machine()
-            self._patience = math.inf
+        if self._cpu_used_s > COMPILE_S or is_compiled():
+            best_machine()  # loads the native EVM
+            self._switch_after_s = math.inf
         else:
-            self._patience = COMPILE_S
+            self._switch_after_s = COMPILE_S
 
-    def _hear(self, mined: Mined) -> None:
-        self._newest = mined
+    def _on_block(self, mined: Mined) -> None:
+        """Remember a new block, and print the `console.log` output of its contracts."""
+        self._newest_block = mined
         for line in (line for lines in mined.said for line in lines):
             print(line)  # pytest shows it for failed tests
 
@@ -140,10 +147,10 @@ class InProcessChain:
     def go_back(self, mark: Mark) -> None:
         """Restore everything as it was at the mark. Raises Misuse if the chain was reset meanwhile."""
         with self._lock:
-            left = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
-            if left is None:
+            reverted_blocks = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
+            if reverted_blocks is None:
                 raise Misuse("the chain was reset meanwhile: it cannot be restored")
-            self.backend.left(left)
+            self.backend.left(reverted_blocks)  # notifies subscribers
             if mark.mode != self.backend.mode:
                 self.run(self.backend.restore(mark.mode))
 
@@ -162,14 +169,14 @@ class InProcessChain:
         """Call an RPC method and return its result. Raises RpcError; Misuse for values that JSON lacks."""
         try:  # orjson would write NaN as null, which selects a default
             body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": values}, allow_nan=False)
-        except (TypeError, ValueError) as wrong:
-            raise Misuse(f"the parameters of {method} are not JSON: {wrong}") from None
+        except (TypeError, ValueError) as error:
+            raise Misuse(f"the parameters of {method} are not JSON: {error}") from None
         answer = orjson.loads(self.answer(body.encode()))
         if "error" in answer:
             raise RpcError(**answer["error"])
         return answer["result"]
 
-    # The same without JSON
+    # Direct calls, without JSON encoding
 
     def ask(self, method: str, *values: Any) -> Any:
         """Call an RPC handler with parsed arguments; not for forked chains. Raises RpcError."""
@@ -179,31 +186,31 @@ class InProcessChain:
         """Send a transaction, mine it and return its outcome. Raises Refused if no block can contain it."""
 
         async def work() -> tuple[str, Outcome | None]:
-            self._newest = None  # it may have been undone, with the same transaction in it
+            self._newest_block = None  # a reverted block may contain the very same transaction
             origin = self.dev.origin
             if origin is None:
-                sent = await self._signing.send_unsigned(self._context, fields)
+                sent_hash = await self._signing.send_unsigned(self._context, fields)
             else:
-                sent = await origin.complete(lambda: self._signing.send_unsigned(self._context, fields))
-            outcome = self._find(sent)
+                sent_hash = await origin.complete(lambda: self._signing.send_unsigned(self._context, fields))
+            outcome = self._outcome_of(sent_hash)
             if outcome is None:  # automine is off
                 await self.backend.mine()
-                outcome = self._find(sent)
-            return sent, outcome
+                outcome = self._outcome_of(sent_hash)
+            return sent_hash, outcome
 
         try:  # in one run, or another thread's block could come in between
-            sent, outcome = self.run(work())
+            sent_hash, outcome = self.run(work())
         except RpcError as error:
             raise Refused("impossible", error.message) from None
         if outcome is None:
-            raise Refused("waits", f"{sent} waits for an earlier transaction of its sender")
+            raise Refused("waits", f"{sent_hash} waits for an earlier transaction of its sender")
         return outcome
 
-    def _find(self, transaction_hash: str) -> Outcome | None:
+    def _outcome_of(self, transaction_hash: str) -> Outcome | None:
         """Return the transaction's outcome if it is in the newest block."""
-        if self._newest is None:
+        if self._newest_block is None:
             return None
-        executed, results = self._newest.executed, self._newest.results
+        executed, results = self._newest_block.executed, self._newest_block.results
         for transaction, result in zip(executed.transactions, results, strict=True):
             if transaction_hash == "0x" + transaction.hash.hex():
                 return Outcome(transaction_hash, executed.header.number, result)
@@ -214,10 +221,10 @@ class InProcessChain:
         dev, ledger = self.dev, self.dev.ledger
 
         def work() -> Result:
-            moment = StateSnapshot(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
+            snapshot = StateSnapshot(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
             nonce = read_account(dev.state, fields["from"]).nonce
             message = ledger.message(fields["from"], unsigned_transaction(fields, nonce, LIMITS.call_gas_max))
-            return ledger.call(message, SimulatedContext.of(dev.head, moment.block_hash), dev.state)
+            return ledger.call(message, SimulatedContext.of(dev.head, snapshot.block_hash), dev.state)
 
         return self.complete(work)
 
@@ -230,8 +237,8 @@ class InProcessChain:
         self.run(self._feed.close())
         self._context.lookup.close()
         self.is_closed = True
-        if self._helper is not None:
-            self._helper.shutdown()
+        if self._loop_thread is not None:
+            self._loop_thread.shutdown()
         self._loop.close()
         self.dev.store.close()
 

@@ -15,7 +15,7 @@ import pytest
 if TYPE_CHECKING:
     from raclette.testing.chain import Chain
 
-_KEEPER = "raclette.testing.keeper"
+_RESTORER_PLUGIN = "raclette.testing.keeper"
 # Plugin managers of the runs in progress: one, unless a test runs tests.
 _runs: list[pytest.PytestPluginManager] = []
 
@@ -42,15 +42,15 @@ def pytest_unconfigure(config: pytest.Config) -> None:
 
 def keep_chains() -> None:
     """Restore chains in the current run from now on; fail the test if pytest is too old. Every new chain calls this."""
-    if _runs and not _runs[-1].has_plugin(_KEEPER):
+    if _runs and not _runs[-1].has_plugin(_RESTORER_PLUGIN):
         import pluggy
 
         # The hooks are wrappers of the kind that pluggy 1.2 introduced.
-        for module, oldest in ((pytest, (7, 0)), (pluggy, (1, 2))):
-            found = tuple(map(int, re.findall(r"\d+", module.__version__)[:2]))
-            if found and found < oldest:
+        for module, minimum in ((pytest, (7, 0)), (pluggy, (1, 2))):
+            version = tuple(map(int, re.findall(r"\d+", module.__version__)[:2]))
+            if version and version < minimum:
                 old = f"{module.__name__} {module.__version__}"
                 pytest.fail(f"{old} is too old for Raclette's chains: pip install 'pytest>=8'", pytrace=False)
         from raclette.testing.restorer import ChainRestorer
 
-        _runs[-1].register(ChainRestorer(), _KEEPER)
+        _runs[-1].register(ChainRestorer(), _RESTORER_PLUGIN)

@@ -1,4 +1,8 @@
-"""Providers for web3.py that reach a chain in this process, without a socket."""
+"""Providers for web3.py that reach a chain in this process, without a socket.
+
+Requests go to `Chain.silent`, the chain's in-process JSON-RPC handler. The optional module `shortcuts` speeds them up
+by skipping those parts of web3.py's middleware and request formatters that an ordinary request does not need.
+"""
 
 from contextlib import suppress
 from functools import cache
@@ -13,7 +17,7 @@ from web3.providers.base import JSONBaseProvider
 
 from raclette.testing.chain import Chain
 
-# The releases of web3.py whose rules `shortcuts` repeats. Compare those rules before changing this.
+# `shortcuts` copies internal logic of these releases of web3.py. Compare it with a new release before allowing that.
 _KNOWN_RELEASES = "8.0."
 
 
@@ -38,16 +42,16 @@ class RacletteProvider(JSONBaseProvider):  # type: ignore[misc]
     def __init__(self, chain: Chain | None = None, **options: Any) -> None:
         super().__init__(**options)
         self.chain = chain or Chain()
-        self._short_request: Any = None
+        self._fast_request: Any = None
 
     def request_func(self, w3: Any, middleware_onion: Any) -> Any:
         """Return `make_request` within the client's middleware."""
         shortcuts = _shortcuts() if type(self) is RacletteProvider else None  # a subclass may change responses
         if shortcuts is None or middleware_onion.as_tuple_of_middleware() != shortcuts.DEFAULT_LAYERS:
             return super().request_func(w3, middleware_onion)
-        if self._short_request is None:
-            self._short_request = shortcuts.with_shortcuts(w3, self.make_request, self._gas_limit)
-        return self._short_request
+        if self._fast_request is None:
+            self._fast_request = shortcuts.with_shortcuts(w3, self.make_request, self._gas_limit)
+        return self._fast_request
 
     def _gas_limit(self) -> int:
         return self.chain.silent.dev.head.gas_limit

@@ -1,4 +1,8 @@
-"""Hooks for pytest that restore chains when a scope ends. `plugin` registers them with the first chain of a run."""
+"""Hooks for pytest that restore chains when a scope ends. `plugin` registers them with the first chain of a run.
+
+A *node* is a node of pytest's collection tree: a test (`pytest.Item`), class, module, package or session. A *restore
+point* is the result of `chain.remember()`, of type `Return`: calling it puts the chain back into the saved state.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -13,7 +17,10 @@ from raclette.testing.chain import Chain, Return, open_chains
 
 @dataclass(slots=True, eq=False)
 class _Change:
-    """A wider-scoped fixture's change to a chain. `undo` is None if it was set up within another fixture."""
+    """The changes to a chain by a fixture whose scope is wider than one test.
+
+    `undo` restores the state before the fixture. It is None if the fixture was set up during another one's setup.
+    """
 
     fixture: object
     undo: Return | None
@@ -24,35 +31,37 @@ class _Change:
 class ChainRestorer:
     """Restores each open chain when a test, class, module, package or session ends.
 
-    A node of pytest's tree gets a mark on a chain before its first fixture runs, and goes back to it after its last
-    fixture has ended. Marks of one chain are nested, widest first.
+    Each chain has a stack of (node, restore point), with the widest scope first. A node's point is saved before its
+    first fixture runs, and is restored after its last fixture has ended.
     """
 
     def __init__(self) -> None:
-        self._marks: WeakKeyDictionary[Chain, list[tuple[pytest.Item | pytest.Collector, Return]]] = WeakKeyDictionary()
-        # Of fixtures that have not been undone yet, oldest first.
+        self._stacks: WeakKeyDictionary[Chain, list[tuple[pytest.Item | pytest.Collector, Return]]] = (
+            WeakKeyDictionary()
+        )
+        # The fixtures' changes that have not been undone yet, oldest first.
         self._changes: WeakKeyDictionary[Chain, list[_Change]] = WeakKeyDictionary()
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: Any, request: pytest.FixtureRequest) -> Iterator[None]:
-        """Set marks for the fixture's node, before it changes anything."""
+        """Save restore points before a fixture runs, and record afterwards which chains it has changed."""
         node, chains = request.node, tuple(open_chains)
-        late = [chain for chain in chains if not self._begin(chain, node)]
+        in_narrower_scope = [chain for chain in chains if not self._open_scope(chain, node)]
         if isinstance(node, pytest.Item):
             return (yield)
-        begun = [(chain, chain.silent.version, self._expect(chain, fixturedef)) for chain in chains]
+        tracked = [(chain, chain.silent.version, self._track_fixture(chain, fixturedef)) for chain in chains]
         try:
             return (yield)
         finally:
-            for chain, version, change in begun:
+            for chain, version, change in tracked:
                 change.is_set_up = True
-                if chain.silent.is_closed or chain.silent.version == version:
+                if chain.silent.is_closed or chain.silent.version == version:  # nothing to undo
                     self._changes[chain].remove(change)
-                elif chain in late:
+                elif chain in in_narrower_scope:
                     # Within a test, a fixture of a wider scope has changed the chain. That has to outlast the test.
-                    self._widen(chain, node)
+                    self._keep_until_end_of(chain, node)
 
-    def _expect(self, chain: Chain, fixture: object) -> _Change:
+    def _track_fixture(self, chain: Chain, fixture: object) -> _Change:
         changes = self._changes.setdefault(chain, [])
         is_inner = any(not change.is_set_up for change in changes)
         changes.append(_Change(fixture, None if is_inner else chain.remember()))
@@ -69,51 +78,56 @@ class ChainRestorer:
             undo = None
             while changes and changes[-1].is_over:
                 undo = changes.pop().undo or undo
-            marks = self._marks.get(chain, [])
-            if undo is None or any(isinstance(marked, pytest.Item) for marked, _ in marks):
+            stack = self._stacks.get(chain, [])
+            if undo is None or any(isinstance(scope, pytest.Item) for scope, _ in stack):
                 continue
             with suppress(ValueError):  # the chain was reset: the end of the scope reports that
                 undo()
                 now = chain.remember()
-                marks[:] = [(marked, now if _is_within(marked, request.node) else mark) for marked, mark in marks]
+                # The points of narrower scopes may include the undone changes, so they move to the present.
+                stack[:] = [(scope, now if _is_within(scope, request.node) else point) for scope, point in stack]
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
-        """Set marks for a test without fixtures of its own."""
+        """Save restore points for a test without fixtures of its own."""
         for chain in tuple(open_chains):
-            self._begin(chain, item)
+            self._open_scope(chain, item)
 
-    def _begin(self, chain: Chain, node: Any) -> bool:
-        """Return False, and set no mark, if a narrower scope has one already."""
-        marks = self._marks.setdefault(chain, [])
-        if any(_is_within(marked, node) for marked, _ in marks):
+    def _open_scope(self, chain: Chain, node: Any) -> bool:
+        """Make sure that `node` has a restore point. Return False, and save none, if a narrower scope is open."""
+        stack = self._stacks.setdefault(chain, [])
+        if any(_is_within(scope, node) for scope, _ in stack):
             return False
-        if not marks or marks[-1][0] is not node:
-            marks.append((node, chain.remember()))
-            node.addfinalizer(self._end(chain, node))
+        if not stack or stack[-1][0] is not node:
+            stack.append((node, chain.remember()))
+            node.addfinalizer(self._finalizer_for(chain, node))
         return True
 
-    def _end(self, chain: Chain, node: Any) -> Callable[[], None]:
+    def _finalizer_for(self, chain: Chain, node: Any) -> Callable[[], None]:
+        """Return the finalizer that restores the chain to the point of `node`, and closes the scopes within it."""
+
         def end() -> None:
-            marks = self._marks.get(chain, [])
-            ended = [mark for mark in marks if mark[0] is node or _is_within(mark[0], node)]
+            stack = self._stacks.get(chain, [])
+            ended = [point for scope, point in stack if scope is node or _is_within(scope, node)]
             if ended:
-                del marks[-len(ended) :]
-                ended[0][1]()
+                del stack[-len(ended) :]
+                restore_widest = ended[0]
+                restore_widest()
 
         return end
 
-    def _widen(self, chain: Chain, node: Any) -> None:
-        """Give up the marks of narrower scopes: nothing before the newest change can be undone until `node` ends."""
-        marks = self._marks[chain]
-        narrower = [mark for mark in marks if _is_within(mark[0], node)]
-        del marks[-len(narrower) :]
-        if not marks or marks[-1][0] is not node:
-            marks.append((node, narrower[0][1]))
-            node.addfinalizer(self._end(chain, node))
-        # Their finalizers are registered already, so that they run after those of the fixtures.
+    def _keep_until_end_of(self, chain: Chain, node: Any) -> None:
+        """Keep the chain's present state until `node` ends, by moving the narrower scopes' points to the present."""
+        stack = self._stacks[chain]
+        narrower = [(scope, point) for scope, point in stack if _is_within(scope, node)]
+        del stack[-len(narrower) :]
+        if not stack or stack[-1][0] is not node:
+            _, oldest_point = narrower[0]
+            stack.append((node, oldest_point))
+            node.addfinalizer(self._finalizer_for(chain, node))
+        # The narrower scopes' finalizers are registered already, so that they run after those of the fixtures.
         now = chain.remember()
-        marks += [(marked, now) for marked, _ in narrower]
+        stack += [(scope, now) for scope, _ in narrower]
 
 
 def _is_within(node: Any, wider: Any) -> bool:

@@ -1,9 +1,12 @@
-"""Conversion between JSON-RPC objects and eth-tester's format: snake_case names, integers and bytes."""
+"""Conversion between JSON-RPC objects and eth-tester's format: snake_case names, integers and bytes.
+
+eth-tester is the test chain library of web3.py. `tester.RacletteBackend`, our backend for it, uses this module.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from raclette.chain.transaction import DYNAMIC_FEE, SignedAuthorization
+from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, SignedAuthorization
 
 Json = Mapping[str, Any]
 Read = Callable[[Any], Any]
@@ -22,6 +25,7 @@ def _padded(size: int) -> Read:
     return lambda text: bytes(size) if text is None else _data(text).rjust(size, b"\0")
 
 
+# Each table maps eth-tester's field name to (JSON-RPC's field name, the parser of its value).
 _BLOCK: dict[str, tuple[str, Read]] = {
     "number": ("number", _number),
     "hash": ("hash", _padded(32)),
@@ -48,7 +52,7 @@ _BLOCK: dict[str, tuple[str, Read]] = {
     "excess_blob_gas": ("excessBlobGas", _number),
     "requests_hash": ("requestsHash", _data),
 }
-_PLACE: dict[str, tuple[str, Read]] = {
+_POSITION: dict[str, tuple[str, Read]] = {
     "block_hash": ("blockHash", _data),
     "block_number": ("blockNumber", _number),
     "transaction_index": ("transactionIndex", _number),
@@ -87,32 +91,41 @@ _LOG: dict[str, tuple[str, Read]] = {
 }
 
 
-def _take(found: Json, shape: Mapping[str, tuple[str, Read]]) -> dict[str, Any]:
-    return {name: read(found[theirs]) for name, (theirs, read) in shape.items() if theirs in found}
+def _convert_fields(rpc_object: Json, shape: Mapping[str, tuple[str, Read]]) -> dict[str, Any]:
+    return {name: read(rpc_object[rpc_name]) for name, (rpc_name, read) in shape.items() if rpc_name in rpc_object}
 
 
-def _placed(found: Json) -> dict[str, Any]:
+def _convert_position(rpc_object: Json) -> dict[str, Any]:
     """Convert the block position; None values for a pending transaction."""
-    return {name: None if found[theirs] is None else read(found[theirs]) for name, (theirs, read) in _PLACE.items()}
+    return {
+        name: None if rpc_object[rpc_name] is None else read(rpc_object[rpc_name])
+        for name, (rpc_name, read) in _POSITION.items()
+    }
 
 
-def block_of(found: Json) -> dict[str, Any]:
+def block_of(rpc_object: Json) -> dict[str, Any]:
     """Convert a block with hashes or whole transactions."""
-    transactions = [_data(each) if isinstance(each, str) else transaction_of(each) for each in found["transactions"]]
-    later: dict[str, Any] = {"withdrawals": []} if "withdrawalsRoot" in found else {}
-    return {**_take(found, _BLOCK), "transactions": transactions, "uncles": [], **later}
+    transactions = [
+        _data(each) if isinstance(each, str) else transaction_of(each) for each in rpc_object["transactions"]
+    ]
+    withdrawals: dict[str, Any] = {"withdrawals": []} if "withdrawalsRoot" in rpc_object else {}
+    return {**_convert_fields(rpc_object, _BLOCK), "transactions": transactions, "uncles": [], **withdrawals}
 
 
-def transaction_of(found: Json) -> dict[str, Any]:
+def transaction_of(rpc_object: Json) -> dict[str, Any]:
     """Convert a mined or pending transaction."""
-    told = {**_take(found, _TRANSACTION), **_placed(found), "to": _data(found["to"] or "0x")}
-    if told["type"]:
-        told["chain_id"] = _number(found["chainId"])
-        told["access_list"] = tuple(
-            (_data(entry["address"]), tuple(map(_number, entry["storageKeys"]))) for entry in found["accessList"]
+    converted = {
+        **_convert_fields(rpc_object, _TRANSACTION),
+        **_convert_position(rpc_object),
+        "to": _data(rpc_object["to"] or "0x"),
+    }
+    if converted["type"]:  # not a legacy transaction
+        converted["chain_id"] = _number(rpc_object["chainId"])
+        converted["access_list"] = tuple(
+            (_data(entry["address"]), tuple(map(_number, entry["storageKeys"]))) for entry in rpc_object["accessList"]
         )
-    if "authorizationList" in found:
-        told["authorization_list"] = [
+    if "authorizationList" in rpc_object:
+        converted["authorization_list"] = [
             {
                 "chain_id": _number(signed["chainId"]),
                 "address": _data(signed["address"]),
@@ -121,23 +134,24 @@ def transaction_of(found: Json) -> dict[str, Any]:
                 "r": _number(signed["r"]),
                 "s": _number(signed["s"]),
             }
-            for signed in found["authorizationList"]
+            for signed in rpc_object["authorizationList"]
         ]
-    return told
+    return converted
 
 
-def receipt_of(found: Json, *, is_pending: bool = False) -> dict[str, Any]:
+def receipt_of(rpc_object: Json, *, is_pending: bool = False) -> dict[str, Any]:
     """Convert a receipt with its logs."""
-    place: Json = dict.fromkeys(_PLACE) if is_pending else _placed(found)
+    position: Json = dict.fromkeys(_POSITION) if is_pending else _convert_position(rpc_object)
     kind = "pending" if is_pending else "mined"
-    created = found["contractAddress"]
+    created = rpc_object["contractAddress"]
     logs = [
-        {**_take(log, _LOG), **place, "type": kind, "topics": list(map(_data, log["topics"]))} for log in found["logs"]
+        {**_convert_fields(log, _LOG), **position, "type": kind, "topics": list(map(_data, log["topics"]))}
+        for log in rpc_object["logs"]
     ]
     return {
-        **_take(found, _RECEIPT),
-        **place,
-        "to": _data(found["to"] or "0x"),
+        **_convert_fields(rpc_object, _RECEIPT),
+        **position,
+        "to": _data(rpc_object["to"] or "0x"),
         "contract_address": None if created is None else _data(created),
         "logs": logs,
     }
@@ -180,5 +194,5 @@ def authorizations_of(transaction: Mapping[str, Any]) -> tuple[SignedAuthorizati
 def kind_of(transaction: Mapping[str, Any]) -> int:
     """Return the transaction type that the fields imply."""
     if "gas_price" in transaction:
-        return 1 if "access_list" in transaction else 0
-    return 4 if transaction.get("authorization_list") else DYNAMIC_FEE
+        return ACCESS_LIST if "access_list" in transaction else LEGACY
+    return SET_CODE if transaction.get("authorization_list") else DYNAMIC_FEE

@@ -22,9 +22,9 @@ Request = Callable[[str, Any], Any]
 
 _SEND, _ESTIMATE = "eth_sendTransaction", "eth_estimateGas"
 # Methods whose first parameter is a transaction.
-_CALLS = frozenset({_SEND, _ESTIMATE, "eth_call", "eth_createAccessList"})
-_BLOCKS = frozenset({"eth_getBlockByHash", "eth_getBlockByNumber"})
-_PARTIES, _ADDRESS = ("from", "to"), re.compile(r"0x[0-9a-fA-F]{40}")
+_TRANSACTION_METHODS = frozenset({_SEND, _ESTIMATE, "eth_call", "eth_createAccessList"})
+_BLOCK_METHODS = frozenset({"eth_getBlockByHash", "eth_getBlockByNumber"})
+_ADDRESS_FIELDS, _ADDRESS = ("from", "to"), re.compile(r"0x[0-9a-fA-F]{40}")
 _BYTES = re.compile(r"0x(?:[0-9a-f]{2})*+")
 _is_checksummed = lru_cache(1_024)(Web3.is_checksum_address)
 # What web3.py adds to an estimate.
@@ -32,41 +32,44 @@ _GAS_BUFFER = 100_000
 
 
 class _Layer(NamedTuple):
-    """A default middleware: `through` includes it, `past` skips it. `gas_limit` returns that of the head."""
+    """What a shortcut needs in order to stand in for one default middleware."""
 
     web3: Web3
-    through: Request
-    past: Request
-    gas_limit: Callable[[], int]
+    through: Request  # sends a request through this middleware
+    past: Request  # skips this middleware, and calls the next one
+    gas_limit: Callable[[], int]  # returns the newest block's gas limit
 
 
 def _transaction_in(method: str, params: Any) -> dict[str, Any] | None:
-    return params[0] if method in _CALLS and params and type(params[0]) is dict else None
+    return params[0] if method in _TRANSACTION_METHODS and params and type(params[0]) is dict else None
 
 
 def _validate(layer: _Layer, method: str, params: Any) -> Any:
     """Ask for the chain id only if the transaction names one."""
     fields = _transaction_in(method, params)
-    is_needed = method in _CALLS | _BLOCKS if fields is None else "chainId" in fields
+    is_needed = (method in _TRANSACTION_METHODS | _BLOCK_METHODS) if fields is None else "chainId" in fields
     return (layer.through if is_needed else layer.past)(method, params)
 
 
 def _resolve_names(layer: _Layer, method: str, params: Any) -> Any:
     """Skip the search for ENS names in a transaction between addresses."""
     fields = _transaction_in(method, params)
-    is_needed = fields is None or not all(_ADDRESS.fullmatch(str(fields[key])) for key in fields.keys() & _PARTIES)
+    is_needed = fields is None or not all(
+        _ADDRESS.fullmatch(str(fields[key])) for key in fields.keys() & _ADDRESS_FIELDS
+    )
     return (layer.through if is_needed else layer.past)(method, params)
 
 
-def _price(layer: _Layer, method: str, params: Any) -> Any:
+def _fill_gas_price(layer: _Layer, method: str, params: Any) -> Any:
     """Ask for the newest block only if the transaction has a tip, to which its base fee may be added."""
     fields = _transaction_in(method, params)
     if method != _SEND or fields is None or "maxPriorityFeePerGas" in fields:
         return layer.through(method, params)
+    # The empty dict stands for the newest block, which is not read without a tip.
     return layer.past(method, (validate_transaction_params(fields, {}, layer.web3.eth.generate_gas_price(fields)),))
 
 
-def _estimate(layer: _Layer, method: str, params: Any) -> Any:
+def _fill_gas(layer: _Layer, method: str, params: Any) -> Any:
     """Take the gas limit from the chain instead of asking for the newest block."""
     fields = _transaction_in(method, params)
     if method != _SEND or fields is None or "gas" in fields:
@@ -80,8 +83,8 @@ def _estimate(layer: _Layer, method: str, params: Any) -> Any:
 _SHORTCUTS = {
     middleware.ValidationMiddleware: _validate,
     middleware.ENSNameToAddressMiddleware: _resolve_names,
-    middleware.GasPriceStrategyMiddleware: _price,
-    middleware.BufferedGasEstimateMiddleware: _estimate,
+    middleware.GasPriceStrategyMiddleware: _fill_gas_price,
+    middleware.BufferedGasEstimateMiddleware: _fill_gas,
 }
 # Outermost first. Any other middleware may depend on the requests that the shortcuts omit.
 DEFAULT_LAYERS = tuple(layer for layer, _ in RequestManager.get_default_middleware())
@@ -101,7 +104,7 @@ def _is_ordinary(name: str, value: Any) -> bool:
         return name in ("value", "gas") and value >= 0
     if type(value) is not str:
         return False
-    return bool(_BYTES.fullmatch(value) if name == "data" else name in _PARTIES and _is_checksummed(value))
+    return bool(_BYTES.fullmatch(value) if name == "data" else name in _ADDRESS_FIELDS and _is_checksummed(value))
 
 
 def _format(method: str, params: Any) -> Any:
@@ -113,6 +116,7 @@ def _format(method: str, params: Any) -> Any:
 
 
 def _method(name: str, munger: Callable[..., Any]) -> Any:
+    """Return a web3.py method that uses our formatter. A munger turns Python arguments into RPC parameters."""
     return Method(name, mungers=[munger], request_formatters=lambda method: partial(_format, method))
 
 

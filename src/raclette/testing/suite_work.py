@@ -1,8 +1,8 @@
-"""Tests of a contract project, as Python developers write them: run by `raclette lab bench suite` on one chain.
+"""The workload of the benchmark `raclette lab bench suite`: typical contract tests, written with web3.py.
 
     python -m raclette.testing.suite_work http://127.0.0.1:8545    # or: raclette, raclette-tester, py-evm
 
-A token, a vault and an exchange are deployed once; each test begins with a snapshot and ends with going back to it. The
+A token, a vault and an exchange are deployed once; each test begins with a snapshot and reverts to it at its end. The
 last line of output is JSON: how many tests there were, how many passed, and the processor seconds of this process.
 """
 
@@ -24,12 +24,13 @@ from raclette.primitives.units import ETHER
 
 Case = Callable[[], None]
 
-SEED, SHARES = 1_000 * ETHER, 100 * ETHER
+# The tokens that each holder starts with, and the size of the owner's deposit in the exchange.
+INITIAL_TOKENS, SHARES = 1_000 * ETHER, 100 * ETHER
 AMOUNTS = (0, 1, 10**9, ETHER, 17 * ETHER, 100 * ETHER)
 HOUR_S = 3_600
 
 
-def chain_called(name: str) -> Web3:
+def connect(name: str) -> Web3:
     """Return a web3.py client for a URL or for a named in-process chain."""
     if name.startswith("http"):
         return Web3(Web3.HTTPProvider(name))
@@ -57,17 +58,19 @@ class Suite:
         self.exchange = self.deploy("Exchange", self.cheese.address, self.bread.address)
         for token in (self.cheese, self.bread):
             for holder in (self.owner, self.alice, self.bob):
-                self.send(token.functions.mint(holder, SEED), self.owner)
-            self.send(token.functions.approve(self.exchange.address, SEED), self.owner)
-            self.send(token.functions.approve(self.exchange.address, SEED), self.alice)
+                self.send(token.functions.mint(holder, INITIAL_TOKENS), self.owner)
+            self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.owner)
+            self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.alice)
         self.send(self.exchange.functions.deposit(SHARES, SHARES, 2 * SHARES), self.owner)
 
     def deploy(self, name: str, *values: Any) -> Any:
         """Create one of the contracts that come with Raclette."""
-        made = contract_called(name)
+        compiled = contract_called(name)
         abi = json.loads(_artifact(name))["abi"]
-        maker = self.web3.eth.contract(abi=abi, bytecode=made.code)
-        receipt = self.web3.eth.wait_for_transaction_receipt(maker.constructor(*values).transact({"from": self.owner}))
+        factory = self.web3.eth.contract(abi=abi, bytecode=compiled.code)
+        receipt = self.web3.eth.wait_for_transaction_receipt(
+            factory.constructor(*values).transact({"from": self.owner})
+        )
         return self.web3.eth.contract(receipt["contractAddress"], abi=abi)
 
     def send(self, function: Any, sender: str, **fields: Any) -> Any:
@@ -80,7 +83,7 @@ class Suite:
         """Assert that the call reverts."""
         try:
             function.call({"from": sender})
-        except _refusals():
+        except _revert_errors():
             return
         raise AssertionError("the contract has taken it")
 
@@ -92,7 +95,7 @@ class Suite:
             for token in (self.cheese, self.bread):
                 yield partial(self.transfer, token, amount)
                 yield partial(self.transfer_for_another, token, amount)
-                yield partial(self.refuse_transfer, token, SEED + 1 + amount)
+                yield partial(self.refuse_transfer, token, INITIAL_TOKENS + 1 + amount)
                 yield partial(self.refuse_mint, token, amount)
                 yield partial(self.estimate_and_send, token, amount)
                 yield partial(self.swap, token, amount + 1)
@@ -122,7 +125,7 @@ class Suite:
     def refuse_transfer(self, token: Any, amount: int) -> None:
         """Test that a transfer above the balance reverts."""
         self.refused(token.functions.transfer(self.carol, amount), self.alice)
-        assert token.functions.balanceOf(self.alice).call() == SEED
+        assert token.functions.balanceOf(self.alice).call() == INITIAL_TOKENS
 
     def refuse_mint(self, token: Any, amount: int) -> None:
         """Test that only the owner can mint."""
@@ -138,7 +141,7 @@ class Suite:
         """Test a swap at the quoted price."""
         quoted = self.exchange.functions.quote(token.address, amount).call()
         self.send(self.exchange.functions.swap(token.address, amount, quoted), self.alice)
-        assert token.functions.balanceOf(self.alice).call() == SEED - amount
+        assert token.functions.balanceOf(self.alice).call() == INITIAL_TOKENS - amount
 
     def refuse_swap(self, token: Any, amount: int) -> None:
         """Test that a swap below the minimum output reverts."""
@@ -203,7 +206,7 @@ def _artifact(name: str) -> str:
     return (files("raclette.ledgers.evm.contracts") / f"{name}.json").read_text("utf-8")
 
 
-def _refusals() -> tuple[type[Exception], ...]:
+def _revert_errors() -> tuple[type[Exception], ...]:
     """Return the exceptions that web3.py and eth-tester raise for a revert."""
     if find_spec("eth_tester") is None:
         return (ContractLogicError,)
@@ -215,8 +218,8 @@ def _refusals() -> tuple[type[Exception], ...]:
 def main(name: str) -> None:
     """Run the tests on a chain; print the result."""
     Account.enable_unaudited_hdwallet_features()
-    found = Suite(chain_called(name)).run()
-    print(json.dumps({**found, "cpu_s": time.process_time()}))
+    result = Suite(connect(name)).run()
+    print(json.dumps({**result, "cpu_s": time.process_time()}))
 
 
 if __name__ == "__main__":

@@ -26,11 +26,13 @@ from raclette.testing.values import optional_whole, to_bytes, whole
 CHAIN_ID = 131_277_322_940_537
 # PyEVMBackend's accounts have the keys 1, 2, 3 …
 ACCOUNTS, BALANCE = 10, 1_000_000 * ETHER
-# Where PyEVMBackend has the accounts of a phrase: one level above those of wallets.
+# PyEVMBackend's derivation path for the accounts of a mnemonic. It is one level shorter than that of wallets.
 _PATH = "m/44'/60'/0'"
 # Default fee in wei per gas.
 FEE = 10**9
 ZERO_ADDRESS = bytes(20)
+# The selector of Solidity's `Error(string)`.
+_ERROR_SELECTOR = b"\x08\xc3\x79\xa0"
 
 Fields = Mapping[str, Any]
 
@@ -58,11 +60,11 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
             timestamp=chosen.get("timestamp"),
             gas_limit=chosen.get("gas_limit"),
         )
-        self.chain.unmanage()  # eth-tester has snapshots of its own
-        self._silent = self.chain.silent
+        self.chain.unmanage()  # no automatic restore after each test: eth-tester has snapshots of its own
+        self._silent = self.chain.silent  # the `InProcessChain`, which handles RPC requests without a server
         self._silent.request("evm_setAutomine", [False])
         self._keys: dict[bytes, AccountKey] = {}
-        for key in _keys(len(state), mnemonic, hd_path):
+        for key in _make_keys(len(state), mnemonic, hd_path):
             self.add_account(key.secret)
         for address, account in state.items():
             self.chain.edit(address, **account)
@@ -100,7 +102,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         """Return `genesis_state` for the constructor, with identical accounts."""
         account = {"balance": BALANCE, "storage": {}, "code": b"", "nonce": 0, **(overrides or {})}
         count = optional_whole("accounts", num_accounts) or ACCOUNTS
-        return {key.address: dict(account) for key in _keys(count, mnemonic, hd_path)}
+        return {key.address: dict(account) for key in _make_keys(count, mnemonic, hd_path)}
 
     # Snapshots, time, blocks
 
@@ -109,6 +111,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def revert_to_snapshot(self, snapshot: int) -> None:
         """Revert to a snapshot, which stays valid."""
+        # `left` tells subscribers which blocks were reverted.
         self._silent.backend.left(self._dev.revert(snapshot) or ())
 
     def reset_to_genesis(self) -> None:
@@ -145,18 +148,18 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return self._number("eth_getBalance", account, block_number)
 
     def get_code(self, account: bytes, block_number: int | str = "latest") -> bytes:
-        return bytes.fromhex(self._request("eth_getCode", _text(account), _place(block_number))[2:])
+        return bytes.fromhex(self._request("eth_getCode", _to_hex(account), _block_parameter(block_number))[2:])
 
     def get_storage(self, account: bytes, slot: int, block_number: int | str = "latest") -> int:
         position = hex(whole("slot", slot))
-        return int(self._request("eth_getStorageAt", _text(account), position, _place(block_number)), 16)
+        return int(self._request("eth_getStorageAt", _to_hex(account), position, _block_parameter(block_number)), 16)
 
     def get_base_fee(self, block_number: int | str = "latest") -> int:
         fee: int = self.get_block_by_number(block_number)["base_fee_per_gas"]
         return fee
 
-    def _number(self, method: str, account: bytes, place: int | str) -> int:
-        return int(self._request(method, _text(account), _place(place)), 16)
+    def _number(self, method: str, account: bytes, block: int | str) -> int:
+        return int(self._request(method, _to_hex(account), _block_parameter(block)), 16)
 
     def _request(self, method: str, *values: Any) -> Any:
         try:
@@ -168,39 +171,39 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def get_block_by_number(self, block_number: int | str, full_transaction: bool = True) -> dict[str, Any]:
         """Return a block. Raises BlockNotFound."""
-        return self._block("eth_getBlockByNumber", _place(block_number), full_transaction)
+        return self._block("eth_getBlockByNumber", _block_parameter(block_number), full_transaction)
 
     def get_block_by_hash(self, block_hash: bytes, full_transaction: bool = True) -> dict[str, Any]:
         """Return a canonical block. Raises BlockNotFound."""
-        block = self._block("eth_getBlockByHash", _text(block_hash), full_transaction)
+        block = self._block("eth_getBlockByHash", _to_hex(block_hash), full_transaction)
         header = self._dev.chain.canonical(block["number"])
         if header is None or header.hash != block_hash:
-            raise BlockNotFound(f"Block {_text(block_hash)} was reverted")
+            raise BlockNotFound(f"Block {_to_hex(block_hash)} was reverted")
         return block
 
     def _block(self, method: str, which: str, full: bool) -> dict[str, Any]:
-        found = self._request(method, which, bool(full))
-        if found is None:
+        result = self._request(method, which, bool(full))
+        if result is None:
             raise BlockNotFound(f"No block found for {which}")
-        return shapes.block_of(found)
+        return shapes.block_of(result)
 
     def get_transaction_by_hash(self, transaction_hash: bytes) -> dict[str, Any]:
         """Return a transaction. Raises TransactionNotFound."""
-        found = self._request("eth_getTransactionByHash", _text(transaction_hash))
-        if found is None:
-            raise TransactionNotFound(f"No transaction found for hash {_text(transaction_hash)}")
-        return shapes.transaction_of(found)
+        result = self._request("eth_getTransactionByHash", _to_hex(transaction_hash))
+        if result is None:
+            raise TransactionNotFound(f"No transaction found for hash {_to_hex(transaction_hash)}")
+        return shapes.transaction_of(result)
 
     def get_transaction_receipt(self, transaction_hash: bytes) -> dict[str, Any]:
         """Return a receipt, from the pending block if needed. Raises TransactionNotFound."""
-        hash_ = _text(transaction_hash)
-        found = self._request("eth_getTransactionReceipt", hash_)
-        if found is not None:
-            return shapes.receipt_of(found)
+        hash_ = _to_hex(transaction_hash)
+        result = self._request("eth_getTransactionReceipt", hash_)
+        if result is not None:
+            return shapes.receipt_of(result)
         waiting = self._request("eth_getBlockReceipts", "pending") or ()
-        for found in waiting:
-            if found["transactionHash"] == hash_:
-                return shapes.receipt_of(found, is_pending=True)
+        for result in waiting:
+            if result["transactionHash"] == hash_:
+                return shapes.receipt_of(result, is_pending=True)
         raise TransactionNotFound(f"No transaction found for hash {hash_}")
 
     def get_fee_history(
@@ -208,12 +211,14 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     ) -> dict[str, Any]:
         if block_count not in range(1, 1025):
             raise ValidationError("block_count must be between 1 and 1024")
-        found = self._request("eth_feeHistory", hex(int(block_count)), _place(newest_block), reward_percentiles or [])
+        result = self._request(
+            "eth_feeHistory", hex(int(block_count)), _block_parameter(newest_block), reward_percentiles or []
+        )
         return {
-            "oldest_block": int(found["oldestBlock"], 16),
-            "base_fee_per_gas": [int(fee, 16) for fee in found["baseFeePerGas"]],
-            "gas_used_ratio": found["gasUsedRatio"],
-            "reward": [[int(tip, 16) for tip in tips] for tips in found.get("reward", ())],
+            "oldest_block": int(result["oldestBlock"], 16),
+            "base_fee_per_gas": [int(fee, 16) for fee in result["baseFeePerGas"]],
+            "gas_used_ratio": result["gasUsedRatio"],
+            "reward": [[int(tip, 16) for tip in tips] for tips in result.get("reward", ())],
         }
 
     # Transactions and calls
@@ -222,18 +227,18 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         """Sign and submit a transaction of a known account. Raises ValidationError."""
         key = self._keys.get(transaction["from"])
         if key is None:
-            raise ValidationError(f"there is no key of {_text(transaction['from'])} here: add_account")
-        kind, (most, tip) = shapes.kind_of(transaction), self._fees_of(transaction)
+            raise ValidationError(f"there is no key of {_to_hex(transaction['from'])} here: add_account")
+        kind, (max_fee, tip) = shapes.kind_of(transaction), self._fees_of(transaction)
         raw = sign_transaction(
             key,
-            # eth-tester takes no other legacy ones.
+            # eth-tester accepts legacy transactions only without a chain id.
             chain_id=None if kind == LEGACY else CHAIN_ID,
             nonce=transaction.get("nonce", self._silent.backend.view.next_nonce(key.address)),
             to=transaction.get("to") or None,
             value=transaction.get("value", 0),
             data=transaction.get("data", b""),
             gas=transaction["gas"],
-            max_fee=most,
+            max_fee=max_fee,
             max_priority_fee=tip,
             access_list=shapes.accesses_of(transaction),
             authorizations=shapes.authorizations_of(transaction),
@@ -246,12 +251,14 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         if "gas_price" in transaction:
             return transaction["gas_price"], transaction["gas_price"]
         tip = transaction.get("max_priority_fee_per_gas", FEE)
-        room = 2 * self._dev.head.base_fee if "max_priority_fee_per_gas" in transaction else 0
-        return transaction.get("max_fee_per_gas", tip + room), tip
+        base_fee_margin = 2 * self._dev.head.base_fee if "max_priority_fee_per_gas" in transaction else 0
+        return transaction.get("max_fee_per_gas", tip + base_fee_margin), tip
 
     def send_signed_transaction(self, signed_transaction: Fields, block_number: int | str = "latest") -> bytes:
         """Submit a transaction given as fields with a signature. Raises ValidationError."""
         fields, kind = signed_transaction, shapes.kind_of(signed_transaction)
+        # In a typed transaction, v is the signature's parity. A legacy one adds 27 to the parity, or 35 + 2 * chain id
+        # if it is protected against replay (EIP-155).
         v = fields["v"]
         is_protected = kind != LEGACY or v >= 35
         price = fields.get("gas_price", 0)
@@ -288,33 +295,34 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         """Return a read-only call's output. Raises TransactionFailed."""
         return bytes.fromhex(self._question("eth_call", transaction, block_number)[2:])
 
-    def _question(self, method: str, transaction: Fields, place: int | str) -> str:
+    def _question(self, method: str, transaction: Fields, block: int | str) -> str:
+        """Run `eth_call` or `eth_estimateGas`, without overrides of state or block. Raises TransactionFailed."""
         fields = shapes.fields_of(transaction)
         try:
-            answer: str = self._silent.ask(method, fields, read_block(_place(place)), {}, {})
+            answer: str = self._silent.ask(method, fields, read_block(_block_parameter(block)), {}, {})
         except RpcError as error:
             if error.code != EXECUTION_REVERTED:
                 raise TransactionFailed(error.message) from None
             # web3.py recognises custom errors by the `repr` of their bytes.
             output = bytes.fromhex(error.data[2:])
-            raise TransactionFailed(_text_of(output) or repr(output)) from None
+            raise TransactionFailed(_revert_message(output) or repr(output)) from None
         return answer
 
 
-def _text_of(output: bytes) -> str | None:
+def _revert_message(output: bytes) -> str | None:
     """Return the message of `require` or `revert`, or None; web3.py decodes panics itself."""
-    return reason_of(output) if output.startswith(b"\x08\xc3\x79\xa0") else None
+    return reason_of(output) if output.startswith(_ERROR_SELECTOR) else None
 
 
-def _keys(count: int, phrase: str | None, path: str | None) -> list[AccountKey]:
+def _make_keys(count: int, phrase: str | None, path: str | None) -> list[AccountKey]:
     if phrase is not None:
         return derive_keys(phrase, count, path or _PATH)
     return [AccountKey(number.to_bytes(32)) for number in range(1, count + 1)]
 
 
-def _text(data: bytes) -> str:
+def _to_hex(data: bytes) -> str:
     return "0x" + data.hex()
 
 
-def _place(block: int | str) -> str:
+def _block_parameter(block: int | str) -> str:
     return hex(block) if isinstance(block, int) else block

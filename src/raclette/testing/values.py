@@ -1,4 +1,4 @@
-"""Checks and conversion of the values that a test passes, before they reach the chain, and of those that it gets.
+"""Checks and converts the arguments that a test passes to a `Chain` or a contract, and the results that it gets.
 
 Addresses may be text, accounts or contracts; bytes may be 0x text; integers may be of any numeric type.
 """
@@ -20,6 +20,7 @@ from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import parse_hex
 from raclette.primitives.units import ETHER
 
+# Converts one value that is neither an array nor a tuple, given its ABI type.
 Leaf = Callable[[str, Any], Any]
 
 # Least and greatest value of each number, by its name in error messages.
@@ -39,14 +40,14 @@ _FLOAT_EXACT_MAX = 2**53
 
 
 def whole(name: str, value: Any) -> int:
-    """Return the number called `name` as an int. Raises ConfigError, a Misuse, with its range."""
-    least, most = _RANGES[name]
-    number = _integer(value)
-    if number is None or not least <= number <= most:
+    """Return `value` as an int. Raises ConfigError unless it is a whole number within `_RANGES[name]`."""
+    minimum, maximum = _RANGES[name]
+    number = _exact_integer(value)
+    if number is None or not minimum <= number <= maximum:
         is_rounded = number is None and isinstance(value, float) and value.is_integer()
         cause = ", a float that may be rounded" if is_rounded else ""
-        shown = "2**256 - 1" if most == UINT256_MAX else f"{most:,}"
-        raise ConfigError(f"{name} is {value!r:.90}{cause}; accepted: a whole number from {least:,} to {shown}")
+        shown = "2**256 - 1" if maximum == UINT256_MAX else f"{maximum:,}"
+        raise ConfigError(f"{name} is {value!r:.90}{cause}; accepted: a whole number from {minimum:,} to {shown}")
     return number
 
 
@@ -55,12 +56,13 @@ def optional_whole(name: str, value: Any) -> int | None:
     return None if value is None else whole(name, value)
 
 
-def _integer(value: Any) -> int | None:
+def _exact_integer(value: Any) -> int | None:
     """Return the integer that a number stands for; None for fractions, rounded floats and other types."""
     if isinstance(value, bool) or not isinstance(value, (int, Real, Decimal)):
         return None
     if isinstance(value, float) and abs(value) > _FLOAT_EXACT_MAX:
-        # 1e23 means 10**23, not the nearest float; the last digit of 1.1 * 10**18 is an error of rounding.
+        # Read a large float as it was written: 1e23 means 10**23, not the nearest float. Reject one with more digits
+        # than a float holds reliably, such as 1.1 * 10**18, whose last digit is a rounding error.
         value = Decimal(repr(float(value))).normalize()
         if len(value.as_tuple().digits) > sys.float_info.dig:
             return None
@@ -79,8 +81,8 @@ def to_data(name: str, value: Any) -> bytes:
         raise Misuse(f"{name} is {value!r:.90}; accepted: bytes, or 0x text")
     try:
         return parse_hex(value)
-    except ValueError as wrong:
-        raise Misuse(f"{name}: {wrong}") from None
+    except ValueError as error:
+        raise Misuse(f"{name}: {error}") from None
 
 
 def account_changes(changes: Mapping[str, Any]) -> dict[str, Any]:
@@ -109,40 +111,40 @@ def to_bytes(value: Any) -> bytes:
         return address
     try:
         return parse_address(value)
-    except (DecodeError, TypeError, AttributeError) as wrong:
-        raise Misuse(f"{value!r} is not an address: {wrong}") from None
+    except (DecodeError, TypeError, AttributeError) as error:
+        raise Misuse(f"{value!r} is not an address: {error}") from None
 
 
-def given(kind: str, value: Any) -> Any:
+def given(abi_type: str, value: Any) -> Any:
     """Convert a test's argument to an ABI value."""
-    return _each(kind, value, _give)
+    return _map_leaves(abi_type, value, _leaf_to_abi)
 
 
-def received(kind: str, value: Any, account: Callable[[bytes], Any]) -> Any:
+def received(abi_type: str, value: Any, account: Callable[[bytes], Any]) -> Any:
     """Convert an ABI value to a test's result; `account` wraps addresses."""
-    return _each(kind, value, lambda leaf, found: account(found) if leaf == "address" else found)
+    return _map_leaves(abi_type, value, lambda leaf_type, item: account(item) if leaf_type == "address" else item)
 
 
-def _give(kind: str, value: Any) -> Any:
-    if kind == "address":
+def _leaf_to_abi(abi_type: str, value: Any) -> Any:
+    if abi_type == "address":
         return to_bytes(value)
-    if kind.startswith(("uint", "int")) and (number := _integer(value)) is not None:
+    if abi_type.startswith(("uint", "int")) and (number := _exact_integer(value)) is not None:
         return number
-    if kind.startswith("bytes") and isinstance(value, str):
+    if abi_type.startswith("bytes") and isinstance(value, str):
         try:
             return parse_hex(value)
-        except ValueError as wrong:
-            raise Misuse(f"{value!r} is no {kind}: {wrong}") from None
+        except ValueError as error:
+            raise Misuse(f"{value!r} is no {abi_type}: {error}") from None
     return value
 
 
-def _each(kind: str, value: Any, leaf: Leaf) -> Any:
+def _map_leaves(abi_type: str, value: Any, leaf: Leaf) -> Any:
     """Apply `leaf` to each nested value. Values of the wrong shape are left for the encoder to reject."""
     if not isinstance(value, (list, tuple)):
-        return leaf(kind, value)
-    if kind.endswith("]"):
-        return [_each(kind[: kind.rindex("[")], item, leaf) for item in value]
-    parts = list(split_types(kind[1:-1])) if kind.startswith("(") else []
+        return leaf(abi_type, value)
+    if abi_type.endswith("]"):
+        return [_map_leaves(abi_type[: abi_type.rindex("[")], item, leaf) for item in value]
+    parts = list(split_types(abi_type[1:-1])) if abi_type.startswith("(") else []
     if len(parts) != len(value):
         return value
-    return tuple(_each(part, item, leaf) for part, item in zip(parts, value, strict=True))
+    return tuple(_map_leaves(part, item, leaf) for part, item in zip(parts, value, strict=True))

@@ -1,6 +1,8 @@
-"""One server with public pages: its service, Caddy's site, its backups and its replacement.
+"""Operation of a node that serves public web pages: its service, HTTPS through Caddy, and backups through restic.
 
-Commands, scripts and systemd call each other. The circle ends at the backup's service, which names no repository:
+In the diagram, an arrow means "calls". Names such as `node restore` are commands of `raclette`; the names to their
+right are modules of this package. `node backup` appears twice, but there is no endless loop: only with `--repository`
+does it run the script `publish`, and the backup service never passes that option.
 
     new network --page ------------> public_page: writes scripts, units (backup_service) and a site (caddy_site)
 

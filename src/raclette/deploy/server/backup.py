@@ -1,4 +1,13 @@
-"""A server's backup: one folder with all that its node needs on another machine, and its upload to a repository."""
+"""Implements `raclette node backup`: copies a node into its subfolder `backup`, and uploads that with restic.
+
+The copy has all that the node needs on another machine. `Copies` is the status record of these backups, from which the
+node derives its warnings; `live.server_copies` explains its fields.
+
+- A *snapshot* is one upload in the restic repository. *Thinning* deletes old snapshots.
+- A *series* is the snapshots that a server has made since one restore.
+- An operator who continues from an older backup *gives up* the later ones. A *mark* identifies such a backup.
+- A *rival* is another server that uploads the same chain to the repository.
+"""
 
 import os
 import socket
@@ -36,10 +45,10 @@ _STALE_LOCK_SECONDS = 30 * 60
 def server_settings(folder: Path) -> NodeConfigFile:
     """Read the settings of a node whose files all lie in its folder. Raises ConfigError."""
     settings = load_config(NodeConfigFile, folder / "node.toml")
-    places = {DATA: settings.node.data_dir, f"{DATA}/{KEY}": settings.key_path, "genesis.json": settings.node.genesis}
-    for usual, path in places.items():
-        if path.resolve() != (folder / usual).resolve():
-            raise ConfigError(f"{path}: expected at {folder / usual}; for other places, use `raclette db backup`")
+    paths = {DATA: settings.node.data_dir, f"{DATA}/{KEY}": settings.key_path, "genesis.json": settings.node.genesis}
+    for expected, path in paths.items():
+        if path.resolve() != (folder / expected).resolve():
+            raise ConfigError(f"{path}: expected at {folder / expected}; for other places, use `raclette db backup`")
     return settings
 
 
@@ -48,10 +57,10 @@ def refuse_other_node(folder: Path) -> None:
     settings, database = server_settings(folder), folder / DATA / "db"
     if lock_holder(database) is not None:
         return
-    # The pages' ports decide where there are any, since a trial of another chain may have the usual RPC port.
+    # Probe the ports of the web pages if there are any, since an unrelated test chain may use the default RPC port.
     rpc = [settings.rpc.listen] if settings.rpc.enabled else []
     for address in settings.wallet_page.listen or rpc:
-        if _answers(address) and lock_holder(database) is None:  # the node may have started meanwhile
+        if _is_listening(address) and lock_holder(database) is None:  # the node may have started meanwhile
             raise StoreRefused(
                 f"another program, or a node that does not use this folder's database, listens at {address}. Stop it, "
                 f"and repeat the command. `ss -ltnp` names it; the former node stops by: "
@@ -59,8 +68,11 @@ def refuse_other_node(folder: Path) -> None:
             )
 
 
-def _answers(address: str) -> bool:
-    """Return whether a process of this machine listens there. A copy's settings may name another machine."""
+def _is_listening(address: str) -> bool:
+    """Return whether a process of this machine listens at `address`.
+
+    Restored settings may name another machine. Binding the source to the same host makes the probe fail then.
+    """
     host, port = parse_host_port(address)
     try:
         socket.create_connection((host, port), _CONNECT_SECONDS, source_address=(host, 0)).close()
@@ -85,10 +97,10 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
     try:
         if new_repository is not None:
             new_repository.save(folder)
-            # It may be the former one, at the same address or a new one.
+            # Keep the ids of our snapshots and of the locks: the new repository may be the old one at another address.
             copies = Copies(copies.local, own=copies.own, locks=copies.locks, locks_since=copies.locks_since)
-        for reached in _steps(folder, copies):
-            copies = reached
+        for progress in _run_steps(folder, copies):
+            copies = progress
             write_copies(folder / DATA, copies)
     except (RacletteError, OSError, KeyboardInterrupt) as error:
         problem = "it was stopped, as a hanging upload is" if isinstance(error, KeyboardInterrupt) else str(error)
@@ -100,13 +112,13 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
     return copies
 
 
-def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
+def _run_steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     """Make a backup, and yield its record after each step, since the next may hang or be killed."""
     repository, now, marks = Repository.of(folder), int(time.time()), read_marks(folder / DATA)
     copies = copies.with_repository(repository is not None)
     yield copies
     refuse_other_node(folder)
-    content = _copy_chain(folder, now, marks)
+    current = _copy_chain(folder, now, marks)
     drop_copy_marks(folder / DATA, marks)
     _copy_files(folder)
     copies = copies._replace(local=now)
@@ -114,35 +126,38 @@ def _steps(folder: Path, copies: Copies) -> Iterator[Copies]:
     if repository is None:
         return
 
+    # Compare the repository's snapshots with this node's chain.
     copies = _remove_stale_locks(repository, copies)
     yield copies
     snapshots, unreadable = repository.listing()
     with closing(open_existing(folder / DATA / "db")[0]) as store:
-        found = compare(not_given_up(snapshots, marks), store, content.key)
-        superseded = _superseded(copies, compare(snapshots, store, content.key), content)
-        if content.final_hash:
-            content = content._replace(last_transaction=last_transaction(store, content.final_hash))
-    copies = _with_findings(copies, found, content)
-    if any(content.mark in one.gives_up for one in snapshots):
+        comparison = compare(not_given_up(snapshots, marks), store, current.key)
+        superseded = _superseded(copies, compare(snapshots, store, current.key), current)
+        if current.final_hash:
+            current = current._replace(last_transaction=last_transaction(store, current.final_hash))
+    copies = _with_warnings(copies, comparison, current)
+    if any(current.mark in one.gives_up for one in snapshots):
         copies = copies._replace(rival=now)  # another server has replaced this one
     yield copies
 
-    untold = marks & {one.mark for one in not_given_up(snapshots)}
-    made = repository.upload(folder / FOLDER, content._replace(gives_up=tuple(sorted(untold))))
+    # Upload the copy, with the marks that the repository does not know yet.
+    new_marks = marks & {one.mark for one in not_given_up(snapshots)}
+    uploaded = repository.upload(folder / FOLDER, current._replace(gives_up=tuple(sorted(new_marks))))
     remembered = {*unreadable, *(one.id for one in superseded)}
-    copies = copies._replace(own=(*(name for name in copies.own if name in remembered), made.id))
+    copies = copies._replace(own=(*(name for name in copies.own if name in remembered), uploaded.id))
     yield copies
 
-    # After a failure, every backup tries again: nothing counts or is thinned out until one can be read.
+    # Verify one upload a day by reading it back. After a failure every backup tries again, and until one succeeds, no
+    # upload counts as complete and no snapshot is deleted.
     if abs(now - copies.read_back) >= _DAY_SECONDS:
-        _read_back(repository, made)
+        _read_back(repository, uploaded)
         copies = copies._replace(read_back=now)
     # The first day thins out nothing: after a restore, the lost server's lock may remain.
     copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
     yield copies
-    # Any lock fails the thinning, which therefore waits for up to a day.
+    # Thin out once a day. Any lock would make that fail, so wait up to one more day while there is a lock.
     if abs(now - copies.thinned) >= (2 if copies.locks else 1) * _DAY_SECONDS:
-        repository.forget(surplus([*superseded, made]))
+        repository.forget(surplus([*superseded, uploaded]))
         yield copies._replace(thinned=now)
 
 
@@ -159,23 +174,27 @@ def _remove_stale_locks(repository: Repository, copies: Copies) -> Copies:
     return copies._replace(locks=locks)
 
 
-def _with_findings(copies: Copies, found: Comparison, content: Snapshot) -> Copies:
-    """Note a final block that the chain lacks, and a recent upload of another server that names no final block."""
-    others = overlapping([one for one in found.unknown if one.final is None], content)
-    recent = [one.time for one in others if abs(content.time - one.time) <= _DAY_SECONDS]
+def _with_warnings(copies: Copies, comparison: Comparison, current: Snapshot) -> Copies:
+    """Return `copies` with the warnings that follow from the comparison.
+
+    `lacks` names a final block that a snapshot has and this chain does not. `rival` is the time of another server's
+    recent upload that cannot be compared, because it names no final block.
+    """
+    others = overlapping([one for one in comparison.unknown if one.final is None], current)
+    recent = [one.time for one in others if abs(current.time - one.time) <= _DAY_SECONDS]
     copies = copies._replace(rival=max(recent, default=0), lacks=0, lacks_hash="")
-    blocks = [(one.final or 0, one.final_hash or "") for one in found.lacking]
+    blocks = [(one.final or 0, one.final_hash or "") for one in comparison.lacking]
     if not blocks:
         return copies
-    # The node may yet fetch the blocks above its chain, but none that contradicts it.
-    number, block_hash = max([block for block in blocks if block[0] <= found.height] or blocks)
+    # Prefer to report a block that conflicts with the chain: the node may still fetch the blocks above its head.
+    number, block_hash = max([block for block in blocks if block[0] <= comparison.height] or blocks)
     return copies._replace(lacks=number, lacks_hash=block_hash)
 
 
-def _superseded(copies: Copies, found: Comparison, content: Snapshot) -> list[Snapshot]:
+def _superseded(copies: Copies, comparison: Comparison, current: Snapshot) -> list[Snapshot]:
     """Return the server's own snapshots that the new one continues, in the order of their upload."""
-    # Without a comparison, the series shows that no restore has abandoned a snapshot's blocks.
-    continued = [*found.contained, *(one for one in found.unknown if one.series == content.series)]
+    # A snapshot that cannot be compared counts if it is of the same series, since no restore has happened since then.
+    continued = [*comparison.contained, *(one for one in comparison.unknown if one.series == current.series)]
     by_id = {one.id: one for one in continued}
     return [by_id[name] for name in copies.own if name in by_id]
 
@@ -207,14 +226,14 @@ def _copy_chain(folder: Path, now: int, marks: set[str]) -> Snapshot:
         move_file(file, file.with_name(f"{CHAIN_FILE}.abandoned-{now}"), replaces=False)
         manifest = write_backup(database, file, lambda done, total: None)
     key = key_in(folder / DATA / KEY)
-    content = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], key)
+    current = Snapshot(now, "", identity.genesis_hash.hex(), series_of(database), manifest["head"], key)
     if manifest["head"] and not manifest["final"]:  # no finality
-        return content
-    return content._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
+        return current
+    return current._replace(final=manifest["final"], final_hash=manifest["final_hash"].removeprefix("0x"))
 
 
 def links_without_content(folder: Path) -> list[Path]:
-    """Return the links of a node's folder whose targets its backup lacks."""
+    """Return the symbolic links in a node's folder whose targets are not in its backup."""
     copy = (folder / FOLDER).resolve()
     lacking = [path for path in copy.rglob("*") if not (os.path.exists(path) and path.resolve().is_relative_to(copy))]
     originals = (folder / path.relative_to(copy) for path in lacking)
@@ -222,7 +241,7 @@ def links_without_content(folder: Path) -> list[Path]:
 
 
 def _copy_files(folder: Path) -> None:
-    """Copy settings, scripts, the node's key, its note of having run, and the founder's encrypted keystore."""
+    """Copy settings, scripts, the node's key, the data folder's metadata, and the owner's encrypted account key."""
     for part in (folder / FOLDER).glob(".*.part"):  # of a backup that was killed
         part.unlink()
     done = subprocess.run(["sh", "-c", COPY_SETTINGS], cwd=folder, capture_output=True, text=True, check=False)

@@ -11,19 +11,27 @@ INTERVAL_MINUTES = 10
 
 
 def write_backup_service(folder: Path, name: str) -> None:
-    """Write the units beside the unit of the node `name`, with its folder and program. Raises ConfigError."""
+    """Write the backup's service, its timer and the script `copy-settings` into a node's folder. Raises ConfigError.
+
+    The service takes its working directory, environment and program from the node's own unit, `NAME.service`.
+    """
     unit = folder / f"{name}.service"
     text = read_text(unit)
     program = re.search(r"^(ExecStart=.*) node --config ", text, re.MULTILINE)
     if program is None:
         raise ConfigError(f"{unit}: expected: a line ExecStart that runs `raclette node --config`")
-    place = "\n".join(re.findall(r"^(?:WorkingDirectory|Environment)=.*", text, re.MULTILINE))
+    environment = "\n".join(re.findall(r"^(?:WorkingDirectory|Environment)=.*", text, re.MULTILINE))
     write_file(folder / "copy-settings", COPY_SETTINGS, 0o600)
-    write_file(folder / f"{name}-backup.service", _SERVICE.format(node=name, place=place, program=program[1]), 0o600)
+    write_file(
+        folder / f"{name}-backup.service",
+        _SERVICE.format(node=name, environment=environment, program=program[1]),
+        0o600,
+    )
     write_file(folder / f"{name}-backup.timer", _TIMER.format(node=name, minutes=INTERVAL_MINUTES), 0o600)
 
 
-# `raclette node backup` runs this text. Operators' own jobs run its file.
+# `raclette node backup` runs this script directly. The file `copy-settings` has it for operators' own backup jobs.
+# `past.json` is the data folder's metadata; `resets` holds the operators' emergency replacements of the validators.
 COPY_SETTINGS = """\
 # Copies this node's files, its key and the founder's encrypted keystore beside the backup of its chain.
 set -e
@@ -71,7 +79,7 @@ Nice=10
 SyslogIdentifier=raclette
 # An upload that hangs would prevent all later backups.
 TimeoutStartSec=2h
-{place}
+{environment}
 {program} node backup .
 """
 _TIMER = """\

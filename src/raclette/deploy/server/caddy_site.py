@@ -1,7 +1,8 @@
-"""The block of a server's pages in a Caddyfile, and its renewal. It works with Caddy 2.6 and later.
+"""Writes and updates a node's site block in the configuration of Caddy (2.6 or later), its HTTPS reverse proxy.
 
-Calls and documents go straight to the node, whose queue is fair between addresses. Caddy serves the fixed files from
-an export. Only those that it lacks wait in Caddy's own queue, where a slow client would hold up the others.
+Caddy passes RPC calls and page requests straight to the node, which queues them fairly between client addresses. It
+serves static files itself, from the *export* folder that `raclette node publish` fills. Only requests for static files
+that the export lacks wait in Caddy's own queue, where a slow client would hold up the others.
 """
 
 import re
@@ -13,7 +14,7 @@ from raclette.primitives.errors import ConfigError
 
 USUAL_SITES = Path("/etc/caddy/Caddyfile")
 _INDENT = "    "
-# Idle connections end before the node's own timeout, since a request that crosses the node's close is lost.
+# Caddy closes idle connections before the node would, since a request is lost if the node closes at the same moment.
 _PROXY = """\
 reverse_proxy {listen} {{
     transport http {{
@@ -22,9 +23,9 @@ reverse_proxy {listen} {{
     }}
 }}
 """
-# Workers are left to the node: their content security policy changes with the release.
-# `defer` keeps the headers off an error, such as the 404 of a Caddy without free files, which browsers would cache.
-_FILES = """\
+# The node serves the scripts of web workers itself: their content security policy changes with the release.
+# `defer` keeps the caching headers off error responses, such as the 404 when Caddy is out of file descriptors.
+_STATIC_FILES = """\
 encode gzip {{
     minimum_length 4096
 }}
@@ -89,49 +90,51 @@ def has_site(text: str, host: str) -> bool:
 
 
 def renewed(text: str, host: str, export: Path) -> str:
-    """Return a Caddyfile whose block for `host` has today's directives. Raises ConfigError.
+    """Return the Caddyfile `text` with this release's directives in the block of `host`. Raises ConfigError.
 
-    It adds the missing ones, and replaces those that a release wrote. All other lines stay as they are.
+    Missing directives are added, and those that an earlier release generated are replaced. The operator's own lines
+    stay as they are.
     """
     lines = text.splitlines(keepends=True)
     if (site := _find_site(lines, host)) is None:
         raise ConfigError(f"it has no block for {host}")
     body = lines[site.start + 1 : site.end - 1]
-    present = {one.name: one for one in _entries(body)}
+    present = {entry.name: entry for entry in _entries(body)}
     proxy = present.get(("reverse_proxy",))
     listen = "".join(proxy.words[1:2]) if proxy else ""
-    written = _written_by_releases(listen, export_folder(USUAL_SITES, host)) | _written_by_releases(listen, export)
-    if proxy is None or proxy.words not in written or any("#" in line for line in body[proxy.start : proxy.end]):
-        if "@raclette_files" in site.words:  # the operator has merged them
+    generated = _written_by_releases(listen, export_folder(USUAL_SITES, host)) | _written_by_releases(listen, export)
+    # If the operator has edited the proxy directive, the block cannot be updated safely.
+    if proxy is None or proxy.words not in generated or any("#" in line for line in body[proxy.start : proxy.end]):
+        if "@raclette_files" in site.words:  # the operator has added our directives by hand
             return text
         raise ConfigError(f"the block of {host} lacks the directive reverse_proxy as Raclette wrote it")
-    today = _directives(listen, export)
-    for new in _entries(today):
-        old = next((one for one in _entries(body) if one.name == new.name), None)
-        new_lines = [_INDENT + line for line in today[new.start : new.end]]
+    current = _directives(listen, export)
+    for new in _entries(current):
+        old = next((entry for entry in _entries(body) if entry.name == new.name), None)
+        new_lines = [_INDENT + line for line in current[new.start : new.end]]
         if old is None:
             body += new_lines
-        elif old.words != new.words and old.words in written:
+        elif old.words != new.words and old.words in generated:
             body[old.start : old.end] = new_lines
     return "".join([*lines[: site.start + 1], *body, *lines[site.end - 1 :]])
 
 
 def _directives(listen: str, export: Path) -> list[str]:
-    text = _FILES.format(listen=listen, export=export) + _PROXY.format(listen=listen, idle=2048)
+    text = _STATIC_FILES.format(listen=listen, export=export) + _PROXY.format(listen=listen, idle=2048)
     return text.splitlines(keepends=True)
 
 
 def _written_by_releases(listen: str, export: Path) -> set[tuple[str, ...]]:
     """Return the words of the directives of all releases since 0.17. A release that changes one adds it here."""
     earlier = f"reverse_proxy {listen}\n" + _PROXY.format(listen=listen, idle=256)
-    earlier += _FILES.format(listen=listen, export=export).replace("defer\n", "\n")
-    return {one.words for one in _entries([*earlier.splitlines(), *_directives(listen, export)])}
+    earlier += _STATIC_FILES.format(listen=listen, export=export).replace("defer\n", "\n")
+    return {entry.words for entry in _entries([*earlier.splitlines(), *_directives(listen, export)])}
 
 
 def _find_site(lines: Sequence[str], host: str) -> _Entry | None:
     address = re.compile(rf"(https://)?{re.escape(host)}(:443)?,?", re.IGNORECASE)
-    blocks = (one for one in _entries(lines) if one.end - one.start > 1)
-    return next((one for one in blocks if any(map(address.fullmatch, _words(lines[one.start])))), None)
+    blocks = (entry for entry in _entries(lines) if entry.end - entry.start > 1)
+    return next((entry for entry in blocks if any(map(address.fullmatch, _words(lines[entry.start])))), None)
 
 
 def _entries(lines: Sequence[str]) -> Iterator[_Entry]:
@@ -140,12 +143,13 @@ def _entries(lines: Sequence[str]) -> Iterator[_Entry]:
     for number, line in enumerate(lines):
         if not depth:
             start, words = number, []
-        own = _words(line)
-        words += own
-        depth += own.count("{") - own.count("}")
+        line_words = _words(line)
+        words += line_words
+        depth += line_words.count("{") - line_words.count("}")
         if words and not depth:
             yield _Entry(start, number + 1, tuple(words))
 
 
 def _words(line: str) -> list[str]:
+    """Split a line into Caddyfile tokens, keeping quoted strings whole and dropping a comment."""
     return [word for word in re.findall(r'"(?:\\.|[^"\\])*"|`[^`]*`|#.*|\S+', line) if not word.startswith("#")]

@@ -1,8 +1,11 @@
-"""Comparison of a repository's snapshots with a server's chain.
+"""Compares the snapshots (uploaded backups) in a restic repository with a server's chain, for backup and restore.
 
-A clone or a rolled-back machine shares every name with its original, and a clock can be wrong. So a snapshot is judged
-by its last final block, whose hash stands for all blocks below it. Dates and series decide only about snapshots that
-cannot be compared: those of releases before 0.20, below a pruned chain, or without finality.
+A cloned or rolled-back machine has the same names as its original, and a clock can be wrong. So a snapshot is judged by
+its last final block, whose hash stands for all blocks below it. That is impossible if a release before 0.20 made it, if
+the chain has pruned that block, or if the protocol has no finality. Only then do dates and series decide.
+
+A *series* is the snapshots that a server has made since one restore. An operator who continues from an older backup
+*gives up* the later snapshots, which are then listed by their `mark`.
 """
 
 import time
@@ -18,49 +21,49 @@ from raclette.live.server_copies import series_start
 from raclette.primitives.signing import Ed25519Signer
 from raclette.store.contract import Store, Table
 
-# A snapshot that is dated further ahead was made by a server with a wrong clock, or this one has one.
+# If a snapshot's date is further in the future than this, its server's clock or ours is wrong.
 _AHEAD_SECONDS = 60 * 60
 
 
 class Comparison(NamedTuple):
-    """A node's snapshots, oldest first, by what its chain says of their last final blocks; and that chain's height."""
+    """A node's snapshots, grouped by whether its chain has their last final block. Each list is oldest first."""
 
     contained: list[Snapshot]
-    lacking: list[Snapshot]
-    unknown: list[Snapshot]
-    height: int
+    lacking: list[Snapshot]  # the chain is shorter, or has another block at that height
+    unknown: list[Snapshot]  # cannot be compared
+    height: int  # of the chain's head
 
 
 def key_in(file: Path) -> str:
-    """Return the node id of a key's file, as snapshots name it. Raises ConfigError, OSError."""
+    """Return the node id (the public key, in hex) of a private key file. Raises ConfigError, OSError."""
     return Ed25519Signer(load_key(file)).public_key.hex()
 
 
 def not_given_up(snapshots: Sequence[Snapshot], marks: Collection[str] = ()) -> list[Snapshot]:
-    """Return the snapshots that neither another one nor these `marks` give up."""
+    """Return the snapshots whose mark is neither in `marks` nor in any snapshot's `gives_up`."""
     given_up = {*marks, *(mark for one in snapshots for mark in one.gives_up)}
     return [one for one in snapshots if one.mark not in given_up]
 
 
 def compare(snapshots: Sequence[Snapshot], store: Store, key: str | None) -> Comparison:
-    """Compare the snapshots of this chain and key with a database. Those that name no key may be of any."""
+    """Compare a database with the snapshots of its chain that have the node id `key`, or no node id."""
     archive = Archive(store)
     chain = archive.need_hash(Table.META, GENESIS_KEY).hex()
-    found = Comparison([], [], [], archive.need_header(archive.need_hash(Table.META, HEAD_KEY)).number)
-    for one in snapshots:
-        if one.chain != chain or one.key not in (key, None):
+    comparison = Comparison([], [], [], archive.need_header(archive.need_hash(Table.META, HEAD_KEY)).number)
+    for snapshot in snapshots:
+        if snapshot.chain != chain or snapshot.key not in (key, None):
             continue
-        if one.final is None:
-            found.unknown.append(one)
-        elif one.final > found.height:
-            found.lacking.append(one)
-        elif (own := archive.canonical(one.final)) is None:
-            found.unknown.append(one)
-        elif own.hex() == one.final_hash:
-            found.contained.append(one)
+        if snapshot.final is None:
+            comparison.unknown.append(snapshot)
+        elif snapshot.final > comparison.height:
+            comparison.lacking.append(snapshot)
+        elif (own_hash := archive.canonical(snapshot.final)) is None:
+            comparison.unknown.append(snapshot)
+        elif own_hash.hex() == snapshot.final_hash:
+            comparison.contained.append(snapshot)
         else:
-            found.lacking.append(one)
-    return found
+            comparison.lacking.append(snapshot)
+    return comparison
 
 
 def last_transaction(store: Store, block_hash: str) -> TransactionBlock | None:
@@ -84,24 +87,32 @@ def is_dated_ahead(snapshot: Snapshot) -> bool:
 
 
 def overlapping(snapshots: Sequence[Snapshot], own: Snapshot) -> list[Snapshot]:
-    """Return the snapshots that other series have got since the series of `own` began."""
-    # Thinning removes a series' first snapshots, and the clock may have been ahead at its restore.
+    """Return the snapshots of other series made after the series of `own` began: signs of a second server."""
+    # Take the earliest evidence of the start. The series' first snapshots may have been deleted, and the time in its
+    # name may come from a clock that was ahead.
     start = min(series_start(own.series), own.time, *(one.time for one in snapshots if one.series == own.series))
     return [one for one in snapshots if one.series != own.series and one.time > start]
 
 
-def doubt_about(chosen: Snapshot, found: Comparison) -> str:
-    """Return why other snapshots may have blocks that the `chosen` one lacks, given its chain's comparison; or ""."""
-    if found.lacking:
-        return f"backups of two histories ({found.lacking[-1].id} has final blocks that {chosen.id} lacks)"
-    if any(map(is_dated_ahead, found.unknown)):
+def doubt_about(chosen: Snapshot, comparison: Comparison) -> str:
+    """Return why other snapshots may have blocks that `chosen` lacks, or "" if there is no such doubt.
+
+    `comparison` was made with the chain of `chosen`. The text completes the sentence "the repository has …".
+    """
+    if comparison.lacking:
+        return f"backups of two histories ({comparison.lacking[-1].id} has final blocks that {chosen.id} lacks)"
+    if any(map(is_dated_ahead, comparison.unknown)):
         return "a backup that is dated in the future"
-    # A returning server of an earlier release may repeat blocks that were given up, so then every overlap counts.
-    judged = [*found.unknown, *(one for one in found.contained if chosen.final is None or one.series == chosen.series)]
+    # If `chosen` names no final block, it may come from a replaced server of an earlier release that has come back with
+    # blocks that were given up. Then even an overlap with contained snapshots counts.
+    judged = [
+        *comparison.unknown,
+        *(one for one in comparison.contained if chosen.final is None or one.series == chosen.series),
+    ]
     if others := overlapping(judged, chosen):
         return f"series that overlap ({others[-1].series} and {chosen.series}), so two servers have run"
-    if any((one.height or 0) > (chosen.height or 0) for one in found.unknown if one.series == chosen.series):
+    if any((one.height or 0) > (chosen.height or 0) for one in comparison.unknown if one.series == chosen.series):
         return "a backup with more blocks than the newest of its series"
-    if any(one.time > chosen.time for one in found.unknown):
+    if any(one.time > chosen.time for one in comparison.unknown):
         return "a later backup that cannot be compared with the highest"
     return ""

@@ -1,4 +1,8 @@
-"""The files with which a new network's first node serves its pages over HTTPS, behind Caddy."""
+"""Writes the files with which a network's first node serves its web pages over HTTPS, behind the reverse proxy Caddy.
+
+`raclette new network --page URL` calls `write_page`. The operator then runs the generated script `publish` on the
+server. After a move, restore or upgrade, `renew_scripts` rewrites that script and the systemd units.
+"""
 
 import re
 import subprocess
@@ -28,28 +32,33 @@ _STANDARD_ERROR = 2
 
 def page_host(url: str, plan: Plan) -> str:
     """Return the host name in the option --page. Raises ConfigError."""
-    found = re.fullmatch(r"https://([a-z0-9-]+(?:\.[a-z0-9-]+)+)/?", url.strip().lower())
-    if found is None:
+    match = re.fullmatch(r"https://([a-z0-9-]+(?:\.[a-z0-9-]+)+)/?", url.strip().lower())
+    if match is None:
         raise ConfigError(f"--page {url!r}: accepted: an address without port or path, as https://vote.example.org")
     if not plan.machines:
         raise ConfigError("--page needs a machine that serves it; add --hosts")
     if not traits_of(plan.ledger, plan.ledger_parameters).has_pages:
         raise ConfigError(f"--page: the ledger {plan.ledger} has no pages; see `raclette docs wallet-page`")
-    return found[1]
+    return match[1]
 
 
-def write_page(found: CreatedNetwork, plan: Plan, host: str, home: Path) -> None:
-    """Add settings, a Caddyfile and a script to the first node's folder. `home` is the network's final folder."""
-    name, machine = found.names[0], plan.machines[0]
-    folder, listen = found.folder / name, f"127.0.0.1:{machine.rpc_port + PAGE_PORT_OFFSET}"
+def write_page(network: CreatedNetwork, plan: Plan, host: str, home: Path) -> None:
+    """Add settings, a Caddyfile, units and the script `publish` to the first node's folder.
+
+    The network is still in a temporary folder, which will be renamed to `home`.
+    """
+    name, machine = network.names[0], plan.machines[0]
+    folder, listen = network.folder / name, f"127.0.0.1:{machine.rpc_port + PAGE_PORT_OFFSET}"
     settings = read_toml(folder / "node.toml")
     settings["rpc"] |= {"vhosts": [host], "trusted_proxies": ["127.0.0.1"]}
     write_toml(folder / "node.toml", settings | {"wallet_page": {"listen": [listen]}})
     write_file(folder / "Caddyfile", new_site(host, listen))
-    place = home.resolve() / name if is_loopback(machine.host) else None  # else it is copied to another machine
-    write_service(folder, name, machine.program, place)
+    service_folder = (
+        home.resolve() / name if is_loopback(machine.host) else None
+    )  # else it is copied to another machine
+    write_service(folder, name, machine.program, service_folder)
     write_backup_service(folder, name)
-    write_file(folder / SCRIPT, _script(folder, name), 0o600)
+    write_file(folder / SCRIPT, _publish_script(folder, name), 0o600)
 
 
 def node_name(folder: Path) -> str:
@@ -73,7 +82,7 @@ def renew_scripts(folder: Path, place: Path) -> None:
     name = node_name(folder)
     move_service(folder, name, place.resolve())
     write_backup_service(folder, name)
-    write_file(folder / SCRIPT, _script(folder, name), 0o600)
+    write_file(folder / SCRIPT, _publish_script(folder, name), 0o600)
 
 
 def publish(folder: Path) -> None:
@@ -83,8 +92,8 @@ def publish(folder: Path) -> None:
         raise MachineRefuses(f"{SCRIPT} has failed; mend the cause above, and run: sh {quote(script)}")
 
 
-def _script(folder: Path, name: str) -> str:
-    """Return the script `publish`. It leaves its steps to the installed release."""
+def _publish_script(folder: Path, name: str) -> str:
+    """Return the script `publish`. It only calls `raclette node publish`, so an upgrade also updates its steps."""
     program = program_in_shell(read_text(folder / f"{name}.service")) or "raclette"
     return f"""\
 # Starts this node and its backups, and adds its pages to the sites of Caddy, which obtains their certificate.

@@ -1,4 +1,9 @@
-"""The steps of `raclette node publish` on a server. Those that change Caddy's files run through sudo."""
+"""The steps of `raclette node publish`, which puts a node's web pages online behind the reverse proxy Caddy.
+
+The command starts the node and its backups (`start_services`), copies the static files to where Caddy can read them
+(`export_files`), and adds the node's site to Caddy's configuration file, here called `sites` (`install_site`). The
+steps that change Caddy's files run through sudo.
+"""
 
 import os
 import subprocess
@@ -14,9 +19,10 @@ from raclette.primitives.errors import ConfigError, MachineRefuses
 from raclette.store.text_files import read_text
 
 _STANDARD_ERROR = 2
-_LOG_END = ("-n", "10", "--no-pager", "-o", "cat")
+_JOURNAL_TAIL_OPTIONS = ("-n", "10", "--no-pager", "-o", "cat")
+# Replaces the folder $2 by a copy of $1.
 # Browsers keep these files for a year, so Caddy must never see half of one, also after a power cut.
-_INSTALL = """
+_REPLACE_FOLDER = """
 set -e
 rm -rf "$2.new"
 cp -R "$1" "$2.new"
@@ -25,7 +31,8 @@ sync
 rm -rf "$2"
 mv "$2.new" "$2"
 """
-# One script, so that the sites are also put back when the login is cut off.
+# Writes the new configuration $2 to $1 and reloads Caddy; on failure, it restores the old configuration $3. This is a
+# single script, so that it also restores the file if the operator's session is cut off.
 _REPLACE_SITES = """
 set -e
 trap 'cmp -s "$3" "$1" || cat "$3" > "$1"' EXIT
@@ -46,6 +53,7 @@ def sites_file() -> Path:
 
 def start_services(folder: Path, name: str) -> None:
     """Start the node and its timer, and make a backup. Raises MachineRefuses."""
+    # The data folder's metadata (`FILE`) or a backup of the chain shows that the node has run before.
     if not (folder / DATA / "db").is_dir() and ((folder / DATA / FILE).exists() or (folder / CHAIN_FILE).exists()):
         raise MachineRefuses(
             f"{folder} has no database, although its node has run. Restore it first: raclette docs server-backups"
@@ -60,7 +68,7 @@ def start_services(folder: Path, name: str) -> None:
     ):
         raise MachineRefuses(f"{name} or its timer has not started, so Caddy was not changed; mend the cause above")
     if not _succeeds("systemctl", "--user", "start", backup):
-        _succeeds("journalctl", "--user", "-u", backup, *_LOG_END)
+        _succeeds("journalctl", "--user", "-u", backup, *_JOURNAL_TAIL_OPTIONS)
         repository = folder / restic.FILE
         way_out = f". To publish without the repository, move {repository} away" if repository.exists() else ""
         raise MachineRefuses(f"the backup has failed, so Caddy was not changed: see the end of its log above{way_out}")
@@ -73,7 +81,7 @@ def export_files(files: Mapping[str, bytes], target: Path) -> bool:
             file = Path(temporary, name)
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(body)
-        return _succeeds("sudo", "sh", "-c", _INSTALL, "sh", temporary, target)
+        return _succeeds("sudo", "sh", "-c", _REPLACE_FOLDER, "sh", temporary, target)
 
 
 def install_site(folder: Path, host: str, sites: Path) -> None:
@@ -87,7 +95,7 @@ def install_site(folder: Path, host: str, sites: Path) -> None:
         new.write_bytes(os.fsencode(wanted))
         old.write_bytes(read.stdout)
         if not _succeeds("sudo", "sh", "-c", _REPLACE_SITES, "sh", sites, new, old):
-            _succeeds("sudo", "journalctl", "-u", "caddy", *_LOG_END)
+            _succeeds("sudo", "journalctl", "-u", "caddy", *_JOURNAL_TAIL_OPTIONS)
             raise MachineRefuses(
                 f"{sites} is as it was. Mend the cause above, so that it can take the block of {host}. "
                 "If Caddy then still refuses to reload, run: sudo systemctl restart caddy"
@@ -95,13 +103,14 @@ def install_site(folder: Path, host: str, sites: Path) -> None:
 
 
 def _with_site(text: str, folder: Path, host: str, sites: Path) -> str:
+    """Return Caddy's configuration `text` with the block of `host` added or updated. Raises MachineRefuses."""
     is_new = not has_site(text, host)
     if is_new:
         text += read_text(folder / "Caddyfile")
     try:
         return renewed(text, host, export_folder(sites, host))
     except ConfigError as error:
-        if is_new:  # a restore must not fail at the founder's own block
+        if is_new:  # the operator has edited the folder's Caddyfile; use it as it is, so that a restore succeeds
             return text
         block = new_site(host, next(iter(server_settings(folder).wallet_page.listen), "ADDRESS"))
         raise MachineRefuses(
@@ -111,5 +120,5 @@ def _with_site(text: str, folder: Path, host: str, sites: Path) -> str:
 
 
 def _succeeds(*command: str | Path) -> bool:
-    """Run a program with all its output on standard error."""
+    """Run a program with all its output on standard error, and return whether it succeeded."""
     return not subprocess.run(command, stdout=_STANDARD_ERROR, check=False).returncode

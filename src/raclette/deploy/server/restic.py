@@ -1,6 +1,7 @@
-"""A repository of the program restic, which transfers and encrypts a server's backups.
+"""A wrapper of the backup program restic, which encrypts and uploads the backups of `raclette node backup`.
 
-Address and password reach restic by its environment, so they are in no command line.
+Each upload is a restic *snapshot*, whose tags describe the chain in it. The repository's address and password are
+passed in restic's environment, so they appear in no command line.
 """
 
 import json
@@ -23,20 +24,21 @@ from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.text_files import read_toml
 
 FILE, FORMAT = "repository.toml", 1
-# Prefixes of a snapshot's tags. Release 0.18 takes every tag with the first for a chain, and thins out only among
-# snapshots with equal tags.
+# Prefixes of a snapshot's tags. Raclette 0.18 reads every tag that begins with `_CHAIN` as a chain's name, and
+# deletes old snapshots only among those with equal tags.
 _CHAIN, _SERIES, _HEIGHT, _KEY, _FINAL, _GIVES_UP = "raclette-", "series-", "height-", "key-", "final-", "gives-up-"
 _LAST_TRANSACTION = "last-transaction-"
-# Release 0.19 thins out all snapshots with its series' tag. With this ending, ours are another series to it.
-_SERIES_END = ".2"
-_SHORT_ID, _MARK_DIGITS = 8, 16
+# Raclette 0.19 deletes old snapshots that have its own series tag. This suffix keeps ours from matching that tag.
+_SERIES_SUFFIX = ".2"
+_SHORT_ID_DIGITS, _MARK_DIGITS = 8, 16
 # The exit code of a backup that has made a snapshot without some of the files.
 _INCOMPLETE = 3
-# All that a service's restic inherits. A login's other variables, such as its SSH agent, would hide a failure.
+# The only variables that restic inherits. With others, such as the SSH agent's, a backup could work in the operator's
+# shell but fail in the systemd service.
 _INHERITED = ("PATH", "HOME", "TMPDIR")
 _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
 _REASON_LINES = 4
-# The limit of the small requests with which every task begins. Since 0.18, restic would silently retry an unreachable
+# Timeout of the small requests with which every task begins. restic 0.18 and later would silently retry an unreachable
 # storage for 15 minutes. Transfers have no limit, since they may be large and the link slow.
 _CONTACT_SECONDS = 20
 # restic's only sign that the storage has failed to list the snapshots: it prints none, and exits with 0.
@@ -60,29 +62,27 @@ class TransactionBlock(NamedTuple):
 
 
 class Snapshot(NamedTuple):
-    """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint.
+    """One complete backup in a repository. A field is None if the snapshot's tags do not have it."""
 
-    Each restore begins a new `series`. Release 0.18 noted no `height`, and 0.19 neither the node's `key` nor the last
-    `final` block, which a chain without finality lacks too. `gives_up` has the marks of other snapshots. The
-    `last_transaction` is unknown up to release 0.20, without finality, and if its block was pruned.
-    """
-
-    time: int
-    id: str
-    chain: str
-    series: str = FIRST_SERIES
-    height: int | None = None
-    key: str | None = None
-    final: int | None = None
+    time: int  # seconds since 1970
+    id: str  # restic's short id
+    chain: str  # hash of block 0, in hex
+    series: str = FIRST_SERIES  # shared by a server's backups until its next restore
+    height: int | None = None  # since Raclette 0.19
+    key: str | None = None  # the node's id; since Raclette 0.20
+    final: int | None = None  # number of the last final block; since Raclette 0.20, and only on chains with finality
     final_hash: str | None = None
+    # The `mark` of each snapshot that the operator has abandoned by continuing from an older one.
     gives_up: tuple[str, ...] = ()
+    # None up to Raclette 0.20, on chains without finality, and if that block was pruned.
     last_transaction: TransactionBlock | None = None
 
     @property
     def mark(self) -> str:
-        """The name under which it is given up.
+        """The identifier under which `gives_up` lists this snapshot.
 
-        A retired server's timer repeats the mark with its blocks. A restore of those blocks gives them a new one.
+        If a replaced server keeps uploading the same blocks, these uploads have the same mark, and are abandoned too. A
+        restore of those blocks begins a new series, and so gives them a new mark.
         """
         return sha256(f"{self.key} {self.series} {self.final_hash or self.id}".encode()).hexdigest()[:_MARK_DIGITS]
 
@@ -149,17 +149,17 @@ class Repository:
         """Store the files of `folder` with the tags of `content`, and return that with its id."""
         tags = [f"--tag={tag}" for tag in _tags_of(content)]
         # Without --force, restic seeks a parent among all snapshots, and fails if any of them is damaged.
-        done = self._execute("backup", "--json", "--force", *tags, ".", cwd=folder)
-        found = re.search(rf'"snapshot_id": ?"(\w{{{_SHORT_ID}}})', done.stdout)
-        if found is None:
-            raise self._failure("backup", done)
-        made = content._replace(id=found[1])
-        if done.returncode == _INCOMPLETE:
+        result = self._execute("backup", "--json", "--force", *tags, ".", cwd=folder)
+        match = re.search(rf'"snapshot_id": ?"(\w{{{_SHORT_ID_DIGITS}}})', result.stdout)
+        if match is None:
+            raise self._failure("backup", result)
+        uploaded = content._replace(id=match[1])
+        if result.returncode == _INCOMPLETE:
             with suppress(StoreRefused):
-                self.forget([made])
-        if done.returncode:
-            raise self._failure("backup", done)
-        return made
+                self.forget([uploaded])
+        if result.returncode:
+            raise self._failure("backup", result)
+        return uploaded
 
     def forget(self, snapshots: Sequence[Snapshot]) -> None:
         """Delete these snapshots, and free their space."""
@@ -169,13 +169,15 @@ class Repository:
     def listing(self, seconds: int | None = None) -> Listing:
         """List the snapshots. Once the storage has answered, wait for at most so many `seconds` to read them."""
         # Reading takes no lock, which a lost server may hold.
-        files = set(self._run("list", "snapshots", "--no-lock", seconds=_CONTACT_SECONDS).split())
+        all_ids = set(self._run("list", "snapshots", "--no-lock", seconds=_CONTACT_SECONDS).split())
         # restic leaves out a snapshot that it cannot read, without failing.
-        read = json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
-        dated = [(datetime.fromisoformat(one["time"]), one) for one in read]
-        found = [_snapshot(date, one["id"], one.get("tags") or ()) for date, one in sorted(dated, key=itemgetter(0))]
-        unreadable = sorted(name[:_SHORT_ID] for name in files - {one["id"] for one in read})
-        return Listing([one for one in found if one.chain], unreadable)
+        readable = json.loads(self._run("snapshots", "--json", "--no-lock", seconds=seconds)) or []
+        dated = [(datetime.fromisoformat(one["time"]), one) for one in readable]
+        snapshots = [
+            _parse_snapshot(date, one["id"], one.get("tags") or ()) for date, one in sorted(dated, key=itemgetter(0))
+        ]
+        unreadable = sorted(name[:_SHORT_ID_DIGITS] for name in all_ids - {one["id"] for one in readable})
+        return Listing([one for one in snapshots if one.chain], unreadable)
 
     def locks(self) -> tuple[str, ...]:
         """Return the ids of the locks. A running restic gives its lock a new id every five minutes."""
@@ -194,22 +196,25 @@ class Repository:
         self._run("restore", snapshot.id, "--no-lock", "--verify", f"--target={folder.resolve()}")
 
     def _run(self, *arguments: str, output: int = subprocess.PIPE, seconds: int | None = None) -> str:
+        """Run restic with a timeout of `seconds`, and return its output. Raises StoreRefused if it fails."""
         try:
-            done = self._execute(*arguments, output=output, seconds=seconds)
-        except subprocess.TimeoutExpired as late:
+            result = self._execute(*arguments, output=output, seconds=seconds)
+        except subprocess.TimeoutExpired as timeout:
             # Even in text mode, the output before a timeout comes as bytes, except on Windows.
-            errors = late.stderr.decode(errors="replace") if isinstance(late.stderr, bytes) else late.stderr or ""
+            errors = (
+                timeout.stderr.decode(errors="replace") if isinstance(timeout.stderr, bytes) else timeout.stderr or ""
+            )
             last = _reason(errors.strip().rpartition("\n")[2])
             cause = f"; restic says: {last}" if last else ""
             advice = "check the address, the network and the storage's server"
             raise _NoAnswer(f"repository {self.name}: no answer within {seconds} s{cause}; {advice}") from None
-        if done.returncode or _NOT_LISTED in done.stderr:
-            raise self._failure(arguments[0], done)
-        return done.stdout or ""
+        if result.returncode or _NOT_LISTED in result.stderr:
+            raise self._failure(arguments[0], result)
+        return result.stdout or ""
 
-    def _failure(self, verb: str, done: subprocess.CompletedProcess[str]) -> StoreRefused:
-        reason = _reason(done.stderr) or done.returncode
-        if "already locked" in done.stderr:  # restic's own text advises `unlock`, which can remove a live lock
+    def _failure(self, verb: str, result: subprocess.CompletedProcess[str]) -> StoreRefused:
+        reason = _reason(result.stderr) or result.returncode
+        if "already locked" in result.stderr:  # restic's own text advises `unlock`, which can remove a live lock
             reason = _LOCKED
         return StoreRefused(f"repository {self.name}: restic {verb} failed: {reason}")
 
@@ -235,28 +240,33 @@ class Repository:
         )
 
 
-def _tags_of(one: Snapshot) -> list[str]:
-    tags = [_CHAIN + one.chain, _SERIES + one.series + _SERIES_END, f"{_HEIGHT}{one.height}", f"{_KEY}{one.key}"]
-    if one.final is not None:
-        tags.append(f"{_FINAL}{one.final}-{one.final_hash}")
-    if last := one.last_transaction:
+def _tags_of(snapshot: Snapshot) -> list[str]:
+    tags = [
+        _CHAIN + snapshot.chain,
+        _SERIES + snapshot.series + _SERIES_SUFFIX,
+        f"{_HEIGHT}{snapshot.height}",
+        f"{_KEY}{snapshot.key}",
+    ]
+    if snapshot.final is not None:
+        tags.append(f"{_FINAL}{snapshot.final}-{snapshot.final_hash}")
+    if last := snapshot.last_transaction:
         tags.append(f"{_LAST_TRANSACTION}{last.number}-{last.hash}-{last.time}")
-    return tags + [_GIVES_UP + mark for mark in one.gives_up]
+    return tags + [_GIVES_UP + mark for mark in snapshot.gives_up]
 
 
-def _snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
-    final, _, final_hash = _tagged(tags, _FINAL).partition("-")
+def _parse_snapshot(date: datetime, name: str, tags: Sequence[str]) -> Snapshot:
+    final, _, final_hash = _tag_value(tags, _FINAL).partition("-")
     return Snapshot(
         time=int(date.timestamp()),
-        id=name[:_SHORT_ID],
-        chain=_tagged(tags, _CHAIN),
-        series=_tagged(tags, _SERIES).removesuffix(_SERIES_END) or FIRST_SERIES,
-        height=_number(_tagged(tags, _HEIGHT)),
-        key=_tagged(tags, _KEY) or None,
+        id=name[:_SHORT_ID_DIGITS],
+        chain=_tag_value(tags, _CHAIN),
+        series=_tag_value(tags, _SERIES).removesuffix(_SERIES_SUFFIX) or FIRST_SERIES,
+        height=_number(_tag_value(tags, _HEIGHT)),
+        key=_tag_value(tags, _KEY) or None,
         final=_number(final),
         final_hash=final_hash or None,
         gives_up=tuple(tag.removeprefix(_GIVES_UP) for tag in tags if tag.startswith(_GIVES_UP)),
-        last_transaction=_transaction_block(_tagged(tags, _LAST_TRANSACTION)),
+        last_transaction=_transaction_block(_tag_value(tags, _LAST_TRANSACTION)),
     )
 
 
@@ -270,7 +280,7 @@ def _number(text: str) -> int | None:
     return int(text) if re.fullmatch(r"[0-9]{1,18}", text) else None
 
 
-def _tagged(tags: Sequence[str], prefix: str) -> str:
+def _tag_value(tags: Sequence[str], prefix: str) -> str:
     return next((tag.removeprefix(prefix) for tag in tags if tag.startswith(prefix)), "")
 
 

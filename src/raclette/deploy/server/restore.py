@@ -1,4 +1,12 @@
-"""Steps that replace a lost server: choosing its copy, and cancelling recoveries before any client can connect."""
+"""The steps of `raclette node restore`, which replaces a lost server from a snapshot (a backup uploaded with restic).
+
+`choose_snapshot` picks a candidate by its tags. The command downloads it into a `staged` folder, and `decide_restore`
+checks that no other snapshot has more blocks. Restoring an older snapshot *gives up* the later ones: from then on, they
+are ignored.
+
+A *recovery* is unrelated to backups: it moves a member's account to a new key, unless the member refuses in time. A
+backup may lack such a refusal, so `cancel_recoveries` can end open recoveries before any client connects.
+"""
 
 import asyncio
 import shutil
@@ -26,44 +34,41 @@ from raclette.store.files import make_folder, move_folder
 from raclette.store.locks import folder_locked
 from raclette.store.times import format_time
 
-_NEEDED = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
-_BLOCK_SECONDS, _POLL_SECONDS = 120, 0.05
+_REQUIRED_FILES = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
+_BLOCK_TIMEOUT_SECONDS, _POLL_SECONDS = 120, 0.05
 
 
 class RestoreDecision(NamedTuple):
-    """The verdict on a fetched snapshot: the `later` ones that its restore gives up, and the `doubt` that forbids it.
+    """Whether a downloaded snapshot may be restored."""
 
-    An empty `doubt` permits the restore. With `lacks_only_empty_blocks`, the refusal can recommend this snapshot.
-    """
-
-    later: list[Snapshot]
-    doubt: str = ""
-    lacks_only_empty_blocks: bool = False
+    later: list[Snapshot]  # the snapshots that the restore would give up
+    doubt: str = ""  # why the operator must choose a snapshot; empty if the restore may go ahead
+    lacks_only_empty_blocks: bool = False  # no transaction would be lost, so the error can recommend this snapshot
 
 
 def listed(snapshots: Sequence[Snapshot]) -> list[str]:
     """Return a line for each snapshot."""
-    counted, lines = set(not_given_up(snapshots)), []
-    for one in snapshots:
-        parts = [one.id, format_time(one.time), f"chain 0x{one.chain[:8]}", f"series {one.series}"]
-        parts.append("height unknown" if one.height is None else f"height {one.height:,}")
-        if one.key:
-            parts.append(f"key 0x{one.key[:8]}")
-        if one.final_hash:
-            parts.append(f"final {one.final}:0x{one.final_hash[:8]}")
-        if last := one.last_transaction:
+    candidates, lines = set(not_given_up(snapshots)), []
+    for snapshot in snapshots:
+        parts = [snapshot.id, format_time(snapshot.time), f"chain 0x{snapshot.chain[:8]}", f"series {snapshot.series}"]
+        parts.append("height unknown" if snapshot.height is None else f"height {snapshot.height:,}")
+        if snapshot.key:
+            parts.append(f"key 0x{snapshot.key[:8]}")
+        if snapshot.final_hash:
+            parts.append(f"final {snapshot.final}:0x{snapshot.final_hash[:8]}")
+        if last := snapshot.last_transaction:
             place = f"{format_time(last.time)} in {last.number}:0x{last.hash[:8]}"
             parts.append(f"last transaction {place}" if last.number else "no transaction")
-        if one not in counted:
+        if snapshot not in candidates:
             parts.append("given up")
         lines.append("  " + "  ".join(parts))
     return lines
 
 
 def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapshot:
-    """Return the `wanted` snapshot, or the one that may have all transactions. Raises ConfigError, StoreRefused.
+    """Return the snapshot with the id `wanted`, or else the one most likely to have all transactions.
 
-    Only the latter's chain can show that it has them: see `decide_restore`.
+    `snapshots` are oldest first. `decide_restore` must confirm an automatic choice. Raises ConfigError, StoreRefused.
     """
     if not snapshots:
         raise StoreRefused("the repository has no backup of `raclette node backup`; check its address")
@@ -71,17 +76,18 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
         if chosen := [one for one in snapshots if wanted.startswith(one.id)]:
             return chosen[0]
         raise needs_choice(f"no readable backup {wanted!r}")
-    counted = not_given_up(snapshots)
-    if len({one.chain for one in counted}) != 1:
+    candidates = not_given_up(snapshots)
+    if len({one.chain for one in candidates}) != 1:
         raise needs_choice("backups of several chains")
-    if counted[-1].final is None:
-        return counted[-1]
+    if candidates[-1].final is None:  # the newest names no final block, so only the date can decide
+        return candidates[-1]
     # Among equal chains, the newest copy has the newest settings.
-    comparable = [one for one in reversed(counted) if one.final is not None]
+    comparable = [one for one in reversed(candidates) if one.final is not None]
     ranked = sorted(comparable, key=lambda one: (one.final, one.height, not is_dated_ahead(one)), reverse=True)
     if ranked[0].last_transaction is None:
         return ranked[0]
-    # Within one history, this is the highest too. Of two, the higher one may have only empty blocks.
+    # Prefer the highest block with a transaction: if the backups have forked, the longer branch may have only empty
+    # blocks. Without a fork, this is the first of `ranked` anyway.
     return max(ranked, key=lambda one: one.last_transaction.number if one.last_transaction else 0)
 
 
@@ -89,12 +95,12 @@ def decide_restore(
     chosen: Snapshot, snapshots: Sequence[Snapshot], store: Store, key: str, *, is_named: bool
 ) -> RestoreDecision:
     """Judge the `chosen` snapshot by its database and node key. One that the operator has named is never in doubt."""
-    counted = not_given_up(snapshots)
-    compared = compare(counted, store, key)
+    candidates = not_given_up(snapshots)
+    compared = compare(candidates, store, key)
     later = later_snapshots(compared, chosen.time)
     if is_named:
         return RestoreDecision(later)
-    if any(one.key not in (key, None) for one in counted):
+    if any(one.key not in (key, None) for one in candidates):
         return RestoreDecision(later, "backups of several nodes' keys")
     with_transactions = [one for one in compared.lacking if not has_transactions_of(one, store)]
     if doubt := doubt_about(chosen, compared._replace(lacking=with_transactions)):
@@ -103,7 +109,7 @@ def decide_restore(
 
 
 def needs_choice(doubt: str) -> ConfigError:
-    """Return the refusal of a restore that does not guess."""
+    """Return the error that asks the operator to choose a snapshot."""
     return ConfigError(f"the repository has {doubt}; show the backups with --list, and choose one with --snapshot")
 
 
@@ -126,7 +132,7 @@ def staged(folder: Path) -> Iterator[Path]:
 
 def check_complete(copy: Path) -> None:
     """Raise StoreRefused unless the folder has the files of a server's backup."""
-    if missing := [name for name in _NEEDED if not (copy / name).is_file() or not (copy / name).stat().st_size]:
+    if missing := [name for name in _REQUIRED_FILES if not (copy / name).is_file() or not (copy / name).stat().st_size]:
         raise StoreRefused(f"the copy lacks {', '.join(missing)}: it is cut off, or no folder `backup`; use another")
 
 
@@ -134,8 +140,8 @@ def refuse_former_node(folder: Path) -> None:
     """Raise StoreRefused while the node that this restored folder replaces still runs on this machine."""
     name = node_name(folder)
     if systemctl := shutil.which("systemctl"):
-        asked = subprocess.run([systemctl, "--user", "is-active", name], capture_output=True, text=True, check=False)
-        if asked.stdout.strip() in ("active", "activating"):
+        status = subprocess.run([systemctl, "--user", "is-active", name], capture_output=True, text=True, check=False)
+        if status.stdout.strip() in ("active", "activating"):
             raise StoreRefused(
                 f"the former node {name} is still running, so nothing was restored. Stop it, and repeat the command: "
                 f"systemctl --user stop {name} {name}-backup.timer"
@@ -146,21 +152,23 @@ def refuse_former_node(folder: Path) -> None:
 async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[bytes]) -> None:
     """Run the sole validator without clients or peers until these accounts have no recovery. Raises Refused."""
     settings = server_settings(folder)
-    alone = {"network": type(settings.network)(listen="127.0.0.1:0"), "metrics": type(settings.metrics)()}
-    async with open_process(settings.model_copy(update=alone)) as process:
+    isolated = {"network": type(settings.network)(listen="127.0.0.1:0"), "metrics": type(settings.metrics)()}
+    async with open_process(settings.model_copy(update=isolated)) as process:
         chain = process.node.chain
 
         def is_open(account: bytes) -> bool:
             state = chain.state(chain.finalized.hash)
-            return (found := recovery_of(account, state)) is not None and found.nonce == nonce_of(account, state)
+            # Any later transaction of the account changes its nonce, and thereby refuses the recovery.
+            return (recovery := recovery_of(account, state)) is not None and recovery.nonce == nonce_of(account, state)
 
         for account in filter(is_open, accounts):
+            # A cancellation is a transaction from the administrator's `key` to the treasury's address, `RESERVE`.
             data, nonce = encode_action(*words_of(Cancel(account))), nonce_of(key.address, chain.state(chain.head.hash))
-            gas, end = intrinsic_gas(data), time.monotonic() + _BLOCK_SECONDS
+            gas, deadline = intrinsic_gas(data), time.monotonic() + _BLOCK_TIMEOUT_SECONDS
             await process.host.submit(
                 sign_transaction(key, chain_id=chain.chain_id, nonce=nonce, to=RESERVE, data=data, gas=gas)
             )
             while is_open(account):
-                if time.monotonic() > end:
+                if time.monotonic() > deadline:
                     raise Refused("not-cancelled", f"no block has ended the recovery of {checksum_address(account)}")
                 await asyncio.sleep(_POLL_SECONDS)

@@ -1,4 +1,7 @@
-"""The choice of the snapshots that a server keeps. restic applies its policies only to tags, which clones share."""
+"""Chooses the old snapshots (uploaded backups) that `raclette node backup` deletes from its restic repository.
+
+restic's own retention policies select snapshots by tags, which a cloned server shares with its original.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -8,7 +11,10 @@ from raclette.store.times import format_time
 
 
 class Policy(NamedTuple):
-    """Counts, not ages: one run with a wrong clock then forgets no more than any other."""
+    """How many snapshots to keep: the `last` ones, and the newest of that many hours, days and months.
+
+    These are counts and not ages, so a run with a wrong clock deletes no more than any other run.
+    """
 
     last: int
     hourly: int
@@ -20,14 +26,14 @@ KEPT = Policy(last=12, hourly=48, daily=60, monthly=36)
 
 
 def surplus(uploads: Sequence[Snapshot]) -> list[Snapshot]:
-    """Return the snapshots beyond `KEPT`. They come in the order of their upload, so the last stays at any date.
+    """Return the snapshots to delete. `uploads` is in the order of upload, so the newest stays whatever its date.
 
-    A snapshot that gives up others stays too, since they would count again without it.
+    A snapshot whose `gives_up` declares other snapshots abandoned also stays: without it, they would be valid again.
     """
     kept = set(uploads[-KEPT.last :])
-    for period, count in (("%Y-%m-%d %H", KEPT.hourly), ("%Y-%m-%d", KEPT.daily), ("%Y-%m", KEPT.monthly)):
-        last_of: dict[str, Snapshot] = {}
-        for one in reversed(uploads):
-            last_of.setdefault(format_time(one.time, period, zone=None), one)
-        kept.update(list(last_of.values())[:count])
-    return [one for one in uploads if one not in kept and not one.gives_up]
+    for period_format, count in (("%Y-%m-%d %H", KEPT.hourly), ("%Y-%m-%d", KEPT.daily), ("%Y-%m", KEPT.monthly)):
+        newest_by_period: dict[str, Snapshot] = {}
+        for snapshot in reversed(uploads):
+            newest_by_period.setdefault(format_time(snapshot.time, period_format, zone=None), snapshot)
+        kept.update(list(newest_by_period.values())[:count])
+    return [snapshot for snapshot in uploads if snapshot not in kept and not snapshot.gives_up]
