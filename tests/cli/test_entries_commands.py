@@ -4,7 +4,7 @@ import pytest
 
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.accounts.entries import _read, _shown
+from raclette.cli.accounts.entries import _decode_entry, _format_value
 from raclette.wallet.folder import Wallet
 
 
@@ -29,8 +29,8 @@ def test_entries_with_deeply_nested_data_are_listed_as_bytes() -> None:
     """orjson reads 1,024 levels and writes 254: one such entry must not end the command for all readers."""
     for data in (b"[" * 300 + b"]" * 300, b'{"sharedFile":' + b"[" * 1_010 + b"]" * 1_010 + b"}"):
         entry = {"author": "0x00", "data": "0x" + data.hex()}
-        assert _read(entry) == entry
-        assert _shown(_read(entry)["data"]) == entry["data"]
+        assert _decode_entry(entry) == entry
+        assert _format_value(_decode_entry(entry)["data"]) == entry["data"]
 
 
 def test_a_chain_without_entries_says_so(shell: Shell, people: Wallet, node: World) -> None:
