@@ -73,7 +73,7 @@ def test_a_taken_port_is_named(shell: Shell) -> None:
         port = str(other.getsockname()[1])
         said = shell.refusal(2, "dev", "--port", port)
     assert port in said
-    assert "--port names another" in said
+    assert "choose another port with --port" in said
 
 
 def run_for_blocks(shell: Shell, count: int, *words: str) -> tuple[list[str], int]:

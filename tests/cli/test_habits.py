@@ -61,7 +61,7 @@ def test_inbox_takes_the_account_as_its_argument(shell, tmp_path):
         shell("send", "bob", "1", "--message", "for the cheese")
         assert "for the cheese" in shell("inbox", "bob").out
         assert "for the cheese" not in shell("inbox", "carol").out
-        assert "accepted is one of them" in shell.refusal(2, "inbox", "bob", "--from", "alice")
+        assert "give only one of them" in shell.refusal(2, "inbox", "bob", "--from", "alice")
 
 
 @pytest.mark.parametrize(

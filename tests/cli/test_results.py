@@ -22,7 +22,7 @@ def test_a_place_that_cannot_hold_results_is_refused_before_anything_runs(
     (tmp_path / "file").write_text("")
     monkeypatch.setattr("raclette.lab.scenario.run.run_seed", None)
     said = shell.refusal(2, *QUICK, "--out", str(tmp_path / "file" / "report"))
-    assert said.endswith(f"{tmp_path / 'file'} is a file; accepted is a folder")
+    assert said.endswith(f"{tmp_path / 'file'} is a file; give the path of a folder")
     with pytest.raises(ConfigError, match=r"--log .*: is a folder"):
         file_for(tmp_path, "--log")
     monkeypatch.setattr(results.shutil, "disk_usage", lambda place: type("Usage", (), {"free": 9}))
@@ -52,7 +52,7 @@ def test_a_new_report_takes_the_place_of_an_old_one_and_of_nothing_else(tmp_path
 )
 def test_report_never_overwrites_foreign_files(tmp_path: Path, name: str, text: str, said: str) -> None:
     (tmp_path / name).write_text(text)
-    with pytest.raises(ConfigError, match=rf"--out .*: holds .*{said}.*; accepted is another folder"):
+    with pytest.raises(ConfigError, match=rf"--out .*: holds .*{said}.*; choose another folder"):
         report_for(tmp_path, scenario="nodes = 4")
 
 

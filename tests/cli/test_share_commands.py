@@ -209,7 +209,7 @@ def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: 
 
 @pytest.mark.slow
 def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, people: Wallet, tmp_path: Path) -> None:
-    assert "a folder; accepted: a file" in shell.refusal(2, "share", str(tmp_path))
+    assert "is a folder; give the path of a file" in shell.refusal(2, "share", str(tmp_path))
     assert "no such file" in shell.refusal(2, "share", str(tmp_path / "missing"))
     (tmp_path / "scan").write_text("x")
     stranger = "0x" + sample_key(99).address.hex()
@@ -293,7 +293,7 @@ def test_unshare_deletes_by_sha256_without_node(shell: Shell, tmp_path: Path) ->
     digest = SharedFolder(tmp_path / "files").add([b"hello"]).sha256
     assert shell("unshare", "--list").out.startswith(digest)
     for words in ((), (digest, "--list")):
-        assert "accepted: one of them" in shell.refusal(2, "unshare", *words)
+        assert "give exactly one of them" in shell.refusal(2, "unshare", *words)
     assert shell("unshare", digest).code == 0
     assert shell("unshare", "--list", "--json").json == []
 

@@ -129,7 +129,7 @@ def test_bad_input_is_refused_with_its_reason_and_sends_nothing(town):
         ("withdraw 51 -y", REFUSED, "insufficient funds"),
         ("invite 3", USAGE, "links need --page"),
         ("invite 201", USAGE, "1 to 200"),
-        ("invite Erin 20", USAGE, "'20' is no name"),
+        ("invite Erin 20", USAGE, "'20' is not a name"),
         ("invite Erin Erin", USAGE, "twice"),
         (f"{INVITE} --from bob", REFUSED, "permission admin"),
         ("uninvite", USAGE, "--all"),

@@ -50,7 +50,7 @@ def test_send_needs_a_sender_before_it_prompts(
 def test_send_prompts_for_recipient_and_message_and_until_the_amount_is_right(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
+    assert "use `raclette send NAME AMOUNT`" in shell.refusal(2, "send")
     assert "the amount is missing" in shell.refusal(2, "send", "bob")
     monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     asked = shell("send", typed="bob\nfor the cheese\nplenty\n2.5\n")

@@ -59,7 +59,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("wallet list", "List the accounts", "accounts.wallet:list_"),
         Entry("wallet history", "List an account's payments, or export them as CSV", "accounts.history:history"),
         Entry("wallet use", "Set the default account", "accounts.wallet:use"),
-        Entry("wallet pin", "List or add the chains that answers are verified from", "accounts.pins:pin"),
+        Entry("wallet pin", "List or add the chains that the wallet trusts", "accounts.pins:pin"),
         Entry("send", "Send coins, optionally with an encrypted message", "accounts.payments:send"),
         Entry("balance", "Show balances", "accounts.payments:balance"),
         Entry("inbox", "Read an account's encrypted messages", "accounts.payments:inbox"),

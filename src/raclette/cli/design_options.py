@@ -31,7 +31,7 @@ def with_own_options(path: Words, words: list[str]) -> list[str]:
             raise Misuse(f"`raclette {' '.join(path)}` has no option {option}; `raclette docs lpos` says what to type")
         value = value if equals_sign else next(rest, "")
         if not value or value.startswith("--"):
-            raise Misuse(f"{option} lacks its value; see `raclette docs lpos`")
+            raise Misuse(f"{option} needs a value; see `raclette docs lpos`")
         if option == "--discovery":
             value = _tracker_address(value)
         translated.append(_REPLACEMENTS[path][option].format(value))

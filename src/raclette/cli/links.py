@@ -15,8 +15,8 @@ def page_of(text: str | None) -> str:
     """Return the wallet page's URL from --page, without a trailing "/elections" or slash. Raises ConfigError."""
     match = re.fullmatch(r"(https?://[^\s/?#@]+[^\s?#]*?)(?:/elections)?/*", bare(text or ""))
     if match is None:
-        problem = "links need --page" if text is None else f"--page {text!r}"
-        raise ConfigError(f"{problem}; accepted: the wallet page's address, such as https://vote.example.org")
+        problem = "links need --page" if text is None else f"--page {text!r} is not a valid page address"
+        raise ConfigError(f"{problem}; give the URL of the wallet page, such as https://vote.example.org")
     return match[1]
 
 

@@ -52,11 +52,11 @@ def period_of(year: int | None, since: str | None, until: str | None, zone: str 
     """Read the options. Raises ConfigError."""
     if year is not None:
         if since or until or year not in _YEARS:
-            raise ConfigError(f"--year {year}: accepted: a year such as 2026, without --since and --until")
+            raise ConfigError(f"--year {year}: give a year such as 2026, and do not add --since or --until")
         since, until = f"{year}-01-01", f"{year}-12-31"
     period = Period(_parse_day("--since", since), _parse_day("--until", until), _parse_zone(zone))
     if not period.seconds:
-        raise ConfigError(f"--until {until} lies before --since {since}")
+        raise ConfigError(f"--until {until} is earlier than --since {since}")
     return period
 
 
@@ -68,7 +68,7 @@ def _parse_day(option: str, text: str | None) -> date | None:
             return day
     except ValueError:
         pass
-    raise ConfigError(f"{option} {text!r}: accepted: year, month and day, such as 2026-12-31")
+    raise ConfigError(f"{option} {text!r}: give a date from 1971 on as year-month-day, such as 2026-12-31")
 
 
 def _local_zone_name() -> str:
@@ -88,4 +88,4 @@ def _parse_zone(name: str | None) -> tzinfo:
     try:
         return UTC if name in ("UTC", "Etc/UTC") else ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise ConfigError(f"time zone {name!r} is unknown here; accepted for --zone: UTC, Europe/Zurich, …") from None
+        raise ConfigError(f"time zone {name!r} is unknown here; give one such as --zone Europe/Zurich") from None

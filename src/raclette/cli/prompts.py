@@ -22,7 +22,7 @@ def is_terminal() -> bool:
 def require_terminal() -> None:
     """Raise ConfigError if standard input is not a terminal."""
     if not is_terminal():
-        raise ConfigError("send: recipient and amount are missing; accepted: NAME AMOUNT")
+        raise ConfigError("send: recipient and amount are missing; use `raclette send NAME AMOUNT`")
 
 
 def ask(what: str, *, is_hidden: bool = False) -> str:
@@ -30,7 +30,7 @@ def ask(what: str, *, is_hidden: bool = False) -> str:
     if is_terminal():
         return str(typer.prompt(what, hide_input=is_hidden, err=True))
     if not (line := sys.stdin.readline(4096)):
-        raise ConfigError(f"{what}: missing; accepted: a line on standard input")
+        raise ConfigError(f"{what}: missing; pass it as a line on standard input, or run the command in a terminal")
     return line.strip()
 
 

@@ -63,7 +63,7 @@ def report_for(path: Path | None, *, scenario: str = "", sweep: bool = False) ->
     elif scenario and not page.exists() and scenario_file.exists() and scenario_file.read_bytes() != scenario.encode():
         conflict = f"another {SCENARIO}"
     if conflict:
-        raise ConfigError(f"--out {path}: holds {conflict}; accepted is another folder")
+        raise ConfigError(f"--out {path}: holds {conflict}; choose another folder")
     return folder
 
 
@@ -72,7 +72,7 @@ def file_for(path: Path | None, option: str) -> Path | None:
     if path is None:
         return None
     if path.is_dir():
-        raise ConfigError(f"{option} {path}: is a folder; accepted is a file")
+        raise ConfigError(f"{option} {path}: is a folder; give the path of a file")
     if not path.parent.is_dir():
         raise ConfigError(f"{path}: No such file or directory")
     if not path.exists() or path.is_file():  # not a pipe, nor a device
@@ -85,7 +85,7 @@ def _check_writable(folder: Path, error_prefix: str, target: Path) -> None:
     try:
         existing = next(candidate for candidate in (folder, *folder.absolute().parents) if candidate.exists())
         if not existing.is_dir():
-            raise ConfigError(f"{error_prefix}: {existing} is a file; accepted is a folder")
+            raise ConfigError(f"{error_prefix}: {existing} is a file; give the path of a folder")
         with tempfile.TemporaryFile(dir=existing):
             free = shutil.disk_usage(existing).free
         if target.is_file():

@@ -180,7 +180,7 @@ def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wall
     if is_account_error and not _is_wallet_of(network, wallet):
         return f"your wallet takes precedence; for the sample accounts of `raclette up`, add {_wallet_option(network)}"
     if is_node_error and (url := _answering_node(network)):
-        return f"`raclette up` is running; for a node of it that answers, add --rpc {url}"
+        return f"`raclette up` is running; to use one of its running nodes, add --rpc {url}"
     return ""
 
 

@@ -79,7 +79,7 @@ class Sender:
 
     def __post_init__(self) -> None:
         if self.payment_id is not None and self.again:
-            raise ConfigError("--id sends once and --again sends a second one; accepted: one of them")
+            raise ConfigError("--id prevents a second transaction, and --again sends one; use only one of them")
 
     def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
         """Run `work` with a client of the node at `rpc`.
@@ -141,7 +141,7 @@ class Sender:
                 results = await sent_before(client, request, taken, len(steps))
             except (RpcError, Refused, Unreachable):
                 if len(steps) > 1 and (count := len(record.transactions)):
-                    warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
+                    warn(f"{count} of {len(steps)} transactions are sent; repeat the command to send the rest")
                 raise
             finally:
                 note_sent(one["hash"] for one in record.transactions.values())
@@ -230,7 +230,8 @@ def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = (
         why = result.get("reason", "nothing was moved")
         message = f"block {result['block']} contains {result['hash']}, but there it failed: {why}"
         retry_note = (
-            ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
+            ". That was an earlier attempt; "
+            "once this error has appeared for a final block, repeating the command sends a new transaction"
         )
         fail(message + retry_note if "sent_before" in result else message, REFUSED)
     if "waits" in result:

@@ -42,7 +42,8 @@ def data_of(text: str) -> Any:
     except TextError as error:
         as_text = orjson.dumps(stripped[:40] + ("…" if len(stripped) > 40 else "")).decode()
         raise ConfigError(
-            f"{error.said}; text that begins with {stripped[0]} is written as JSON, in double quotes: {as_text}"
+            f"{error.said}; text that begins with {stripped[0]} is read as JSON; "
+            f"put plain text in double quotes: {as_text}"
         ) from None
 
 
@@ -69,7 +70,7 @@ def _parse_exactly(text: str) -> Any:
     try:
         orjson.dumps(value)
     except TypeError:  # half a character, as "\ud83d"
-        raise ConfigError("a text in it is not valid Unicode: it has an unpaired surrogate") from None
+        raise ConfigError("a string in the JSON is not valid Unicode: it has an unpaired surrogate") from None
     return value
 
 
@@ -103,7 +104,7 @@ def read_values(pairs: Sequence[str]) -> dict[str, Any]:
     for pair in pairs:
         key, equals, text = pair.partition("=")
         if not (key.strip() and equals):
-            raise ConfigError(f"--set {pair}: accepted is KEY=VALUE")
+            raise ConfigError(f"--set {pair}: write it as KEY=VALUE")
         if key.strip() in values:
             raise ConfigError(f"--set {key.strip()}: is given twice")
         values[key.strip()] = read_value(text)

@@ -26,10 +26,16 @@ if TYPE_CHECKING:
 R = TypeVar("R")
 
 Verify = Annotated[
-    bool, typer.Option("--verify", help="Check the answer from the pinned genesis: see `raclette docs verify`.")
+    bool,
+    typer.Option(
+        "--verify",
+        help="Verify the node's answer, trusting only the chain fingerprint saved in your wallet: "
+        "see `raclette docs verify`.",
+    ),
 ]
 Fingerprint = Annotated[
-    str | None, typer.Option(metavar="HASH", help="Hash of block 0 to verify from (default: the wallet's pin).")
+    str | None,
+    typer.Option(metavar="HASH", help="Hash of block 0 of the chain to trust (default: saved in the wallet)."),
 ]
 
 
@@ -60,7 +66,7 @@ class Reader:
         """Do `work` as `at_node` does; with --verify, all of its calls are proven at one block."""
         if not self.verify:
             if self.fingerprint is not None:
-                raise ConfigError("--fingerprint names the chain to verify from; accepted: with --verify")
+                raise ConfigError("--fingerprint works only with --verify; add --verify, or remove --fingerprint")
             return at_node(self.rpc, work, Wallet(self.wallet).folder)
 
         async def verified(client: "ProvenClient") -> R:

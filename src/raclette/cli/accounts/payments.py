@@ -99,7 +99,7 @@ def send(
         message = message or prompts.ask_message()
         wei = _ask_amount(rpc)
     elif not amount:
-        raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
+        raise ConfigError(f"send {name}: the amount is missing; use `raclette send NAME AMOUNT`")
     else:
         who = name
         try:
@@ -273,7 +273,7 @@ def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
     if at_node(rpc, lambda client: operations.name_of(client, checksum_address(default.address))) in (None, "", name):
         raise ConfigError(
             f"both the account {name} and the default account {default.name} could get this permanent name; "
-            f"accepted: --from {name} or --from {default.name}"
+            f"choose one with --from {name} or --from {default.name}"
         )
 
 
@@ -291,7 +291,7 @@ def inbox(
     A block that is not final is shown with its depth. Payments that a fork has removed are reported on standard error.
     """
     if name and sender and name != sender:
-        raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; accepted is one of them")
+        raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; give only one of them")
     user_wallet = Wallet(wallet)
     key = unlocked(user_wallet, name or sender)
     labels: dict[str, str] = {}

@@ -41,17 +41,18 @@ def pin(
     genesis: Annotated[Path | None, typer.Option(metavar="FILE", help="The chain's genesis file.")] = None,
     reset: Resets = None,
     node: Annotated[
-        str | None, typer.Option("--node", metavar="URL", help="A node's RPC, which must be on this chain from now on.")
+        str | None,
+        typer.Option("--node", metavar="URL", help="From now on, require the node at this URL to be on this chain."),
     ] = None,
     forget: Annotated[
-        str | None, typer.Option(metavar="URL", help="A node's RPC at which the wallet no longer expects its chain.")
+        str | None, typer.Option(metavar="URL", help="Forget which chain the wallet expects at this node's URL.")
     ] = None,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Pin a chain for --verify and for receipts; without HASH or --genesis, list the pinned chains.
+    """Pin a chain: save its fingerprint in the wallet, so that --verify and receipt checks trust it.
 
-    No node is asked. To remove a pin, delete its file.
+    Without HASH or --genesis, it lists the pinned chains. No node is asked. To remove a pin, delete its file.
     """
     pins, parsed_genesis = Pins(Wallet(wallet).folder), None
     chain_hash = None if fingerprint is None else parse_fingerprint(fingerprint)
@@ -65,7 +66,7 @@ def pin(
     if chain_hash is not None:
         pins.add(chain_hash, parsed_genesis, [node] if node else [], read_resets(reset, chain_hash))
     elif reset or node:
-        raise ConfigError("--reset and --node need their chain; accepted: with HASH or --genesis")
+        raise ConfigError("--reset and --node apply to one chain; also give its HASH or --genesis FILE")
     if forget:
         if pins.chain_at(forget) is None:
             warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")

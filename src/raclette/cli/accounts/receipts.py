@@ -51,7 +51,7 @@ def receipt(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Write a file that proves a final transaction offline, or check one against the pinned genesis.
+    """Write a file that proves a final transaction offline, or check one against a chain that the wallet trusts.
 
     A valid receipt gives exit code 0, also if it proves that the transaction failed: read its status. An invalid one
     gives 1, and a transaction that is not final within 30 seconds gives 6.
@@ -83,7 +83,7 @@ def receipt(
             fail(str(refused), WAITS)
         write_receipt(out, document)
     else:
-        raise ConfigError("accepted: HASH --out FILE to write a receipt, or --check FILE to check one")
+        raise ConfigError("give either HASH --out FILE to write a receipt, or --check FILE to check one")
     described = _json_fields(proven) | {"file": str(out or check)}
     if json:
         print_json(described)

@@ -33,7 +33,7 @@ from raclette.wallet.received_files import Destination
 
 Entry = Annotated[
     str,
-    typer.Argument(help="The hash that `raclette file share` printed; where there are entries, also one's number."),
+    typer.Argument(help="The hash that `raclette file share` printed, or the number from `raclette ledger entries`."),
 ]
 
 
@@ -74,19 +74,19 @@ def share(
     link to the file, nothing is stored.
     """
     if not file.is_file():
-        raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
+        raise ConfigError(f"{file}: {'is a folder' if file.is_dir() else 'no such file'}; give the path of a file")
     sending = Sender("share", wallet, wait, again, payment_id)
     user_wallet, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
     if readers and not names:  # as from a variable that is not set: the file must not become public
-        raise ConfigError("--for names no account; accepted: names, addresses or public keys, with commas between them")
+        raise ConfigError("--for names no account; give names, addresses or public keys, with commas between them")
     if len(names) >= KEYS_MAX:  # one key is the author's
         raise ConfigError(f"--for has {len(names)} readers; accepted: at most {KEYS_MAX - 1}")
     is_direct = bool(link) and not link.endswith("/")
     if names and is_direct:
         raise ConfigError(
-            "--link names a file, and links are public even with --for; accepted: an address that ends with /, "
+            "--link names a file, and links are public even with --for; give a URL that ends with /, "
             "to which the encrypted file's hash is appended"
         )
     key = signing_key(user_wallet, sender, rpc)
@@ -186,7 +186,7 @@ def get(
 def unshare(
     entry: Annotated[
         str | None,
-        typer.Argument(help="An entry as for `raclette file get`, or a SHA-256 of --list, which needs no node."),
+        typer.Argument(help="A hash or number as for `raclette file get`, or a SHA-256 from --list (needs no node)."),
     ] = None,
     lists: Annotated[bool, typer.Option("--list", help="Show the stored files instead of deleting one.")] = False,
     rpc: Rpc = DEFAULT_RPC,
@@ -199,7 +199,7 @@ def unshare(
     folder = SharedFolder()
     if lists == (entry is not None):
         raise ConfigError(
-            f"file unshare has {'both' if lists else 'neither'} of ENTRY and --list; accepted: one of them"
+            f"file unshare got {'both' if lists else 'neither'} of ENTRY and --list; give exactly one of them"
         )
     if entry is None:
         _list_stored(folder, json)

@@ -87,7 +87,7 @@ def stamp(
     prover = proven_client(rpc, wallet, fingerprint)
     digest, folder = _hash_of(file), (out or file).parent
     if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
-        raise ConfigError(f"the receipt cannot be written to {folder}; accepted: --out FILE in a writable folder")
+        raise ConfigError(f"the receipt cannot be written to {folder}; give --out FILE in a writable folder")
     given = None if fingerprint is None else parse_fingerprint(fingerprint)
     key = signing_key(Wallet(wallet), sender, rpc, given)
 
@@ -97,7 +97,7 @@ def stamp(
             await _check_receipt_chain(client, Pins(Wallet(wallet).folder), given)
         earlier = await stamps.own_stamp(client, key, digest)
         if out is not None and not _may_write_receipt(out, earlier["hash"] if earlier else None):
-            raise ConfigError(f"{out} exists and is not this stamp's receipt; accepted: another --out")
+            raise ConfigError(f"{out} exists and is not this stamp's receipt; choose another file with --out")
 
         async def submit(keep: Keeper) -> dict[str, Any] | None:
             return None if earlier else await stamps.submit(client, key, digest, keep)
@@ -153,7 +153,7 @@ def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, An
 def _hash_of(file: Path) -> bytes:
     """Return a file's SHA-256, with a progress bar. Raises ConfigError, OSError."""
     if not file.is_file():
-        raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
+        raise ConfigError(f"{file}: {'is a folder' if file.is_dir() else 'no such file'}; give the path of a file")
     digest = sha256()
     with progress_bar() as progress:
         bar = progress.add_task("hashing, in MiB", total=-(-file.stat().st_size // sharing.READ_BYTES))
@@ -199,7 +199,8 @@ def verify(
 ) -> None:
     """Check a file's receipts offline, and list all its stamps on the chain, earliest first.
 
-    One of the two is enough. Exit code 0 if the file is stamped, 1 if it is not or its receipt is invalid.
+    Either a valid receipt or a stamp on the chain is enough. Exit code 0 if the file is stamped, 1 if it is not or
+    its receipt is invalid.
     """
     digest, user_wallet = _hash_of(file), Wallet(wallet)
     given = None if fingerprint is None else parse_fingerprint(fingerprint)

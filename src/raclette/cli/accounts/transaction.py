@@ -77,7 +77,7 @@ def read_hash(typed: str) -> str:
     """Return a typed transaction hash in lower case with 0x. Raises ConfigError."""
     digits = bare(typed).lower().removeprefix("0x")
     if len(digits) != HASH_DIGITS or digits.strip(hexdigits):
-        raise ConfigError(f"{typed[:80]!r} is not a transaction; accepted: its hash, 0x and {HASH_DIGITS} digits")
+        raise ConfigError(f"{typed[:80]!r} is not a transaction hash; give 0x and {HASH_DIGITS} hex digits")
     return f"0x{digits}"
 
 

@@ -183,9 +183,12 @@ def call(
     wei, bid, user_wallet = parse_amount(value), bidding(fee), Wallet(wallet)
     sending = Sender("call", wallet, wait, again, payment_id)
     if payment_id is not None and not send:
-        raise ConfigError("--id names a transaction; accepted: with --send")
+        raise ConfigError("--id applies only to a transaction; add --send, or remove --id")
     if send and (verify or fingerprint):
-        raise ConfigError("--verify and --fingerprint check a read-only call; for --send: `raclette chain receipt`")
+        raise ConfigError(
+            "--verify and --fingerprint check a read-only call; "
+            "with --send, omit them and prove the transaction with `raclette chain receipt`"
+        )
     key = signing_key(user_wallet, sender, rpc) if send else None
     # Only an ABI tells whether a function changes state.
     if not send and not json and interface is not None and entry.mutability not in ("view", "pure"):
@@ -245,7 +248,7 @@ def _with_custom_error(error: RpcError, interface: Interface | None) -> RpcError
 def _print_return_values(entry: Entry, output: bytes, reader: Reader, json: bool) -> None:
     kinds = [part.type for part in entry.outputs]
     if not output and kinds:
-        raise Refused("no-answer", "the call returned no data: no contract, or one without this function")
+        raise Refused("no-answer", "the call returned no data: the address has no contract with this function")
     try:
         values = [plain_value(kind, found) for kind, found in zip(kinds, decode(kinds, output), strict=True)]
     except DecodeError as error:

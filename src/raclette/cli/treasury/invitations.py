@@ -136,11 +136,11 @@ def _labels(words: Sequence[str]) -> list[str]:
         return [""] * count
     for label in labels:
         if not any(map(str.isalpha, label)):
-            raise ConfigError(f"{label!r} is no name; accepted: names or one count, and the money after --amount")
+            raise ConfigError(f"{label!r} is not a name; give names or one count, and set the money with --amount")
         if "." in label and os.path.isfile(label):
-            raise ConfigError(f"{label!r} is a file, which this command does not read; accepted: names or one count")
+            raise ConfigError(f"{label!r} is a file, which this command does not read; give names or one count")
         if labels.count(label) > 1:
-            raise ConfigError(f"{label!r} is given twice; accepted: distinct names, in quotes if they have spaces")
+            raise ConfigError(f"{label!r} is given twice; use distinct names, in quotes if they have spaces")
     return labels
 
 
@@ -211,7 +211,7 @@ def uninvite(
 ) -> None:
     """Withdraw unused invitations for ever, as an administrator."""
     if bool(who) == everything:
-        raise ConfigError("name the invitations to withdraw; accepted: either names, tickets and links, or --all")
+        raise ConfigError("name the invitations to withdraw: either list names, tickets or links, or use --all")
     user_wallet = Wallet(wallet)
 
     async def work(client: RpcClient) -> dict[bytes, str]:

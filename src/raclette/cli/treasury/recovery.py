@@ -54,7 +54,7 @@ def recover(
     successor = _address_of(user_wallet, new)
     treasury, member = _look_up(rpc, user_wallet, old)
     if (seconds := treasury.recovery_seconds) is None:
-        raise Refused("recovery-off", f"{treasury.name} was founded without recovery; only a backup opens an account")
+        raise Refused("recovery-off", f"{treasury.name} was founded without recovery; restore the key from a backup")
     lines = [
         f"This proposes to move {_holdings(member, treasury)} to the key {checksum_address(successor)}.",
         f"That key can claim the account after {lasting(seconds)}. Check in person that it is the owner's.",
