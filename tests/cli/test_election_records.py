@@ -17,7 +17,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import Pins
 from raclette.wallet.secret_elections import verification
 from raclette.wallet.secret_elections.links import Link, parse_link
-from raclette.wallet.secret_elections.record import _sealed, check_record
+from raclette.wallet.secret_elections.record import _encode_with_checksum, check_record
 from raclette.wallet.secret_elections.session import Session
 
 pytestmark = pytest.mark.slow
@@ -145,15 +145,15 @@ def test_forged_record_with_a_true_checksum_is_refused(tmp_path):
     forgeries += [{"proof": proof | false} for false in ({"certificate": "0x"}, {"state": []}, {"genesis": "{}"})]
     for forgery in forgeries:
         with pytest.raises(Refused):
-            check_record(_sealed(fields | forgery), Pins(tmp_path))
-    assert check_record(_sealed(fields | {"proof": None}), Pins(tmp_path)).chain is None
+            check_record(_encode_with_checksum(fields | forgery), Pins(tmp_path))
+    assert check_record(_encode_with_checksum(fields | {"proof": None}), Pins(tmp_path)).chain is None
 
 
 @pytest.mark.parametrize("proof", [None, {}, False])
 def test_record_without_its_proof_is_not_called_verified(proof, shell, tmp_path):
     fields = json.loads(RECORD.read_bytes()) | {"proof": proof}
     del fields["sha256"]
-    (file := tmp_path / "roof.record.json").write_bytes(_sealed(fields))
+    (file := tmp_path / "roof.record.json").write_bytes(_encode_with_checksum(fields))
     said = shell("election", "verify", str(file)).out
     assert "roof is checked only in part" in said
     assert "verified" not in said
@@ -176,7 +176,7 @@ def test_record_of_an_unknown_chain_runs_no_module_that_came_with_it(part, tmp_p
     first = Header.decode(bytes.fromhex(proof["genesisHeader"][2:]))
     proof["genesisHeader"] = "0x" + replace(first, mix_hash=Genesis.from_json(proof["genesis"]).digest).encoded.hex()
     with pytest.raises(ConfigError, match="custom module 'attached'"):
-        check_record(_sealed(fields), Pins(tmp_path))
+        check_record(_encode_with_checksum(fields), Pins(tmp_path))
     assert not Path("ran").exists()
 
 
@@ -184,4 +184,4 @@ def test_record_with_another_tally_is_refused(tmp_path):
     fields = json.loads(RECORD.read_bytes()) | {"tally": {"decryptions": []}}
     del fields["sha256"]
     with pytest.raises(Refused, match="the tally"):
-        check_record(_sealed(fields), Pins(tmp_path))
+        check_record(_encode_with_checksum(fields), Pins(tmp_path))

@@ -162,7 +162,7 @@ def test_each_member_keeps_one_valid_link_at_the_latest_address(shell, tmp_path,
 @pytest.mark.live
 def test_failed_replacement_names_the_way_on_and_gives_no_second_vote(shell, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    send, table = organiser.replace, link_files._table
+    send, table = organiser.replace, link_files._render_csv
 
     async def unsent(*_):
         raise OSError("no connection")
@@ -176,7 +176,11 @@ def test_failed_replacement_names_the_way_on_and_gives_no_second_vote(shell, tmp
             raise OSError("disk full")
         return table(batch)
 
-    faults = [(link_files, "_table", full_disk), (organiser, "replace", unsent), (organiser, "replace", unconfirmed)]
+    faults = [
+        (link_files, "_render_csv", full_disk),
+        (organiser, "replace", unsent),
+        (organiser, "replace", unconfirmed),
+    ]
     with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network:
         shell.env |= network.ready["environment"]
         for number, fault in enumerate(faults):

@@ -174,7 +174,7 @@ def test_send_says_that_the_node_stopped_after_it_took_the_payment(
     async def gone(*_: object) -> None:
         raise Unreachable("gone")
 
-    monkeypatch.setattr(pending_transactions, "_reason", gone)
+    monkeypatch.setattr(pending_transactions, "_diagnose_delay", gone)
     sent = shell("send", "bob", "3", "--json")
     assert (sent.code, sent.json["waits"]) == (WAITS, f"{halted.url} has taken it, and does not answer any more")
 
@@ -191,7 +191,7 @@ class Answers:
 
 
 def test_reason_names_a_fee_below_that_of_blocks() -> None:
-    reason = asyncio.run(pending_transactions._reason(Answers(), "0x00"))  # type: ignore[arg-type]
+    reason = asyncio.run(pending_transactions._diagnose_delay(Answers(), "0x00"))  # type: ignore[arg-type]
     assert reason == "its fee is 3 wei per gas, and blocks take 7 now"
 
 

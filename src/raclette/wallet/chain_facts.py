@@ -1,6 +1,8 @@
-"""What a sender must know of a chain, from a node's RPC or from the port of its wallet page.
+"""Queries for the basic facts that commands need about a chain, such as its genesis hash, height and health.
 
-A community's members know only the page's address. It serves neither status nor blocks, but `page_chain`.
+A node can have two ports: the full JSON-RPC, and the *page's port*, which serves its web wallet. A community's members
+know only the second. That port offers neither the status nor blocks, so most functions here fall back to its method
+`page_chain`. A *sample chain* is a throwaway chain for trying things out.
 """
 
 from collections.abc import Callable, Mapping
@@ -10,16 +12,19 @@ from typing import Any
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 
-# `extraData` of block 0 in the networks of `raclette up`; as long as the default, since protocols parse this field.
+# The `extraData` of block 0 in the networks of `raclette up`. It has the same length as the default value, since
+# protocols parse this field.
 SAMPLE_MARK = b"Test net"
 # How `web3_clientVersion` begins on development chains; `raclette dev` has the first.
-_DEVELOPMENT = ("anvil", "hardhat", "ganache")
+_DEVELOPMENT_CLIENTS = ("anvil", "hardhat", "ganache")
 
 
 async def status_of(client: RpcClient) -> dict[str, Any]:
     """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first`."""
     shared = ("capabilities", "finalized", "first")
-    return dict(await _call(client, lambda page: {key: page[key] for key in shared}, "raclette_status"))
+    return dict(
+        await _call_with_page_fallback(client, lambda page: {key: page[key] for key in shared}, "raclette_status")
+    )
 
 
 async def health_of(client: RpcClient) -> dict[str, Any]:
@@ -30,12 +35,14 @@ async def health_of(client: RpcClient) -> dict[str, Any]:
         conditions = [{"name": name, "detail": f"the node's health state is {name}"}] if name else []
         return {"conditions": conditions, "halted": page.get("halted", False)}
 
-    return dict(await _call(client, of_page, "raclette_status"))
+    return dict(await _call_with_page_fallback(client, of_page, "raclette_status"))
 
 
 async def genesis_of(client: RpcClient) -> str:
     """Return the hash of the genesis block: 0x and 64 hex digits."""
-    block = await _call(client, lambda page: {"hash": page["genesisHash"]}, "eth_getBlockByNumber", "0x0", False)
+    block = await _call_with_page_fallback(
+        client, lambda page: {"hash": page["genesisHash"]}, "eth_getBlockByNumber", "0x0", False
+    )
     return f"0x{int(block['hash'], 16):064x}"
 
 
@@ -45,24 +52,25 @@ async def fingerprint_of(client: RpcClient) -> bytes:
 
 
 async def is_sample_chain(client: RpcClient) -> bool:
-    """Return whether the node says that it is of `raclette up` or a development chain, which a restart replaces."""
+    """Return whether the node says that it runs a chain of `raclette up`, or a development chain."""
+    # False asks for the block without its full transactions.
     calls = [("web3_clientVersion", ()), ("eth_getBlockByNumber", ("0x0", False))]
     with suppress(RpcError, LookupError, TypeError):
         version, block = await client.batch(calls)
         if isinstance(block, RpcError):  # a page's port
             return SAMPLE_MARK.hex() in (await client.call("raclette_terms"))["proof"]["genesisHeader"]
-        return str(version).lower().startswith(_DEVELOPMENT) or block["extraData"] == f"0x{SAMPLE_MARK.hex()}"
+        return str(version).lower().startswith(_DEVELOPMENT_CLIENTS) or block["extraData"] == f"0x{SAMPLE_MARK.hex()}"
     return False
 
 
 async def height_of(client: RpcClient) -> int:
     """Return the number of the head; at a page's port, of the last safe block."""
-    return int(await _call(client, lambda page: hex(page["safe"]), "eth_blockNumber"), 16)
+    return int(await _call_with_page_fallback(client, lambda page: hex(page["safe"]), "eth_blockNumber"), 16)
 
 
 async def base_fee_of(client: RpcClient) -> int:
     """Return the head's base fee in wei; 0 if it has none, or at a page's port."""
-    block = await _call(client, lambda page: {}, "eth_getBlockByNumber", "latest", False)
+    block = await _call_with_page_fallback(client, lambda page: {}, "eth_getBlockByNumber", "latest", False)
     return int(block.get("baseFeePerGas") or "0x0", 16)
 
 
@@ -74,7 +82,10 @@ async def mines_on_request(client: RpcClient) -> bool:
         return False
 
 
-async def _call(client: RpcClient, from_page: Callable[[dict[str, Any]], Any], method: str, *parameters: Any) -> Any:
+async def _call_with_page_fallback(
+    client: RpcClient, from_page: Callable[[dict[str, Any]], Any], method: str, *parameters: Any
+) -> Any:
+    """Call `method`. If the port lacks it, call `page_chain` and convert that result with `from_page`."""
     try:
         return await client.call(method, *parameters)
     except RpcError as error:

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 
 # A node that is silent for longer is dead or frozen.
 TIMEOUT_S = 30.0
-# Seconds after which an idle connection is not used again: nodes of older versions give theirs up after 5.
+# Seconds after which an idle connection is not reused. Nodes of older versions close theirs after 5 seconds.
 IDLE_S = 4.0
-# How often a request goes out whose connection breaks before the answer.
+# Maximum attempts for a request whose connection breaks before the answer arrives.
 TRIES = 3
 CONNECTIONS_MAX = 100
 
@@ -45,10 +45,10 @@ _PORT = 8545
 def as_url(text: str) -> str:
     """Normalise an address, possibly quoted or without scheme or port, to an HTTP URL."""
     address = bare(bare(text).strip("\"'"))
-    scheme, apart, rest = address.partition("://")
-    if not apart:
+    scheme, separator, rest = address.partition("://")
+    if not separator:
         return f"http://{address}" if re.search(r":\d+/?$", address) else f"http://{address}:{_PORT}"
-    return {"ws": "http", "wss": "https"}.get(scheme.lower(), scheme) + apart + rest
+    return {"ws": "http", "wss": "https"}.get(scheme.lower(), scheme) + separator + rest
 
 
 # Characters shown of an answer that is not JSON.
@@ -72,8 +72,9 @@ class RpcClient:
     def __init__(self, url: str, *, timeout: float | None = None) -> None:
         self.url = as_url(url)
         self.has_answered = False
-        # Awaited once; it may use this client, and its errors are those of the request.
+        # A hook that is awaited once. It may use this client, and the first request raises the hook's errors.
         self.before_first_request: Callable[[], Awaitable[None]] | None = None
+        # `_next` counts the calls, and supplies their JSON-RPC ids.
         self._next, self._timeout = 0, timeout or TIMEOUT_S
         self._local: LocalConnections | None = None
         if not self._needs_httpx and (address := loopback_of(self.url)):
@@ -120,26 +121,32 @@ class RpcClient:
         return [_error(by_id[i]) if "error" in by_id[i] else _result(by_id[i], *call) for i, call in enumerate(calls)]
 
     async def _post(self, body: Any) -> Any:
+        """Send a request or a batch, with retries if they are safe, and return the parsed response."""
         if (prepare := self.before_first_request) is not None:
             self.before_first_request = None
             await prepare()
         requests = body if isinstance(body, list) else [body]
         answer, tries = await self._exchange(body, TRIES if may_repeat(requests) else 1)
         if not (isinstance(answer, list) or (isinstance(answer, dict) and ("result" in answer or "error" in answer))):
-            said = f"no JSON-RPC answer from {self.url}: something else listens there"
-            raise Unreachable(said, may_have_arrived=True)
+            message = f"no JSON-RPC answer from {self.url}: something else listens there"
+            raise Unreachable(message, may_have_arrived=True)
         self.has_answered = True
+        # A retry may have submitted a transaction twice, and the node refuses the second copy. Edit `answer` in place:
+        # the refusal becomes a success if the node has the transaction, and an unknown outcome otherwise.
         if tries > 1:
             refused = refused_copies(requests, answer if isinstance(answer, list) else [answer])
-            for transaction_hash, place in refused.items():
+            for transaction_hash, location in refused.items():
                 if await self._confirms(transaction_hash):
-                    accept(transaction_hash, place)
+                    accept(transaction_hash, location)
                 else:
-                    leave_open(transaction_hash, place)
+                    leave_open(transaction_hash, location)
         return answer
 
     async def _confirms(self, transaction_hash: str) -> bool:
-        """Return whether the node says that it has a transaction. An error here must not pass for the submission's."""
+        """Return whether the node says that it has a transaction.
+
+        A failed lookup returns False, since the caller would mistake its error for a refusal of the transaction.
+        """
         try:
             return await self.call("eth_getTransactionByHash", transaction_hash) is not None
         except (RpcError, Unreachable):
@@ -156,35 +163,35 @@ class RpcClient:
                 status, answer = await post(content)
                 return orjson.loads(answer), tries
             except ExchangeFailed as failed:
-                was_sent, why = was_sent or failed.was_sent, str(failed)
+                was_sent, cause = was_sent or failed.was_sent, str(failed)
                 if failed.is_broken and tries < tries_max:
                     continue
             except orjson.JSONDecodeError:
                 line = answer.decode(errors="replace").partition("\n")[0]
-                was_sent, why = True, f"HTTP {status}: {line[:REFUSAL_SHOWN_MAX]}"
-            said = f"no JSON-RPC answer from {self.url} ({why}); is a node running there?"
+                was_sent, cause = True, f"HTTP {status}: {line[:REFUSAL_SHOWN_MAX]}"
+            message = f"no JSON-RPC answer from {self.url} ({cause}); is a node running there?"
             if self.url == f"http://127.0.0.1:{_PORT}" and not was_sent:
-                said += " Name another with --rpc URL; `raclette up` starts a new network on this machine"
-            raise Unreachable(said, may_have_arrived=was_sent)
+                message += " Name another with --rpc URL; `raclette up` starts a new network on this machine"
+            raise Unreachable(message, may_have_arrived=was_sent)
 
     async def _post_by_httpx(self, content: bytes) -> tuple[int, bytes]:
         import httpx
 
-        broken = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
-        unsent = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
+        broken_connection_errors = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
+        not_sent_errors = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
         try:
             response = await self._send(content)
-        except (*unsent, httpx.InvalidURL) as error:
+        except (*not_sent_errors, httpx.InvalidURL) as error:
             raise ExchangeFailed(error, was_sent=False) from error
         except httpx.HTTPError as error:
-            raise ExchangeFailed(error, was_sent=True, is_broken=isinstance(error, broken)) from error
+            raise ExchangeFailed(error, was_sent=True, is_broken=isinstance(error, broken_connection_errors)) from error
         return response.status_code, response.content
 
     async def _send(self, content: bytes) -> "httpx.Response":
         return await self._http.post(self.url, content=content, timeout=self._timeouts_for(content))
 
     def _timeouts_for(self, content: bytes) -> "httpx.Timeout":
-        """Return timeouts that allow for the upload, of whose progress httpx tells nothing."""
+        """Return timeouts that include the time for a slow upload, since httpx does not report its progress."""
         import httpx
 
         return httpx.Timeout(
@@ -227,6 +234,7 @@ class RpcSocket:
         self._connection = connection
         self._next = 0
         self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}
+        # None in this queue marks the end of the connection.
         self._heads: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def call(self, method: str, *parameters: Any) -> Any:
@@ -239,7 +247,7 @@ class RpcSocket:
         try:
             await self._connection.send(orjson.dumps(request), text=True)
         except ConnectionClosed as error:
-            # The reader may have failed the future meanwhile; unread, that would be logged.
+            # The reader may have failed the future meanwhile. asyncio logs an exception that nobody retrieves.
             if not future.cancel():
                 future.exception()
             raise Unreachable(f"the WebSocket was closed: {error}") from error

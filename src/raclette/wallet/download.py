@@ -23,8 +23,9 @@ if TYPE_CHECKING:
 Resolve: TypeAlias = Callable[[str, int], Awaitable[Sequence[str]]]
 
 REDIRECTS_MAX = 5
-# Seconds without any byte, and seconds that a download may fall behind the slowest link, redirects included.
+# A download fails after this many seconds without any byte.
 SILENCE_S = 30.0
+# It also fails when it is this many seconds behind a download at SLOWEST_BYTES_PER_SECOND. Redirects count too.
 EXTRA_S = 60.0
 _PORTS = {"http": 80, "https": 443}
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -90,22 +91,22 @@ class Downloader:
 
         done = 0
 
-        def take(piece: bytes) -> None:
+        def write_and_count(piece: bytes) -> None:
             nonlocal done
             write(piece)
-            moved(max(0, min(len(piece), size - done)))  # bytes beyond `size` gain no time
+            report_progress(max(0, min(len(piece), size - done)))  # bytes beyond `size` gain no time
             done += len(piece)
 
         try:
-            url = _checked(link)
-            trusted = _server(url) if is_trusted else None
-            async with progress_timeout(EXTRA_S) as moved:
+            url = _parse_untrusted_link(link)
+            trusted_origin = _origin_of(url) if is_trusted else None
+            async with progress_timeout(EXTRA_S) as report_progress:
                 for _ in range(1 + REDIRECTS_MAX):
-                    addresses = await self._addresses(url, is_trusted=_server(url) == trusted)
-                    location = await self._ask(url, addresses, take)
+                    addresses = await self._allowed_addresses(url, is_trusted=_origin_of(url) == trusted_origin)
+                    location = await self._download(url, addresses, write_and_count)
                     if location is None:
                         return
-                    url = _checked(str(url.join(location)))
+                    url = _parse_untrusted_link(str(url.join(location)))
         except TimeoutError:
             lag = f"the download fell {EXTRA_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
             raise NotFetched(f"{lag}, at {done:,} of {size:,} bytes") from None
@@ -113,9 +114,9 @@ class Downloader:
             raise NotFetched(str(error) or type(error).__name__) from None
         raise NotFetched(f"more than {REDIRECTS_MAX} redirects")
 
-    async def _addresses(self, url: "httpx.URL", *, is_trusted: bool) -> Sequence[str]:
+    async def _allowed_addresses(self, url: "httpx.URL", *, is_trusted: bool) -> Sequence[str]:
         """Resolve the host. Raises NotFetched if it has no address, or one that is not allowed."""
-        host, port = _server(url)[1:]
+        _, host, port = _origin_of(url)
         try:
             addresses = await self._resolve(host, port)
         except (OSError, UnicodeError) as error:
@@ -128,7 +129,7 @@ class Downloader:
                 raise NotFetched(f"{host} is {address}, an address that links on a chain may not have")
         return addresses
 
-    async def _ask(self, url: "httpx.URL", addresses: Sequence[str], write: Callable[[bytes], None]) -> str | None:
+    async def _download(self, url: "httpx.URL", addresses: Sequence[str], write: Callable[[bytes], None]) -> str | None:
         """Fetch from the first address that answers. Returns where a redirect leads, or None when all is written."""
         import httpx
 
@@ -138,10 +139,10 @@ class Downloader:
         failure: httpx.HTTPError = httpx.ConnectError("no address")
         async with client:
             for address in addresses:
-                there = url.copy_with(host=address, fragment=None)
+                url_by_ip = url.copy_with(host=address, fragment=None)
                 extensions = {"sni_hostname": url.raw_host.decode()}
                 try:
-                    async with client.stream("GET", there, headers=headers, extensions=extensions) as response:
+                    async with client.stream("GET", url_by_ip, headers=headers, extensions=extensions) as response:
                         if response.status_code in _REDIRECTS and "location" in response.headers:
                             return response.headers["location"]
                         if response.status_code == httpx.codes.NOT_FOUND:
@@ -158,16 +159,16 @@ class Downloader:
 
 def kind_of(address: str) -> str:
     """Classify an address as "public", "private" or "forbidden" (metadata, link-local and non-host addresses)."""
-    found = _inner(ip_address(address.partition("%")[0]))  # a scope (RFC 4007) leads to the same address
-    if found in _METADATA:
+    ip = _unwrap_ipv4(ip_address(address.partition("%")[0]))  # a scope (RFC 4007) leads to the same address
+    if ip in _METADATA:
         return "forbidden"
-    if any(found in network for network in _PRIVATE):
+    if any(ip in network for network in _PRIVATE):
         return "private"
-    is_public = found.is_global and not found.is_multicast and (found.version == 4 or found in _GLOBAL_6)
+    is_public = ip.is_global and not ip.is_multicast and (ip.version == 4 or ip in _GLOBAL_6)
     return "public" if is_public else "forbidden"
 
 
-def _inner(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
+def _unwrap_ipv4(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
     """Return the embedded IPv4 address if there is one, else the address itself."""
     if isinstance(address, IPv4Address):
         return address
@@ -176,7 +177,7 @@ def _inner(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
     return address.ipv4_mapped or address.sixtofour or address
 
 
-def _checked(link: str) -> "httpx.URL":
+def _parse_untrusted_link(link: str) -> "httpx.URL":
     """Parse a link that the user did not type. Raises NotFetched."""
     try:
         return parse_link(link)
@@ -184,7 +185,7 @@ def _checked(link: str) -> "httpx.URL":
         raise NotFetched(str(error)) from None
 
 
-def _server(url: "httpx.URL") -> tuple[str, str, int]:
+def _origin_of(url: "httpx.URL") -> tuple[str, str, int]:
     return url.scheme, url.raw_host.decode(), url.port or _PORTS[url.scheme]
 
 

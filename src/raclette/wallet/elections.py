@@ -1,4 +1,8 @@
-"""Steps of the send path (`wallet.sending`) for the ledger `poll`: one action, or the enrolment of many voters."""
+"""Builds the steps with which commands send election actions to the ledger `poll`.
+
+A *step* is a function that submits at most one transaction. `sending.send_once` runs a command's steps and records
+their transactions through the argument `keep`, so that a repeated command does not send them twice.
+"""
 
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -31,9 +35,10 @@ def action_step(client: RpcClient, key: AccountKey, choose: Callable[[Keeper], A
 
 
 def enrolment_steps(client: RpcClient, key: AccountKey, election: str, voters: Sequence[bytes]) -> list[Step]:
-    """Return a step for each VOTERS_PER_ACTION_MAX voters, which enrols those of them that are not enrolled yet.
+    """Split the voters into groups of VOTERS_PER_ACTION_MAX, and return one step for each group.
 
-    The parts depend on the list alone, so a repeated command has the same steps.
+    A step enrols only the voters that are not enrolled yet. The groups depend only on `voters`, so a repeated command
+    has the same steps.
     """
 
     def step(part: Sequence[bytes]) -> Step:
@@ -58,6 +63,7 @@ async def not_enrolled(client: RpcClient, election: str, voters: Sequence[bytes]
         except RpcError as error:  # the node accepts no batch of this size
             ballots = [error] * len(part)
         for voter, query, ballot in zip(part, queries, ballots, strict=True):
+            # Repeat a failed query alone. The query `ballot` returns None for a voter who is not enrolled.
             if (await client.call("raclette_query", *query) if isinstance(ballot, RpcError) else ballot) is None:
                 missing.append(voter)
     return missing

@@ -1,4 +1,9 @@
-"""The wallet on disk: a folder of named, encrypted keystores in Ethereum's standard format."""
+"""The wallet on disk: a folder of named, encrypted keystores in Ethereum's standard format.
+
+An account is the file `NAME.json`. The file `default` names the default account. The file `sample` marks a wallet with
+*sample accounts*, the publicly known test keys of `raclette up`. In this module, `ask` is a function that prompts for a
+passphrase.
+"""
 
 import json
 import os
@@ -28,20 +33,20 @@ from raclette.system.streams import can_prompt_for_secret
 
 FOLDER_VARIABLE = "RACLETTE_WALLET"
 PASSPHRASE_VARIABLE = "RACLETTE_PASSPHRASE"
-# Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
+# The passphrase of the sample accounts. It can be public, since their keys are public too.
 SAMPLE_PASSPHRASE = "raclette"
 # Start of the name of a temporary network's folder; `mkdtemp` adds eight characters.
 TEMPORARY_PREFIX = "raclette-up-"
 NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,31}")
 # Prefix of geth's keystore file names, followed by time and address.
-_GETHS = "UTC--"
+_GETH_PREFIX = "UTC--"
 # Digits of the address that name such a file's account.
-SHORT_NAME = 8
+SHORT_NAME_DIGITS = 8
 # Keystores of all wallets have under a kilobyte.
 KEYSTORE_BYTES_MAX = 64 * 1024
-# Keys that a console has opened, by their file; None outside of one.
-_remembered: dict[Path, AccountKey] | None = None
+# The cache of decrypted keys, by keystore file. It is None outside the context manager `remembered`.
+_unlocked_keys: dict[Path, AccountKey] | None = None
 
 
 class UnknownAccount(ConfigError):
@@ -85,17 +90,17 @@ class Wallet:
         if self.folder.is_file():
             raise ConfigError(f"{self.folder} is a file; accepted: the folder that holds it, or a new one")
         accounts: list[Account] = []
-        others: list[str] = []
+        problems: list[str] = []
         for path in keystores_in(self.folder) if self.folder.is_dir() else ():
             try:
                 accounts.append(self._read(path)[0])
             except ConfigError as error:
-                others.append(str(error))
-        return sorted(accounts), others
+                problems.append(str(error))
+        return sorted(accounts), problems
 
     def find(self, name: str) -> Account:
         """Return the account with this name or address. Raises ConfigError, listing the existing names."""
-        found = self._known(name)
+        found = self._lookup(name)
         if found is None:
             names = [account.name for account in self.accounts()]
             known = f"there are: {', '.join(names)}" if names else "there is none: `raclette wallet new NAME` makes one"
@@ -104,15 +109,15 @@ class Wallet:
 
     def has(self, name: str) -> bool:
         """Return whether an account has this name or address."""
-        return self._known(name) is not None
+        return self._lookup(name) is not None
 
     def check_readable(self, name: str) -> None:
-        """Raise ConfigError if the keystore of this name is damaged, so that no namesake takes its place."""
+        """Raise ConfigError if this name's keystore is damaged, so that no other account of that name is used."""
         path = self.folder / f"{name}.json"
         if _NAME.fullmatch(name) and path.exists():
             self._read(path)
 
-    def _known(self, name: str) -> Account | None:
+    def _lookup(self, name: str) -> Account | None:
         name = same_text(name)
         path = self.folder / f"{name}.json"
         if _NAME.fullmatch(name) and path.exists():
@@ -169,11 +174,11 @@ class Wallet:
         return account
 
     def opened(self, account: Account, ask: Callable[[], str]) -> AccountKey:
-        """Do `unlock_asking`, only once inside `remembered`."""
-        kept = None if _remembered is None else _remembered.get(account.path)
-        key = kept or self.unlock_asking(account, ask)
-        if _remembered is not None:
-            _remembered[account.path] = key
+        """Return the account's key by `unlock_asking`. Inside `remembered()`, each key is unlocked only once."""
+        cached = None if _unlocked_keys is None else _unlocked_keys.get(account.path)
+        key = cached or self.unlock_asking(account, ask)
+        if _unlocked_keys is not None:
+            _unlocked_keys[account.path] = key
         return key
 
     def mark_as_sample(self) -> None:
@@ -181,14 +186,17 @@ class Wallet:
         write_file(self._sample_file, f'The sample accounts have the public passphrase "{SAMPLE_PASSPHRASE}".\n')
 
     def unlock_asking(self, account: Account, ask: Callable[[], str]) -> AccountKey:
-        """Unlock a sample account, or any other with `passphrase_from(ask)`. Raises as that and `unlock`."""
+        """Return the account's key, with the passphrase from the environment variable or a prompt.
+
+        A wallet with sample accounts also tries SAMPLE_PASSPHRASE. Raises WrongPassphrase, ConfigError.
+        """
         if not self._sample_file.exists():
             return self.unlock(account, passphrase_from(ask))
-        # The variable comes first, since a wrong attempt at an own key is slow.
-        is_given = PASSPHRASE_VARIABLE in os.environ
+        # If the variable is set, try it first: a wrong attempt on one of the user's own keys is slow.
+        has_variable = PASSPHRASE_VARIABLE in os.environ
         with suppress(WrongPassphrase):
-            return self.unlock(account, passphrase_from(ask) if is_given else SAMPLE_PASSPHRASE)
-        return self.unlock(account, SAMPLE_PASSPHRASE if is_given else passphrase_from(ask))
+            return self.unlock(account, passphrase_from(ask) if has_variable else SAMPLE_PASSPHRASE)
+        return self.unlock(account, SAMPLE_PASSPHRASE if has_variable else passphrase_from(ask))
 
     def unlock(self, account: Account, passphrase: str) -> AccountKey:
         """Decrypt the key. Raises WrongPassphrase, or ConfigError if the file is damaged."""
@@ -212,11 +220,14 @@ class Wallet:
         if is_special_name(path.name):
             raise ConfigError(f"{name!r} is the name of a device on Windows; choose another account name")
         if path.exists():
-            raise _taken(path)
+            raise _name_taken_error(path)
         return path
 
     def keep(self, name: str, key: AccountKey, passphrase: str, *, work: int | None = None) -> Account:
-        """Encrypt a key and store it durably, owner-only. `work` is scrypt's. Raises as `check_free`, and OSError."""
+        """Encrypt a key and store it durably, in a file that only its owner can read.
+
+        `work` is the cost parameter of scrypt. Raises OSError, and the errors of `check_free`.
+        """
         path = self.check_free(name)
         keystore = new_keystore(key, passphrase, work=work or SCRYPT_WORK)
         keystore["x-raclette"] = {"name": name, "publicKey": "0x" + key.public_key.hex()}
@@ -224,7 +235,7 @@ class Wallet:
         try:
             create_file(path, json.dumps(keystore, indent=2))
         except FileExistsError:
-            raise _taken(path) from None
+            raise _name_taken_error(path) from None
         return Account(name, key.address, key.public_key, path)
 
     def _path(self, name: str) -> Path:
@@ -233,10 +244,11 @@ class Wallet:
         return self.folder / f"{name}.json"
 
     def _read(self, path: Path) -> tuple[Account, dict[str, object]]:
+        """Return a file's account and its parsed keystore. Raises ConfigError."""
         try:
             keystore = parse_json(read_text(path, size_max=KEYSTORE_BYTES_MAX))
-            ours = keystore.get("x-raclette") or {}
-            public_key = bytes.fromhex(str(ours.get("publicKey", "0x"))[2:])
+            own_fields = keystore.get("x-raclette") or {}
+            public_key = bytes.fromhex(str(own_fields.get("publicKey", "0x"))[2:])
             address = parse_address(str(keystore.get("address") or _address_in_name(path)))
         except (AttributeError, LookupError):
             raise ConfigError(
@@ -246,11 +258,13 @@ class Wallet:
             raise ConfigError(f"{path} is not a keystore: {error.said}") from None
         except (OSError, ValueError, DecodeError) as error:
             raise ConfigError(f"{path} is not a keystore: {error}") from None
-        is_geths = path.name.startswith(_GETHS)
-        return Account(address.hex()[:SHORT_NAME] if is_geths else path.stem, address, public_key, path), keystore
+        is_geths = path.name.startswith(_GETH_PREFIX)
+        return Account(
+            address.hex()[:SHORT_NAME_DIGITS] if is_geths else path.stem, address, public_key, path
+        ), keystore
 
 
-def _taken(path: Path) -> ConfigError:
+def _name_taken_error(path: Path) -> ConfigError:
     return ConfigError(f"{path} exists: choose another name")
 
 
@@ -262,16 +276,17 @@ def keystores_in(folder: Path) -> list[Path]:
 def _looks_like_keystore(path: Path) -> bool:
     if path.name.startswith("."):
         return False
-    if path.suffix.lower() == ".json" or path.name.startswith(_GETHS):
+    if path.suffix.lower() == ".json" or path.name.startswith(_GETH_PREFIX):
         return True
     with suppress(OSError), path.open("rb") as file:
+        # Skip a UTF-8 byte order mark and white space.
         return file.read(16).lstrip(b"\xef\xbb\xbf \r\n").startswith(b"{")
     return False
 
 
 def _address_in_name(path: Path) -> str:
     """Return the address at the end of a geth keystore's file name. Raises LookupError for other names."""
-    if not path.name.startswith(_GETHS):
+    if not path.name.startswith(_GETH_PREFIX):
         raise LookupError
     return path.name.removesuffix(".json").rpartition("--")[2]
 
@@ -279,10 +294,10 @@ def _address_in_name(path: Path) -> str:
 def passphrase_from(ask: Callable[[], str]) -> str:
     """Return `$RACLETTE_PASSPHRASE` if set, even empty, else prompt. Raises ConfigError on no or undecodable input."""
     given = os.environ.get(PASSPHRASE_VARIABLE)
-    return typed_passphrase(ask) if given is None else _checked(given)
+    return typed_passphrase(ask) if given is None else _checked_passphrase(given)
 
 
-def _checked(passphrase: str) -> str:
+def _checked_passphrase(passphrase: str) -> str:
     try:
         check_typed(passphrase)
     except TextError as error:
@@ -298,7 +313,7 @@ def typed_passphrase(ask: Callable[[], str]) -> str:
         with warnings.catch_warnings():
             if not sys.stdin.isatty():  # nothing is echoed where there is no terminal
                 warnings.simplefilter("ignore", GetPassWarning)
-            return _checked(ask())
+            return _checked_passphrase(ask())
     except typer.Abort as abort:
         if isinstance(abort.__context__, KeyboardInterrupt):  # a prompt aborts alike on Ctrl-C and at the input's end
             raise KeyboardInterrupt from None
@@ -308,12 +323,12 @@ def typed_passphrase(ask: Callable[[], str]) -> str:
 @contextmanager
 def remembered() -> Iterator[None]:
     """Cache the keys that `opened` unlocks within this context, so that a console asks for a passphrase once."""
-    global _remembered
-    _remembered = {}
+    global _unlocked_keys
+    _unlocked_keys = {}
     try:
         yield
     finally:
-        _remembered = None
+        _unlocked_keys = None
 
 
 def shown(account: Account) -> dict[str, str]:

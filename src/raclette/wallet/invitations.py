@@ -1,6 +1,8 @@
-"""Invitations to a community: links, their status, and the tickets in the folder `invitations` of the wallet.
+"""Creates, stores and looks up the invitation links that admit new members to a community.
 
-A batch is the file `GENESIS/SERIES.NUMBER.json`, which never changes. Equal commands share a series.
+A *ticket* is the private key in one link. The chain knows only its address. A *batch* is the tickets that one command
+has created. The wallet stores it as `invitations/GENESIS/SERIES.NUMBER.json`, and never changes that file. SERIES is a
+hash of the command's arguments, so a repeated command finds its earlier batch.
 """
 
 import json
@@ -28,7 +30,7 @@ _LINK = re.compile(r"\W*(https?://[^\s?#]+?)/?(?:\?[^#]*)?(?:#|%23)/join/([0-9a-
 
 
 class Ticket(NamedTuple):
-    """An invitation's key. `label` says who gets the link, and never leaves the wallet."""
+    """An invitation's key. `page` is the web wallet's URL. `label` names the invitee, and never leaves the wallet."""
 
     key: AccountKey
     page: str
@@ -44,7 +46,8 @@ def parse_link(text: str) -> Ticket:
     """Parse an invitation's link. Raises ConfigError, which does not quote the secret."""
     if found := _LINK.fullmatch(text):
         with suppress(Misuse):
-            return Ticket(AccountKey(bytes.fromhex(found[2])), found[1])
+            page, secret = found.groups()
+            return Ticket(AccountKey(bytes.fromhex(secret)), page)
     raise ConfigError("this is no invitation; accepted: the whole link, as https://HOST/#/join/ and 64 hex digits")
 
 
@@ -55,7 +58,7 @@ async def folder_of(client: RpcClient, wallet: Path) -> Path:
 
 
 def batch_path(folder: Path, terms: Sequence[object], *, is_new: bool) -> Path:
-    """Return the file of the last batch with these terms; an unused name if there is none, or if `is_new`."""
+    """Return the file of the last batch with the arguments `terms`; a new name if there is none, or if `is_new`."""
     series = sha256(json.dumps(terms).encode()).hexdigest()[:32]
     numbers = (path.name.split(".")[1] for path in folder.glob(f"{series}.*.json"))
     last = max((int(number) for number in numbers if number.isdecimal()), default=0)
@@ -91,14 +94,14 @@ def read_tickets(folder: Path) -> list[Ticket]:
 
 async def read_invitations(client: RpcClient, tickets: Sequence[bytes]) -> dict[bytes, dict[str, Any]]:
     """Return the invitations that the chain has, by ticket. This machine's clock decides on the status `expired`."""
-    texts = [checksum_address(ticket) for ticket in tickets]
-    parts = [texts[start : start + TICKETS_MAX] for start in range(0, len(texts), TICKETS_MAX)]
+    addresses = [checksum_address(ticket) for ticket in tickets]
+    parts = [addresses[start : start + TICKETS_MAX] for start in range(0, len(addresses), TICKETS_MAX)]
     answers = [one for part in await query_each(client, "invitations", parts) for one in part]
-    found = {}
-    for ticket, text, answer in zip(tickets, texts, answers, strict=True):
+    invitations = {}
+    for ticket, address, answer in zip(tickets, addresses, answers, strict=True):
         if answer is not None:
             if answer["status"] not in ("open", "used", "withdrawn"):
                 raise FalseAnswer("the query invitations", f"it has the unknown status {answer['status']!r:.40}")
             has_expired = answer["status"] == "open" and answer["until"] <= time.time()
-            found[ticket] = {"ticket": text, **answer} | ({"status": "expired"} if has_expired else {})
-    return found
+            invitations[ticket] = {"ticket": address, **answer} | ({"status": "expired"} if has_expired else {})
+    return invitations

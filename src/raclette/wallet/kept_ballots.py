@@ -1,8 +1,9 @@
-"""Salts of sealed votes, which `raclette election reveal` needs again.
+"""Stores what `raclette election reveal` needs to open a sealed vote.
 
-A salt is a hash of the voter's signature over chain, election and a random seed. The seed is kept in the wallet's
-folder, in a file with the name of the commitment. The file alone opens no vote, nor does the key alone: a chain that
-begins again with the same genesis file, as after a rehearsal, gets other salts.
+A *sealed vote* uses commit and reveal: the voter first publishes a salted hash of the vote, the *commitment*. The salt
+is a hash of the voter's signature over the chain id, the election and a random seed. The wallet stores the seed in
+`ballots/COMMITMENT`. Opening a vote therefore needs both that file and the key. The seed also gives new salts when a
+chain starts again from the same genesis file, for example after a rehearsal.
 """
 
 import re

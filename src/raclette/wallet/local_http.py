@@ -46,13 +46,14 @@ class _Response:
 
 
 class LocalConnections:
-    """At most `most` connections to one port. One that was idle for `idle_s` seconds is not used again."""
+    """A pool of up to `most` connections to one port. A connection is not reused after `idle_s` idle seconds."""
 
     def __init__(self, host: str, port: int, *, timeout: float, idle_s: float, most: int) -> None:
         self._address, self._timeout, self._idle_s = (host, port), timeout, idle_s
-        self._head = f"POST / HTTP/1.1\r\nHost: {host}:{port}\r\nContent-Type: application/json\r\n".encode()
+        self._request_head = f"POST / HTTP/1.1\r\nHost: {host}:{port}\r\nContent-Type: application/json\r\n".encode()
+        # Each idle connection, with the monotonic time of its last use.
         self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter, float]] = []
-        self._places = asyncio.Semaphore(most)
+        self._connection_slots = asyncio.Semaphore(most)
 
     async def close(self) -> None:
         """Close the idle connections."""
@@ -62,11 +63,11 @@ class LocalConnections:
 
     async def post(self, content: bytes) -> tuple[int, bytes]:
         """Return status and body of the answer. Raises ExchangeFailed."""
-        async with self._places:
+        async with self._connection_slots:
             reader, writer = await self._connect()
             response = _Response()
             try:
-                writer.write(b"%bContent-Length: %d\r\n\r\n%b" % (self._head, len(content), content))
+                writer.write(b"%bContent-Length: %d\r\n\r\n%b" % (self._request_head, len(content), content))
                 await self._read(reader, response)
             except (OSError, httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
                 raise ExchangeFailed(error, was_sent=True, is_broken=not isinstance(error, TimeoutError)) from error

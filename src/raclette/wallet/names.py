@@ -1,4 +1,10 @@
-"""Lookup of account names in the wallet, in the chain's directory and among peers, and labels that lead back."""
+"""Resolves the account names that users type to addresses, and formats addresses as names.
+
+A name has three possible sources, in order of precedence: the local wallet, the *directory* (the registry of names on
+the chain), and *peers* (nodes that announce a name and an account to the *tracker*, the discovery server). A `Meaning`
+is one account that a name has in one source. A *label* is a name for display, with the address added if the name alone
+is ambiguous.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -14,7 +20,7 @@ from raclette.wallet.folder import UnknownAccount, Wallet
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
 from raclette.wallet.verification import is_public_key, read_bytes
 
-# Calls that nodes take in one batch.
+# Maximum calls that a node accepts in one batch.
 ASKED_MAX = 1_000
 
 # A function that picks one of a name's several accounts.
@@ -52,10 +58,10 @@ def by_precedence(name: str, meanings: Sequence[Meaning]) -> Meaning:
 
 
 class Names:
-    """The names that one command sees. It reads the wallet and the node's list of peers once.
+    """The name resolver of one command. It reads the wallet and the node's list of peers only once.
 
-    `is_bulk` is for long lists. Trackers limit their questions, so an absent peer is then looked up only for a name
-    that neither wallet nor directory has. That changes no choice `by_precedence`.
+    Set `is_bulk` for long lists of names. Trackers limit the rate of queries, so the tracker is then asked only for
+    names that neither the wallet nor the directory has. This does not change what `by_precedence` chooses.
     """
 
     def __init__(
@@ -92,23 +98,25 @@ class Names:
             address = parse_address(who)
         except DecodeError as error:
             if meanings := await self.meanings(who):
-                return await self._one_of(bare(who), meanings)
-            raise (ConfigError(str(error)) if is_like_address(who) else await self._unknown(who)) from None
+                return await self._choose_recipient(bare(who), meanings)
+            raise (ConfigError(str(error)) if is_like_address(who) else await self._unknown_name_error(who)) from None
         return Recipient(address, await self.public_key(address), who)
 
     async def public_key(self, address: bytes) -> bytes | None:
         """Return an account's public key from the wallet, the directory or a listed peer; None if none has it."""
         return (
-            _first_key([one for one in self._own if one.address == address])
-            or _key(await self._ask("raclette_query", "public_key", [checksum_address(address)]))
+            _first_key([one for one in self._wallet_accounts if one.address == address])
+            or _parse_public_key(
+                await self._call_if_supported("raclette_query", "public_key", [checksum_address(address)])
+            )
             or _first_key((await self._peers()).announcing(address))
         )
 
     async def name_of(self, address: bytes) -> str | None:
         """Return an account's name in the wallet, else in the directory, else as a listed peer. See `label`."""
-        if own := self._own_name(address):
+        if own := self._wallet_name_of(address):
             return own
-        account = await self._ask("raclette_query", "account", [checksum_address(address)])
+        account = await self._call_if_supported("raclette_query", "account", [checksum_address(address)])
         if isinstance(account, dict) and account.get("name"):  # a custom ledger's query may answer anything
             return str(account["name"])
         return next((peer.name for peer in (await self._peers()).announcing(address)), None)
@@ -120,73 +128,81 @@ class Names:
         return name if is_clear else with_address(name, address)
 
     async def label_registered(self, name: str, address: bytes) -> str:
-        """Return the `label` of a name that the directory is known to give this account, without a call for each."""
+        """Do the same as `label` for a name that the account has in the directory, without an RPC call per name."""
         known = Meaning(name, Source.DIRECTORY, address)
         meanings = [*self._in_wallet(name), known, *(await self._peers()).called(name)]
         return name if means_only(meanings, address) else with_address(name, address)
 
-    async def _one_of(self, name: str, meanings: Sequence[Meaning]) -> Recipient:
+    async def _choose_recipient(self, name: str, meanings: Sequence[Meaning]) -> Recipient:
         chosen = meanings[0]
         if len(meanings) > 1:
             chosen = self._choose(name, meanings)
             name = with_address(name, chosen.address)
-        elif chosen.source is not Source.WALLET and (own := self._own_name(chosen.address)):
+        elif chosen.source is not Source.WALLET and (own := self._wallet_name_of(chosen.address)):
             name = f"{own} ({name})"
         return Recipient(chosen.address, chosen.public_key or await self.public_key(chosen.address), name)
 
     @cached_property
-    def _own(self) -> list[Meaning]:
+    def _wallet_accounts(self) -> list[Meaning]:
         accounts = self._wallet.accounts()
         return [Meaning(one.name, Source.WALLET, one.address, one.public_key or None) for one in accounts]
 
-    def _own_name(self, address: bytes) -> str | None:
-        return next((one.name for one in self._own if one.address == address), None)
+    def _wallet_name_of(self, address: bytes) -> str | None:
+        return next((one.name for one in self._wallet_accounts if one.address == address), None)
 
     def _in_wallet(self, name: str) -> list[Meaning]:
         """Return the wallet's accounts of a name. Copied keystores can differ only in case: the exact one is first."""
         key = name_key(name)
-        found = [one for one in self._own if name_key(one.name) == key]
+        found = [one for one in self._wallet_accounts if name_key(one.name) == key]
         if not found:
             self._wallet.check_readable(key)
         return sorted(found, key=lambda one: one.name != name)
 
     async def _in_directory(self, name: str) -> list[Meaning]:
         key = name_key(name)
-        known = await self._ask("raclette_query", "whois", [key])
-        if known is None:
+        entry = await self._call_if_supported("raclette_query", "whois", [key])
+        if entry is None:
             return []
         with refusing_malformed("the query whois", DecodeError):
-            return [Meaning(key, Source.DIRECTORY, parse_address(known["address"]), _key(known["public_key"]))]
+            return [
+                Meaning(key, Source.DIRECTORY, parse_address(entry["address"]), _parse_public_key(entry["public_key"]))
+            ]
 
     async def _at_tracker(self, name: str, *, is_registered: bool) -> list[Meaning]:
-        """Return the peers that claim a name at the tracker, even absent ones. A page's port tells of none."""
+        """Return the peers that claim a name at the tracker, even offline ones; none on a web wallet's port.
+
+        If the name `is_registered` in the directory, the call's second parameter makes the node ask the tracker anyway.
+        """
         try:
-            found = await self._client.call("raclette_resolve", name, *([True] if is_registered else []))
+            answer = await self._client.call("raclette_resolve", name, *([True] if is_registered else []))
         except RpcError as error:
             if error.is_unknown_method:
                 return []
             if not (is_registered and _is_unsupported(error)):
                 raise
-            # Up to 0.20, nodes lack the second parameter. Their tracker ignores a space, and their directory does not.
-            found = await self._client.call("raclette_resolve", f"{name} ")
-        if found is None:
+            # Nodes up to 0.20 lack the second parameter. A trailing space has the same effect: the name then misses in
+            # the directory, while the tracker ignores the space.
+            answer = await self._client.call("raclette_resolve", f"{name} ")
+        if answer is None:
             return []
-        source = Source.PEER if found.get("source") == "tracker" else Source.DIRECTORY
-        claims = [found | {"name": name}, *found.get("namesakes", ())]
+        source = Source.PEER if answer.get("source") == "tracker" else Source.DIRECTORY
+        claims = [answer | {"name": name}, *answer.get("namesakes", ())]
         with refusing_malformed("raclette_resolve", DecodeError):
             return [
-                Meaning(str(one["name"]), source, parse_address(one["address"]), _key(one["publicKey"]))
-                for one in claims
+                Meaning(
+                    str(claim["name"]), source, parse_address(claim["address"]), _parse_public_key(claim["publicKey"])
+                )
+                for claim in claims
             ]
 
     async def _peers(self) -> PeerNames:
         if self._peer_names is None:
-            status = await self._ask("raclette_status") or {}
+            status = await self._call_if_supported("raclette_status") or {}
             with refusing_malformed("raclette_status", DecodeError):
                 self._peer_names = PeerNames(status.get("host", {}))
         return self._peer_names
 
-    async def _ask(self, method: str, *parameters: Any) -> Any:
+    async def _call_if_supported(self, method: str, *parameters: Any) -> Any:
         """Return a call's result; None if the port lacks the method, or the ledger the query. Raises RpcError."""
         try:
             return await self._client.call(method, *parameters)
@@ -195,16 +211,16 @@ class Names:
                 return None
             raise
 
-    async def _unknown(self, who: str) -> UnknownAccount:
+    async def _unknown_name_error(self, who: str) -> UnknownAccount:
         if (await self._peers()).has_tracker:
             searched = f"{self._wallet.folder}, the chain's directory and the peers"
         else:
             searched = f"{self._wallet.folder} and the chain's directory; the names of peers need a tracker"
-        return UnknownAccount(f"unknown recipient {who!r} (searched {searched}){await self._near(same_text(who))}")
+        return UnknownAccount(f"unknown recipient {who!r} (searched {searched}){await self._typo_hint(same_text(who))}")
 
-    async def _near(self, name: str) -> str:
+    async def _typo_hint(self, name: str) -> str:
         """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
-        if hint := did_you_mean(name, [one.name for one in self._own]):
+        if hint := did_you_mean(name, [one.name for one in self._wallet_accounts]):
             return f"; {hint.rstrip()}"
         near = as_name(name)
         names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []
@@ -217,12 +233,12 @@ class Names:
 
 def _is_unsupported(error: RpcError) -> bool:
     """Return whether a node refuses this kind of call. Other errors, as of a busy node, say nothing about a name."""
-    from raclette.rpc import errors  # not where a command only prints its help
+    from raclette.rpc import errors  # imported late, to keep --help fast
 
     return error.code in (errors.METHOD_NOT_FOUND, errors.INVALID_PARAMETERS, errors.SERVER_ERROR)
 
 
-def _key(value: Any) -> bytes | None:
+def _parse_public_key(value: Any) -> bytes | None:
     return read_bytes(value) if is_public_key(value) else None
 
 

@@ -1,4 +1,7 @@
-"""Transactions that wait in a mempool behind an unused nonce, as after a fork that has removed an earlier payment."""
+"""Transactions that wait in a mempool behind an unused nonce, as after a fork that has removed an earlier payment.
+
+In a node's JSON, only Ethereum transactions have the field `input`. Other formats have no nonce, and are ignored here.
+"""
 
 from collections.abc import Mapping
 from itertools import count, takewhile
@@ -11,24 +14,27 @@ from raclette.wallet.status_reasons import say_gap
 
 
 async def gap_before(client: RpcClient, pooled: Mapping[str, Any]) -> str | None:
-    """Say which nonce keeps a pooled transaction, in JSON-RPC's format, out of blocks; None if none does."""
+    """Return a sentence on the missing nonce that blocks the mempool transaction `pooled`; None without a gap."""
     if "input" not in pooled:
         return None
-    return say_gap(int(pooled["nonce"], 16), await _first_unused(client, pooled["from"]))
+    return say_gap(int(pooled["nonce"], 16), await _first_unused_nonce(client, pooled["from"]))
 
 
 async def released_by_next(client: RpcClient, sender: bytes) -> list[str]:
     """Return the hashes of the waiting transactions that the sender's next one would make executable."""
-    who = checksum_address(sender)
+    address = checksum_address(sender)
     try:
-        pool = await client.call("txpool_contentFrom", who)
-    except RpcError:  # an older node, or a page's port
+        pool = await client.call("txpool_contentFrom", address)
+    except RpcError:  # an older node, or the restricted port of a web wallet
         return []
     queued = {int(one["nonce"], 16): str(one["hash"]) for one in pool.get("queued", {}).values() if "input" in one}
     if not queued:
         return []
-    return [queued[nonce] for nonce in takewhile(queued.__contains__, count(await _first_unused(client, who) + 1))]
+    # The next transaction takes the first unused nonce, which releases the consecutive nonces after it.
+    return [
+        queued[nonce] for nonce in takewhile(queued.__contains__, count(await _first_unused_nonce(client, address) + 1))
+    ]
 
 
-async def _first_unused(client: RpcClient, sender: str) -> int:
+async def _first_unused_nonce(client: RpcClient, sender: str) -> int:
     return int(await client.call("eth_getTransactionCount", sender, "pending"), 16)

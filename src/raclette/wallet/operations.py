@@ -1,4 +1,11 @@
-"""Wallet operations over RPC, shared by the commands, the console and the demo."""
+"""Wallet operations over RPC, shared by the commands, the console and the demo.
+
+The *ledger* is the application that a chain runs, and its *capabilities* say what it supports. With OUTPUTS it uses
+UTXOs ("coins") instead of accounts with nonces. The *directory* is the chain's registry of names and public keys. A
+*memo*, or letter, is an encrypted message in a payment. An *entry* is arbitrary data that is stored on the chain.
+
+Functions that send take an optional `keep`, which records the signed transaction on disk before it is submitted.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
@@ -76,19 +83,22 @@ async def capabilities_of(client: RpcClient) -> tuple[str, ...]:
 
 
 async def require_capability(client: RpcClient, capability: str, what: str) -> tuple[str, ...]:
-    """Return the chain's capabilities. Raises Refused, with advice on a suitable chain, if it lacks `capability`."""
+    """Return the chain's capabilities. Raises Refused, with advice on a suitable chain, if it lacks `capability`.
+
+    `what` begins the advice, as in "files are stamped".
+    """
     status = await client.call("raclette_status")
-    if capability in (found := capabilities_in(status)):
-        return found
-    wanted = next(name for name in BUILT_IN if capability in traits_of(name).capabilities)
-    where = f"{what} on the ledger {wanted} (raclette up --ledger {wanted})"
+    if capability in (capabilities := capabilities_in(status)):
+        return capabilities
+    suitable_ledger = next(name for name in BUILT_IN if capability in traits_of(name).capabilities)
+    advice = f"{what} on the ledger {suitable_ledger} (raclette up --ledger {suitable_ledger})"
     if capability == CONTRACTS and status["ledger"] in BUILT_IN and traits_of(status["ledger"]).optional_contracts:
-        where = f"its genesis has no contracts (raclette up --ledger {status['ledger']} --contracts)"
-    raise Refused(f"no-{capability}", f"the ledger of this chain is {status['ledger']}; {where}")
+        advice = f"its genesis has no contracts (raclette up --ledger {status['ledger']} --contracts)"
+    raise Refused(f"no-{capability}", f"the ledger of this chain is {status['ledger']}; {advice}")
 
 
 async def capabilities_for(client: RpcClient, verb: str) -> tuple[str, ...]:
-    """Return the chain's capabilities. Raises Refused, naming the alternative, if the ledger refuses `verb`."""
+    """Return the chain's capabilities. Raises Refused, with advice, if the ledger lacks the command `verb`."""
     status = await status_of(client)
     if "ledger" in status and (advice := traits_of(str(status["ledger"])).unsupported.get(verb)):
         raise Refused("other-ledger", f"the ledger of this chain is {status['ledger']}; {advice}")
@@ -117,27 +127,29 @@ async def send(
     `keep` gets each signed payment before the node does.
     """
     capabilities, chain = await capabilities_for(client, "send"), await chain_id(client)
-    key = UniqueSigner(key)
+    key = UniqueSigner(key)  # randomised signatures give two equal payments different hashes
     if OUTPUTS in capabilities:
         if message:
-            said = f"the ledger of this chain is {await ledger_of(client)}; it carries no messages: send without"
-            raise Refused("no-messages", said)
-        equal = None if again else equal_spend(chain, to.address, wei)
-        return await _from_coins(
-            client, key, lambda held: pay_from(key, chain, held, to.address, wei, fee), equal, keep
+            problem = f"the ledger of this chain is {await ledger_of(client)}; it carries no messages: send without"
+            raise Refused("no-messages", problem)
+        is_duplicate = None if again else equal_spend(chain, to.address, wei)
+        return await _spend_coins(
+            client, key, lambda held: pay_from(key, chain, held, to.address, wei, fee), is_duplicate, keep
         )
     if not wei and not message:
         raise Refused("no-amount", "the amount is 0 and there is no message: nothing to send")
-    memo = _memo(key, to, chain, message)
+    memo_for_nonce = _memo_encryptor(key, to, chain, message)
 
     def sign(nonce: int) -> bytes:
-        data = memo(nonce)
+        data = memo_for_nonce(nonce)
         return sign_transaction(key, chain_id=chain, nonce=nonce, to=to.address, value=wei, data=data, max_fee=fee)
 
-    return await send_next(client, key.address, sign, None if again else equal_request(to.address, wei, memo), keep)
+    return await send_next(
+        client, key.address, sign, None if again else equal_request(to.address, wei, memo_for_nonce), keep
+    )
 
 
-def _memo(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[[int], bytes]:
+def _memo_encryptor(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[[int], bytes]:
     """Return a function from nonce to transfer data. Raises Refused if the receiver has published no public key."""
     receiver_key = to.public_key
     if not message:
@@ -147,20 +159,22 @@ def _memo(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[
     return lambda nonce: seal(message.encode(), key=key, receiver_key=receiver_key, chain_id=chain, nonce=nonce)
 
 
-async def _from_coins(
+async def _spend_coins(
     client: RpcClient,
     key: AccountKey,
     sign: Callable[[list[Coin]], bytes],
     equal: Equal | None = None,
     keep: Keep | None = None,
 ) -> Sent:
+    """Choose coins, sign and submit. Raises AlreadyPending if a pending transaction matches `equal`."""
+
     async def sign_next() -> Sent:
-        if equal is not None:  # before it may wait for change
+        if equal is not None:  # check early, since choosing coins may wait for a pending payment's change
             await check_new(client, key.address, equal)
         raw = await coins.signed(client, key.address, sign, INCLUSION_TIMEOUT_S)
-        if equal is not None:  # after the coins were chosen: an equal payment that comes later needs the same ones
+        if equal is not None:  # check again: any duplicate after this point competes for the same coins
             await check_new(client, key.address, equal)
-        return Sent(raw, None)
+        return Sent(raw, nonce=None)
 
     return await send_in_turn(client, key.address, sign_next, keep)
 
@@ -184,30 +198,31 @@ async def is_registered(client: RpcClient, address: bytes, name: str) -> bool:
     if await client.call("raclette_query", "whois", [name]) is not None:
         raise Refused("name-taken", f"the name {name!r} is already taken")
     if account["name"] is not None:
-        raise _has_a_name(account["name"])
+        raise _already_named_error(account["name"])
     return False
 
 
-def _has_a_name(name: str) -> Refused:
-    said = (
+def _already_named_error(name: str) -> Refused:
+    message = (
         f"this account is called {name} already on the chain, whatever the wallet calls it, and a name is for ever; "
         "`raclette wallet new` makes another account"
     )
-    return Refused("has-a-name", said)
+    return Refused("has-a-name", message)
 
 
 async def register(
     client: RpcClient, key: AccountKey, name: str, fee: int = 0, keep: Keep | None = None
 ) -> dict[str, Any]:
-    """Publish name and public key in the directory. Returns {"hash", "nonce"}, of an equal pending one if any.
+    """Publish the account's name and public key in the directory, and return {"hash", "nonce"}.
 
-    Raises Refused if the name is invalid or taken, or the account has one.
+    If an equal registration is pending, return its hash instead. Raises Refused if the name is invalid or taken, or if
+    the account already has a name.
     """
     capabilities = await capabilities_for(client, "register")
     if await is_registered(client, key.address, name):
-        raise _has_a_name(name)
+        raise _already_named_error(name)
     if OUTPUTS in capabilities:
-        return await _name_from_coins(client, key, name, fee, keep)
+        return await _register_with_coins(client, key, name, fee, keep)
     request = equal_request(directory.DIRECTORY_ADDRESS, 0, directory.registration(name, key.public_key))
     if earlier := await equal_waiting(client, key.address, request):
         return {"hash": earlier, "nonce": None}
@@ -220,13 +235,14 @@ async def register(
     )
 
 
-async def _name_from_coins(
+async def _register_with_coins(
     client: RpcClient, key: AccountKey, name: str, fee: int, keep: Keep | None
 ) -> dict[str, Any]:
     chain = await chain_id(client)
     try:
-        return await _from_coins(client, key, lambda held: name_from(key, chain, held, name, fee), keep=keep)
+        return await _spend_coins(client, key, lambda held: name_from(key, chain, held, name, fee), keep=keep)
     except RpcError as error:
+        # A registration has an output without value, which a chain without `names` refuses.
         if "holds nothing" not in str(error):
             raise
         raise Refused("no-names", "only genesis gives names on this chain: its config.ledger has no `names`") from None
@@ -239,7 +255,8 @@ async def enroll(
     capabilities, chain = await capabilities_for(client, "enroll"), await chain_id(client)
     data = b"" if node is None else sign_entry(node, chain, key.address)
     if OUTPUTS in capabilities:
-        return await _from_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
+        return await _spend_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
+    # ROLL_ADDRESS is the address of the validator registry.
     if earlier := await equal_waiting(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
         return {"hash": earlier, "nonce": None}
     gas = intrinsic_gas(data) + GAS_PER_ENTRY
@@ -257,7 +274,7 @@ async def add_entry(client: RpcClient, key: AccountKey, data: bytes, keep: Keep 
 
     chain = await chain_id(client)
     if has_own_entries(await capabilities_of(client)):
-        return await hand_over(client, entry.sign_entry(key, chain_id=chain, data=data), None, keep)
+        return await hand_over(client, entry.sign_entry(key, chain_id=chain, data=data), nonce=None, keep=keep)
 
     def sign(nonce: int) -> bytes:
         return entries.sign_entry(key, chain_id=chain, nonce=nonce, data=data)
@@ -285,23 +302,23 @@ async def letters(
     Encryption does not authenticate the sender, so each memo is read from its signed transaction. If the node has
     pruned blocks, `on_pruned` gets the number of the first that is read; without it, that raises RpcError.
     """
-    from raclette.rpc.errors import PRUNED  # not where a command only prints its help
+    from raclette.rpc.errors import PRUNED  # imported late, to keep --help fast
 
     chain = await chain_id(client)
-    found: dict[bytes, DecryptedMemo] = {}
+    by_hash: dict[bytes, DecryptedMemo] = {}
     start: str | None = "earliest"
     while start is not None:
         try:
             page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
         except RpcError as error:
-            kept = await first_block(client) if error.code == PRUNED else 0
-            if on_pruned is None or kept <= (0 if start == "earliest" else int(start, 16)):
+            first_kept_block = await first_block(client) if error.code == PRUNED else 0
+            if on_pruned is None or first_kept_block <= (0 if start == "earliest" else int(start, 16)):
                 raise
-            on_pruned(kept)
-            start = hex(kept)
+            on_pruned(first_kept_block)
+            start = hex(first_kept_block)
             continue
-        for first in range(0, len(page["memos"]), ASKED_MAX):
-            memos = page["memos"][first : first + ASKED_MAX]
+        for offset in range(0, len(page["memos"]), ASKED_MAX):
+            memos = page["memos"][offset : offset + ASKED_MAX]
             signed = await client.batch([("eth_getTransactionByHash", (memo["transactionHash"],)) for memo in memos])
             for memo, transaction in zip(memos, signed, strict=True):
                 if isinstance(transaction, RpcError):
@@ -309,16 +326,18 @@ async def letters(
                 if transaction is None or "input" not in transaction or transaction["to"] is None:
                     if memo["to"] is None:
                         continue  # the creation of a contract
-                    if on_pruned is not None and int(memo["blockNumber"], 16) < (kept := await first_block(client)):
-                        on_pruned(kept)  # meanwhile
+                    if on_pruned is not None and int(memo["blockNumber"], 16) < (
+                        first_kept_block := await first_block(client)
+                    ):
+                        on_pruned(first_kept_block)  # the block was pruned after the memos were listed
                         continue
                     raise FalseAnswer("raclette_memos", "it lists a memo without a transaction")
                 if is_impersonated(transaction):
                     continue
-                if letter := _opened(transaction, int(memo["blockNumber"], 16), key, chain):
-                    found[read_bytes(transaction["hash"])] = letter
+                if letter := _decrypt_memo(transaction, int(memo["blockNumber"], 16), key, chain):
+                    by_hash[read_bytes(transaction["hash"])] = letter
         start = page["nextBlock"]
-    return list(found.values())
+    return list(by_hash.values())
 
 
 async def removed_letter(client: RpcClient, key: AccountKey, removal: Mapping[str, Any]) -> DecryptedMemo | None:
@@ -326,10 +345,10 @@ async def removed_letter(client: RpcClient, key: AccountKey, removal: Mapping[st
     transaction = removal["transaction"]
     if transaction.get("to") is None or is_impersonated(transaction):
         return None
-    return _opened(transaction, removal["block"], key, await chain_id(client))
+    return _decrypt_memo(transaction, removal["block"], key, await chain_id(client))
 
 
-def _opened(transaction: dict[str, Any], block: int, key: AccountKey, chain: int) -> DecryptedMemo | None:
+def _decrypt_memo(transaction: dict[str, Any], block: int, key: AccountKey, chain: int) -> DecryptedMemo | None:
     """Decrypt a transaction's memo; None if it is damaged, in another format or for another account."""
     sender, receiver = parse_address(transaction["from"]), parse_address(transaction["to"])
     sealed, nonce, value = (

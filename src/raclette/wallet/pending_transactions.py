@@ -1,4 +1,8 @@
-"""Pending transactions: waiting for inclusion, diagnosing delays and detecting duplicates."""
+"""Pending transactions: waiting for inclusion, diagnosing delays and detecting duplicates.
+
+Commands use this module before and after they submit a transaction. Two transactions are *equal* here if they make the
+same request, such as the same amount to the same receiver, whatever their nonces and fees.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -21,13 +25,13 @@ Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
 
 # How long a command waits for its transaction to be in a block.
 INCLUSION_TIMEOUT_S = 60.0
-# Time after which the command asks the node for a reason, and the interval at which it asks again.
+# Seconds after which a command asks the node why its transaction is delayed, and seconds between such questions.
 PATIENCE_S, LOOK_S = 3.0, 1.0
 POLL_S = 0.1
 # Time that an equal transaction may take to be included before it counts as stuck.
 ON_ITS_WAY_S = 2.0
 # Conditions of a node (`node/health/condition_rules.py`) during which it sees no new blocks.
-_HALTING = (
+_STALLED_STATES = (
     "damaged",
     "failed",
     "wrong-genesis",
@@ -91,41 +95,43 @@ class AlreadyPending(RacletteError):
 async def included(
     client: RpcClient, transaction_hash: str, patience_s: float | None = None, raw: bytes = b""
 ) -> dict[str, Any]:
-    """Wait for the receipt. Raises Refused if the node dropped the transaction and refuses `raw`.
+    """Wait until a block includes the transaction, and return its receipt.
 
-    Raises NotIncluded after INCLUSION_TIMEOUT_S, or after `patience_s` (PATIENCE_S) if the node knows why no block
-    comes.
+    If the node drops the transaction, its bytes `raw` are sent again; Refused is raised if that is not possible. Raises
+    NotIncluded after INCLUSION_TIMEOUT_S, or already after `patience_s` (default: PATIENCE_S) if the node knows a
+    reason for the delay.
     """
     now = asyncio.get_running_loop().time
     start = now()
-    look = start + (PATIENCE_S if patience_s is None else patience_s)
+    next_diagnosis = start + (PATIENCE_S if patience_s is None else patience_s)
     while True:
         try:
             receipt: dict[str, Any] | None = await client.call("eth_getTransactionReceipt", transaction_hash)
             if receipt is not None:
                 return receipt
-            if now() >= look:
-                look = now() + LOOK_S
-                if reason := await _reason(client, transaction_hash, raw):
+            if now() >= next_diagnosis:
+                next_diagnosis = now() + LOOK_S
+                if reason := await _diagnose_delay(client, transaction_hash, raw):
                     raise NotIncluded(reason)
         except Unreachable:
-            said = f"{client.url} has taken it, and does not answer any more"
-            raise NotIncluded(said, is_unanswered=True) from None
+            message = f"{client.url} has taken it, and does not answer any more"
+            raise NotIncluded(message, is_unanswered=True) from None
         except RpcError as error:
-            said = f"{client.url} has taken it, and does not say what became of it: {error}"
-            raise NotIncluded(said, is_unanswered=True) from None
+            message = f"{client.url} has taken it, and does not say what became of it: {error}"
+            raise NotIncluded(message, is_unanswered=True) from None
         if now() - start > INCLUSION_TIMEOUT_S:
             raise NotIncluded(f"no block has contained it for {INCLUSION_TIMEOUT_S:.0f} s")
         await asyncio.sleep(POLL_S)
 
 
-async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") -> str | None:
+async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes = b"") -> str | None:
     """Return why the transaction cannot be included now, or None if the node knows no reason.
 
-    A node that lost it, as in a restart, gets `raw` again: other nodes may still have it, so a new one would pay twice.
+    If the node has lost it, for example in a restart, send the same bytes `raw` again. Signing a new transaction could
+    pay twice, since other nodes may still have the old one. Raises Refused if it cannot be sent again.
     """
-    found = await client.call("eth_getTransactionByHash", transaction_hash)
-    if found is None:
+    transaction = await client.call("eth_getTransactionByHash", transaction_hash)
+    if transaction is None:
         why = "the node has dropped it"
         if raw:
             try:
@@ -136,19 +142,19 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
             if await client.call("eth_getTransactionByHash", transaction_hash) is not None:
                 return None  # a block has come with it meanwhile
         if first := await first_block(client):
-            said = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
-            raise Refused("dropped", f"{said}, so {LOOK_FIRST}")
-        said = f"no block contains {transaction_hash}, and {why}; another node may have it"
-        raise Refused("dropped", f"{said}, so {LOOK_FIRST}")
-    if found["blockNumber"] is not None:
+            message = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
+            raise Refused("dropped", f"{message}, so {LOOK_FIRST}")
+        message = f"no block contains {transaction_hash}, and {why}; another node may have it"
+        raise Refused("dropped", f"{message}, so {LOOK_FIRST}")
+    if transaction["blockNumber"] is not None:
         return None
     if halted := await why_halted(client):
         return halted
     base_fee = await base_fee_of(client)
-    offered = found.get("maxFeePerGas") or found["gasPrice"]
+    offered = transaction.get("maxFeePerGas") or transaction["gasPrice"]
     if int(offered, 16) < base_fee:
         return f"its fee is {int(offered, 16)} wei per gas, and blocks take {base_fee} now"
-    return await gap_before(client, found)
+    return await gap_before(client, transaction)
 
 
 async def why_halted(client: RpcClient) -> str | None:
@@ -165,7 +171,7 @@ async def stall_of(client: RpcClient) -> Stall | None:
 def stall_in(status: Mapping[str, Any]) -> Stall | None:
     """Read the stall from a node's status. Nodes before 0.24 cannot tell a halt, and report none."""
     is_halted = bool(status.get("halted"))
-    cause = condition_in(status, _HALTING) or ("the node finds no quorum" if is_halted else None)
+    cause = condition_in(status, _STALLED_STATES) or ("the node finds no quorum" if is_halted else None)
     return None if cause is None else Stall(cause, is_halted)
 
 
@@ -181,10 +187,13 @@ def condition_in(status: Mapping[str, Any], names: tuple[str, ...]) -> str | Non
 
 
 async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
-    """Return the hash of a transaction of `sender` that matches `is_equal` and stays pending ON_ITS_WAY_S, or None."""
-    from raclette.rpc.errors import METHOD_NOT_FOUND  # not where a command only prints its help
+    """Return the hash of a stuck transaction of `sender` that matches `is_equal`, or None.
 
-    end = asyncio.get_running_loop().time() + ON_ITS_WAY_S
+    A transaction counts as stuck if it is still pending after a wait of ON_ITS_WAY_S.
+    """
+    from raclette.rpc.errors import METHOD_NOT_FOUND  # imported late, to keep --help fast
+
+    deadline = asyncio.get_running_loop().time() + ON_ITS_WAY_S
     while True:
         try:
             pool = await client.call("txpool_contentFrom", checksum_address(sender))
@@ -192,10 +201,10 @@ async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> st
             if error.code != METHOD_NOT_FOUND:
                 raise
             return None  # an older node
-        waiting = [each for sort in ("pending", "queued") for each in pool.get(sort, {}).values()]
-        found = next((str(each["hash"]) for each in waiting if is_equal(each)), None)
-        if found is None or asyncio.get_running_loop().time() > end:
-            return found
+        waiting = [each for section in ("pending", "queued") for each in pool.get(section, {}).values()]
+        matching_hash = next((str(each["hash"]) for each in waiting if is_equal(each)), None)
+        if matching_hash is None or asyncio.get_running_loop().time() > deadline:
+            return matching_hash
         await asyncio.sleep(POLL_S)
 
 
@@ -208,12 +217,12 @@ async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
 def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], bytes]) -> Equal:
     """Match an Ethereum transaction regardless of nonce and fee. `data` may depend on the nonce, as memos do."""
 
-    def is_equal(found: Mapping[str, Any]) -> bool:
-        if "input" not in found or int(found["value"], 16) != value:
+    def is_equal(pending: Mapping[str, Any]) -> bool:
+        if "input" not in pending or int(pending["value"], 16) != value:
             return False
-        receiver = None if found["to"] is None else bytes.fromhex(found["to"][2:])
-        expected = data(int(found["nonce"], 16)) if callable(data) else data
-        return receiver == to and found["input"] == "0x" + expected.hex()
+        receiver = None if pending["to"] is None else bytes.fromhex(pending["to"][2:])
+        expected = data(int(pending["nonce"], 16)) if callable(data) else data
+        return receiver == to and pending["input"] == "0x" + expected.hex()
 
     return is_equal
 

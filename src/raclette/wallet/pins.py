@@ -1,9 +1,11 @@
-"""The chains that a wallet has pinned: one file for each, named by its fingerprint, the hash of block 0.
+"""Stores which chains a wallet trusts, much as SSH's `known_hosts` does for servers.
 
-A pin is not keyed by anything that a node says. A wallet trusts only its pinned chains, and expects each node address
-to stay with one of them. Only a wallet without pins takes a chain on first use, and never a sample chain.
+A chain's *fingerprint* is the hash of its block 0. A *pin* is the file `chains/FINGERPRINT.json`. The wallet trusts
+only pinned chains, and expects each node address (an RPC URL) to stay with the same chain. A wallet without pins pins
+the first chain that it uses, unless that is a *sample chain*: a throwaway chain, such as that of `raclette up`.
 
-The wallet also remembers the addresses of other chains for which it has signed; that does not make them trusted.
+The file `chains/addresses` lists the node addresses of unpinned chains for which the wallet has signed. That does not
+make those chains trusted.
 """
 
 import asyncio
@@ -23,7 +25,7 @@ from raclette.wallet.chain_facts import SAMPLE_MARK, is_sample_chain
 from raclette.wallet.client import RpcClient, as_url
 
 FOLDER, FORMAT = "chains", 1
-# Seconds that an ordinary command waits for the request of its first use.
+# Timeout of the requests in `pin_first_use`.
 FIRST_USE_S = 2.0
 
 
@@ -33,9 +35,12 @@ class OtherChain(RacletteError):
 
 @dataclass(frozen=True)
 class Pin:
-    """A trusted chain. `rules` is its genesis without accounts, None until that has been verified.
+    """What the wallet knows of a trusted chain.
 
-    `nodes` are its RPC addresses, `borders` the verified ones, `resets` those that the user has accepted (encoded).
+    - `rules`: its genesis without the accounts; None until that has been verified.
+    - `nodes`: its RPC addresses.
+    - `borders`: the encoded changes of its validator set that the wallet has verified.
+    - `resets`: encoded changes that operators made without a vote, and that the user has accepted.
     """
 
     fingerprint: bytes
@@ -90,7 +95,10 @@ class Pins:
         return next((pin.fingerprint for pin in self.all() if node in pin.nodes), None) or self._addresses().get(node)
 
     def keeps_for_another(self, url: str, fingerprint: bytes) -> bool:
-        """Return whether only the user may give this address to the chain, since it has another that is no sample."""
+        """Return whether `url` belongs to another chain, and so only the user may reassign it.
+
+        An address of a pinned sample chain is not protected in this way.
+        """
         if (known := self.chain_at(url)) is None or known == fingerprint:
             return False
         pin = self.find(known)
@@ -109,7 +117,7 @@ class Pins:
     def forget_address(self, url: str) -> None:
         """Expect no particular chain at this address. All pins stay."""
         with self._locked():
-            self._release(node_of(url))
+            self._remove_address(node_of(url))
 
     def remember_sample(self, fingerprint: bytes) -> None:
         """Accept the receipts of a sample chain for as long as the wallet has no pin."""
@@ -121,14 +129,16 @@ class Pins:
         return self._sample_file(fingerprint).exists() if self.is_empty else self.find(fingerprint) is not None
 
     def expect(self, shown: bytes, given: bytes | None, url: str = "") -> Pin:
-        """Return what is known of the chain `shown` by a node at `url`, or by a receipt. Raises OtherChain.
+        """Check that the wallet accepts the chain with the fingerprint `shown`, and return its stored or a new pin.
 
-        It must be the `given` chain; without one, a pinned chain, and the one that is pinned for this address.
+        `shown` comes from the node at `url`, or from a receipt file if `url` is empty. If the user has `given` a
+        fingerprint, the two must be equal. Otherwise the chain must be pinned, and if `url` belongs to a pin, it must
+        be that one. A wallet without pins accepts any node. Raises OtherChain.
         """
-        said = f"{f'the node at {node_of(url)} is on' if url else 'the receipt is of'} chain 0x{shown.hex()}"
+        claim = f"{f'the node at {node_of(url)} is on' if url else 'the receipt is of'} chain 0x{shown.hex()}"
         if given is not None:
             if shown != given:
-                raise OtherChain(f"{said}, not that of --fingerprint, 0x{given.hex()}")
+                raise OtherChain(f"{claim}, not that of --fingerprint, 0x{given.hex()}")
             return self.find(shown) or Pin(shown)
         pins = self.all()
         if not pins and (url or self.trusts(shown)):
@@ -140,7 +150,7 @@ class Pins:
         pinned = ", ".join(f"0x{pin.fingerprint.hex()}" for pin in expected) or "no chain"
         where, option = ("", "") if expected is pins else (" for this node", f" --node {node_of(url)}")
         raise OtherChain(
-            f"{said}, but {self.folder.parent} has pinned {pinned}{where}. Get the fingerprint from an operator, and "
+            f"{claim}, but {self.folder.parent} has pinned {pinned}{where}. Get the fingerprint from an operator, and "
             f"add --fingerprint HASH, or pin it: `raclette wallet pin HASH{option}`"
         )
 
@@ -152,15 +162,16 @@ class Pins:
         with self._locked():
             for node in nodes:
                 if self.chain_at(node) != fingerprint:
-                    self._release(node)
+                    self._remove_address(node)
             pin = self.find(fingerprint) or Pin(fingerprint)
             self.save(Pin(fingerprint, rules or pin.rules, (*pin.nodes, *nodes), pin.borders, (*pin.resets, *resets)))
 
     def remember(self, before: Pin, after: Pin, url: str, *, is_given: bool = False) -> None:
-        """Store what a command has verified at `url` since it read `before`, and keep what others stored meanwhile.
+        """Merge what a command has verified at `url` into the stored pin, which other commands may have changed.
 
-        Only a wallet without pins gets a new one. Otherwise, a chain that `is_given` does not get the address.
-        A sample chain gets neither.
+        The command began with the pin `before` and extended it to `after`. A new pin is created only in a wallet
+        without pins. `is_given` says that the user chose the chain with --fingerprint; `url` is then added only to a
+        new pin. A sample chain gets neither a new pin nor the address.
         """
         with self._locked():
             stored, is_first, node = self.find(after.fingerprint), self.is_empty, node_of(url)
@@ -170,15 +181,15 @@ class Pins:
             if stored is None and is_sample:
                 self.remember_sample(after.fingerprint)
                 return
-            now = stored or Pin(after.fingerprint)
-            takes_node = (is_first or not is_given) and not is_sample and self.chain_at(node) is None
-            is_overtaken = now.borders != before.borders and len(now.borders) >= len(after.borders)
+            current = stored or Pin(after.fingerprint)
+            adds_address = (is_first or not is_given) and not is_sample and self.chain_at(node) is None
+            has_newer_borders = current.borders != before.borders and len(current.borders) >= len(after.borders)
             merged = Pin(
-                now.fingerprint,
-                now.rules or after.rules,
-                (*now.nodes, node) if takes_node else now.nodes,
-                now.borders if is_overtaken else after.borders,
-                tuple(dict.fromkeys((*now.resets, *after.resets))),
+                current.fingerprint,
+                current.rules or after.rules,
+                (*current.nodes, node) if adds_address else current.nodes,
+                current.borders if has_newer_borders else after.borders,
+                tuple(dict.fromkeys((*current.resets, *after.resets))),
             )
             if merged != stored:
                 self.save(merged)
@@ -197,7 +208,7 @@ class Pins:
     def _sample_file(self, fingerprint: bytes) -> Path:
         return self.file(fingerprint).with_suffix(".sample")
 
-    def _release(self, node: str) -> None:
+    def _remove_address(self, node: str) -> None:
         for pin in self.all():
             if node in pin.nodes:
                 self.save(replace(pin, nodes=tuple(one for one in pin.nodes if one != node)))
@@ -237,13 +248,13 @@ class Pins:
     def _read(self, file: Path) -> Pin:
         try:
             content = read_json(file)
-            if (known := content["format"]) == FORMAT:
+            if (version := content["format"]) == FORMAT:
                 rules = None if content["rules"] is None else Genesis.from_json(content["rules"])
                 borders, resets = (tuple(map(bytes.fromhex, content[key])) for key in ("borders", "resets"))
                 return Pin(bytes.fromhex(file.stem), rules, tuple(map(node_of, content["nodes"])), borders, resets)
         except (RacletteError, LookupError, TypeError, ValueError, AttributeError):
             raise ConfigError(f"{file} is damaged: delete it, then `raclette wallet pin 0x{file.stem}`") from None
-        raise ConfigError(f"{file} has format {known!r:.20}, this release reads {FORMAT}: upgrade Raclette")
+        raise ConfigError(f"{file} has format {version!r:.20}, this release reads {FORMAT}: upgrade Raclette")
 
 
 async def pin_first_use(client: RpcClient, wallet: Path) -> None:
@@ -252,9 +263,9 @@ async def pin_first_use(client: RpcClient, wallet: Path) -> None:
     with suppress(RacletteError, OSError, LookupError, TypeError, ValueError, AttributeError):
         if wallet.is_dir() and pins.is_empty:
             async with asyncio.timeout(FIRST_USE_S):
-                said = await client.call("raclette_terms")
+                answer = await client.call("raclette_terms")
                 is_sample = await is_sample_chain(client)
-            pin = Pin(parse_fingerprint(said["proof"]["genesis"]))
+            pin = Pin(parse_fingerprint(answer["proof"]["genesis"]))
             if is_sample:
                 pins.remember_sample(pin.fingerprint)
             elif pins.chain_at(client.url) in (None, pin.fingerprint):

@@ -1,4 +1,10 @@
-"""An RPC client that answers from proofs at one certified block, and refuses every call that it cannot prove."""
+"""A light client: it answers RPC calls from proofs at one final block, and refuses calls that it cannot prove.
+
+Trust starts at a chain's *fingerprint*, the hash of block 0, which the wallet stores in a *pin*. A *term* is the period
+of one validator set, and its `base` is the block before its first. A *border* proves the change from one term to the
+next. A *reset* is a border without that proof, which the user must supply. A *certificate* is a quorum's signatures on
+a block. To answer a query, the client fetches Merkle proofs of the state and runs the query itself.
+"""
 
 import asyncio
 import time
@@ -51,8 +57,8 @@ Resets: TypeAlias = Callable[[bytes], Sequence[bytes]]
 
 
 @contextmanager
-def _reading(method: str) -> Iterator[None]:
-    """Raise FalseAnswer if the block finds the node's answer false or malformed."""
+def _checking_answer(method: str) -> Iterator[None]:
+    """Turn errors from parsing or verifying the node's answer to `method` into FalseAnswer."""
     try:
         with refusing_malformed(method):
             yield
@@ -73,7 +79,7 @@ class ProvenClient(RpcClient):
 
     chain: TrustedChain
     header: Header
-    # Of `header`, unless a term begins above that.
+    # The certificate of `header`. It is not set if `header` is the base of the current term.
     certificate = b""
 
     _needs_httpx = True
@@ -86,7 +92,7 @@ class ProvenClient(RpcClient):
 
     async def unverified(self, method: str, *parameters: Any) -> Any:
         """Return the node's own answer."""
-        with _reading(method):
+        with _checking_answer(method):
             try:
                 return await super().call(method, *parameters)
             except RpcError as error:
@@ -95,36 +101,45 @@ class ProvenClient(RpcClient):
                 raise
 
     async def anchor(self, resets: Resets = lambda _: (), *, is_recent: bool = True) -> None:
-        """Verify the node's terms and last certified block, and remember the terms."""
-        said = await self._terms(CATCH_UP_S if is_recent else 0)
-        with _reading("raclette_terms"):
-            first = Header.decode(read_hex(said["proof"]["genesisHeader"]))
-        is_first_use = self._fingerprint is None and self._pins.is_empty and not self._pins.trusts(first.hash)
-        pin = self._pins.expect(first.hash, self._fingerprint, self.url)
-        with _reading("raclette_genesis"):
-            rules = pin.rules or verified_rules(first, await self.genesis_file())
-        chain = self.chain = TrustedChain(replace(pin, resets=(*pin.resets, *resets(first.hash))), first, rules)
-        with _reading("raclette_borders"):
-            if said["term"] < (known := chain.terms.current.number):
-                behind = f"the node at {self.url} is in term {said['term']}, and the wallet knows term {known}"
+        """Verify the node's last certified block, and set `header` to it.
+
+        1. Check block 0 against the pins, and the genesis file against block 0.
+        2. Verify the borders up to the node's current term.
+        3. Verify the block's certificate, and store the new borders in the pin.
+
+        With `is_recent`, first wait up to CATCH_UP_S until the node's head has a certificate.
+        """
+        answer = await self._wait_for_terms(CATCH_UP_S if is_recent else 0)
+        with _checking_answer("raclette_terms"):
+            genesis_header = Header.decode(read_hex(answer["proof"]["genesisHeader"]))
+        is_first_use = self._fingerprint is None and self._pins.is_empty and not self._pins.trusts(genesis_header.hash)
+        pin = self._pins.expect(genesis_header.hash, self._fingerprint, self.url)
+        with _checking_answer("raclette_genesis"):
+            rules = pin.rules or verified_rules(genesis_header, await self.genesis_file())
+        chain = self.chain = TrustedChain(
+            replace(pin, resets=(*pin.resets, *resets(genesis_header.hash))), genesis_header, rules
+        )
+        with _checking_answer("raclette_borders"):
+            if answer["term"] < (known_term := chain.terms.current.number):
+                behind = f"the node at {self.url} is in term {answer['term']}, and the wallet knows term {known_term}"
                 raise Refused(
                     "node-behind",
                     f"{behind}: let the node catch up, or use another (--rpc). If the operators have restored an "
-                    f"earlier backup, delete {self._pins.file(first.hash)}, and pin the chain again",
+                    f"earlier backup, delete {self._pins.file(genesis_header.hash)}, and pin the chain again",
                 )
-            while (known := chain.terms.current.number) < said["term"]:
-                page = (await self.unverified("raclette_borders", known))["borders"]
+            while (known_term := chain.terms.current.number) < answer["term"]:
+                page = (await self.unverified("raclette_borders", known_term))["borders"]
                 chain.follow(Border.decode(read_hex(one)) for one in page)
-                if chain.terms.current.number == known:
-                    raise DecodeError("border-missing", f"no border leads to term {said['term']}")
-        with _reading("raclette_terms"):
-            header, base = Header.decode(read_hex(said["proof"]["recentHeader"])), chain.terms.current.base
+                if chain.terms.current.number == known_term:
+                    raise DecodeError("border-missing", f"no border leads to term {answer['term']}")
+        with _checking_answer("raclette_terms"):
+            header, base = Header.decode(read_hex(answer["proof"]["recentHeader"])), chain.terms.current.base
             if header.number > base.number:
-                self.certificate = read_hex(said["proof"]["recentCertificate"])
+                self.certificate = read_hex(answer["proof"]["recentCertificate"])
                 chain.verify(header, self.certificate)
                 chain.check_place(header)
-            elif header.hash != base.hash and chain.terms.current.number == said["term"]:
-                raise DecodeError("header", f"block {header.number} is not of term {said['term']}")
+            elif header.hash != base.hash and chain.terms.current.number == answer["term"]:
+                raise DecodeError("header", f"block {header.number} is not of term {answer['term']}")
         self.header = header if header.number > base.number else base
         try:
             self._pins.remember(pin, chain.pin, self.url, is_given=self._fingerprint is not None)
@@ -133,23 +148,26 @@ class ProvenClient(RpcClient):
         if is_first_use:
             self.warn(f"first use: the node names chain 0x{pin.fingerprint.hex()}; compare that with an operator's")
 
-    async def _terms(self, seconds: float) -> Any:
+    async def _wait_for_terms(self, seconds: float) -> Any:
         """Return `raclette_terms` once it certifies the head of the first answer, or after `seconds`."""
-        until, head = time.monotonic() + seconds, None
+        deadline, head = time.monotonic() + seconds, None
         while True:
             try:
-                said = await self.unverified("raclette_terms")
+                answer = await self.unverified("raclette_terms")
             except RpcError as error:
                 if _reason_of(error) != "no-terms":
                     raise
-                with _reading("raclette_status"):
+                with _checking_answer("raclette_status"):
                     raise not_verifiable(f"{(await self.unverified('raclette_status'))['protocol']!s:.40}") from None
-            with _reading("raclette_terms"):
-                if "genesisHeader" not in said["proof"]:
+            with _checking_answer("raclette_terms"):
+                if "genesisHeader" not in answer["proof"]:
                     raise Refused("too-old", f"the node at {self.url} is too old to send proofs: upgrade it")
-                head = said["proof"]["head"] if head is None else head
-                if Header.decode(read_hex(said["proof"]["recentHeader"])).number >= head or time.monotonic() >= until:
-                    return said
+                head = answer["proof"]["head"] if head is None else head
+                if (
+                    Header.decode(read_hex(answer["proof"]["recentHeader"])).number >= head
+                    or time.monotonic() >= deadline
+                ):
+                    return answer
             await asyncio.sleep(POLL_S)
 
     async def genesis_file(self) -> bytes:
@@ -158,21 +176,21 @@ class ProvenClient(RpcClient):
         while self._genesis_file is None:
             offset = GENESIS_PART_BYTES * len(parts)
             try:
-                said = await self.unverified("raclette_genesis", offset)
+                answer = await self.unverified("raclette_genesis", offset)
             except RpcError as error:
                 if _reason_of(error) != "no-genesis":
                     raise
                 raise Refused("no-genesis", f"{error}; accepted: `raclette wallet pin --genesis FILE`") from None
             except Unreachable as error:
                 raise Unreachable(f"{error}; `raclette wallet pin --genesis FILE` avoids this download") from None
-            with _reading("raclette_genesis"):
-                if said["size"] > GENESIS_BYTES_MAX:
-                    large = f"the genesis file has {said['size']:,} bytes, a wallet fetches {GENESIS_BYTES_MAX:,}"
+            with _checking_answer("raclette_genesis"):
+                if answer["size"] > GENESIS_BYTES_MAX:
+                    large = f"the genesis file has {answer['size']:,} bytes, a wallet fetches {GENESIS_BYTES_MAX:,}"
                     raise Refused("no-genesis", f"{large}; accepted: `raclette wallet pin --genesis FILE`")
-                parts.append(read_hex(said["data"]))
-                if len(parts[-1]) != min(GENESIS_PART_BYTES, said["size"] - offset):
+                parts.append(read_hex(answer["data"]))
+                if len(parts[-1]) != min(GENESIS_PART_BYTES, answer["size"] - offset):
                     raise DecodeError("genesis", f"{len(parts[-1])} bytes from byte {offset} on")
-                if offset + len(parts[-1]) == said["size"]:
+                if offset + len(parts[-1]) == answer["size"]:
                     self._genesis_file = b"".join(parts)
         return self._genesis_file
 
@@ -215,20 +233,20 @@ class ProvenClient(RpcClient):
     async def _resolve(self, name: str) -> dict[str, Any] | None:
         """Resolve a name in the chain's directory; the names of peers have no proof."""
         try:
-            known = await self._query("whois", [name])
+            entry = await self._query("whois", [name])
         except ConfigError:
             raise
         except Misuse:  # a ledger without a directory
-            known = None
-        if known is not None:
-            return {"address": known["address"], "publicKey": known["public_key"]}
+            entry = None
+        if entry is not None:
+            return {"address": entry["address"], "publicKey": entry["public_key"]}
         if is_like_address(name):
             return None
         raise ConfigError(f"unknown account {name!r} (searched the wallet and the chain's directory, not the peers)")
 
     async def _query(self, path: str, arguments: Sequence[Any]) -> Any:
         ledger = self.ledger
-        return await self._repeat(
+        return await self._run_on_proven_state(
             lambda state: ledger.query(path, arguments, state), "raclette_proveQuery", path, arguments
         )
 
@@ -248,20 +266,20 @@ class ProvenClient(RpcClient):
                 raise RpcError(error.code, error.message, error.data) from None
             return hex_data(result.output)
 
-        return await self._repeat(run, "raclette_proveCall", fields)
+        return await self._run_on_proven_state(run, "raclette_proveCall", fields)
 
-    async def _repeat(self, run: Callable[[ProvenState], T], method: str, *parameters: Any) -> T:
-        """Return what `run` makes of the state that the node proves in its answer to `method`."""
+    async def _run_on_proven_state(self, run: Callable[[ProvenState], T], method: str, *parameters: Any) -> T:
+        """Fetch state proofs with `method`, and return the result of `run` on the state that they prove."""
         try:
             parts = await self.unverified(method, *parameters, hex_data(self.header.hash))
-        except RpcError as error:  # it must not pass for the ledger's own error, such as a revert
+        except RpcError as error:  # callers must not mistake this for a proven error, such as a revert
             raise Refused("no-proof", f"not verified: the node sends no proof, and says: {error}") from None
-        with _reading(method):
+        with _checking_answer(method):
             state = ProvenState(self.header.state_root, map(read_hex, parts))
         try:
             return run(state)
         finally:
-            with _reading(method):
+            with _checking_answer(method):
                 state.check()
 
     async def _send(self, content: bytes) -> "httpx.Response":
@@ -271,9 +289,9 @@ class ProvenClient(RpcClient):
         body, seconds = bytearray(), TIMEOUT_S + time_to_carry(len(content)) / SECOND
         request = self._http.stream("POST", self.url, content=content, timeout=self._timeouts_for(content))
         try:
-            async with progress_timeout(seconds) as moved, request as response:
+            async with progress_timeout(seconds) as report_progress, request as response:
                 async for part in response.aiter_raw():
-                    moved(len(part))
+                    report_progress(len(part))
                     body += part
                     if len(body) > RECEIPT_BYTES_MAX:
                         raise DecodeError("too-large", f"more than {RECEIPT_BYTES_MAX:,} bytes")
@@ -294,7 +312,7 @@ async def fetch_receipt(
     Raises Refused ("not-final") after FINALITY_S, and as the client does.
     """
     await client.anchor(resets, is_recent=False)
-    method, until, pin = "raclette_proveTransaction", time.monotonic() + FINALITY_S, client.chain.pin
+    method, deadline, pin = "raclette_proveTransaction", time.monotonic() + FINALITY_S, client.chain.pin
     while True:
         try:
             document = await client.unverified(method, wanted)
@@ -302,13 +320,14 @@ async def fetch_receipt(
         except RpcError as error:
             if _reason_of(error) != "not-final":
                 raise
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 raise Refused("not-final", f"no receipt after {FINALITY_S:g} s: {error}; try again later") from None
         await asyncio.sleep(POLL_S)
+    # If the node has left the genesis file out of the receipt, add it if it fits.
     if isinstance(document, dict) and document.get("genesis", "") is None:
         with suppress(Refused, TextError):
-            whole = document | {"genesis": decode(await client.genesis_file())}
-            document = whole if len(format_receipt(whole)) <= RECEIPT_BYTES_MAX else document
+            with_genesis = document | {"genesis": decode(await client.genesis_file())}
+            document = with_genesis if len(format_receipt(with_genesis)) <= RECEIPT_BYTES_MAX else document
         if document["genesis"] is None:
             client.warn(
                 "the receipt lacks the genesis file; to check it elsewhere: `raclette wallet pin --genesis FILE`"

@@ -1,4 +1,4 @@
-"""What a client must know of a node that has pruned old blocks: an unknown transaction may have been in one of them."""
+"""Helpers for nodes that have pruned old blocks. A transaction unknown to such a node may be in a pruned block."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -18,5 +18,5 @@ def first_in(status: Mapping[str, Any]) -> int:
 
 
 def unless_pruned(first: int) -> str:
-    """Return the reservation for a message that the node lacks a transaction; empty if nothing is pruned."""
+    """Return a note on pruning to append to a "transaction not found" message; empty if `first` is 0."""
     return f"; the node has pruned the blocks below {first:,}, so ask one that keeps them" if first else ""

@@ -1,4 +1,9 @@
-"""Offline check of a receipt: the document of `raclette_proveTransaction`, which proves one final transaction."""
+"""Reads, writes and verifies receipt files, each of which proves one final transaction without a node.
+
+The file is the result of the RPC method `raclette_proveTransaction`. It includes the transaction's execution result,
+which is the class `Receipt`. A *term* is the period of one validator set, and a *border* proves the change to the next
+set. A *pin* is the wallet's record of a trusted chain, found by its *fingerprint*, the hash of block 0.
+"""
 
 import json
 from collections.abc import Callable, Iterator
@@ -83,51 +88,58 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
     """Verify a receipt. `expect` returns the pin of a fingerprint or raises, as `Pins.expect` does.
 
     Raises FalseReceipt; Refused or ConfigError if this machine lacks a reset, the protocol or the genesis file.
+
+    Each part is verified by the one before: block 0, the genesis file, the borders, the validators' certificate of the
+    last header, its ancestors down to the transaction's block, and the Merkle proofs in that block.
     """
     _check_form(document)
-    with _field("genesisHeader"):
-        first = Header.decode(read_hex(document["genesisHeader"]))
-    pin = expect(first.hash)
-    with _field("genesis"):
+    with _blaming_fields("genesisHeader"):
+        genesis_header = Header.decode(read_hex(document["genesisHeader"]))
+    pin = expect(genesis_header.hash)
+    with _blaming_fields("genesis"):
         text = document["genesis"]
-        rules = pin.rules if text is None else verified_rules(first, text.encode(errors="replace"))
+        rules = pin.rules if text is None else verified_rules(genesis_header, text.encode(errors="replace"))
     if rules is None:
         raise ConfigError(
             "neither the receipt nor the wallet has the genesis file: `raclette wallet pin --genesis FILE`"
         )
-    chain = TrustedChain(pin, first, rules)
-    with _field("borders"):
+    chain = TrustedChain(pin, genesis_header, rules)
+    with _blaming_fields("borders"):
         borders = [Border.decode(read_hex(one)) for one in document["borders"]]
         if any(border.record.number != number for number, border in enumerate(borders, 1)):
             raise DecodeError("border-order", "the terms are not numbered from 1 on")
         chain.follow(borders)
-    with _field("headers"):
+    with _blaming_fields("headers"):
         if not document["headers"]:
             raise DecodeError("count", "expected at least 1")
         headers = [Header.decode(read_hex(one)) for one in document["headers"]]
         if any((child.parent_hash, child.number) != (one.hash, one.number + 1) for one, child in pairwise(headers)):
             raise DecodeError("parent", "each must be the parent of the next")
-    with _field("certificate", "headers"):
+    with _blaming_fields("certificate", "headers"):
         chain.verify(headers[-1], read_hex(document["certificate"]))
         chain.check_place(headers[0])
     header, index = headers[0], document["index"]
-    with _field("transactionProof", "index"):
+    with _blaming_fields("transactionProof", "index"):
         raw = proven_item(header.transactions_root, index, list(map(read_hex, document["transactionProof"])))
-    with _field("transactionHash"):
+    with _blaming_fields("transactionHash"):
         if read_hex(document["transactionHash"]) != keccak256(raw):
             raise DecodeError("hash", f"the proof is of transaction 0x{keccak256(raw).hex()}")
-    with _field("receiptProof"):
+    with _blaming_fields("receiptProof"):
         result = Receipt.decode(proven_item(header.receipts_root, index, list(map(read_hex, document["receiptProof"]))))
-    return ProvenTransaction(first.hash, rules, chain.terms.at(header.number).number, header, index, raw, result)
+    return ProvenTransaction(
+        genesis_header.hash, rules, chain.terms.at(header.number).number, header, index, raw, result
+    )
 
 
 def _check_form(document: Any) -> None:
     if not isinstance(document, dict) or document.get("kind") != RECEIPT_KIND:
         raise FalseReceipt(f'it is no file of `raclette chain receipt`, whose "kind" is "{RECEIPT_KIND}"')
-    if type(known := document.get("format")) is not int or known != RECEIPT_FORMAT:
-        raise FalseReceipt(f"it has format {known!r:.20}, and this release reads format {RECEIPT_FORMAT}")
-    if odd := _FIELDS ^ document.keys():
-        raise FalseReceipt(f"the field {min(odd)!r:.40} is {'missing' if min(odd) in _FIELDS else 'unknown'}")
+    if type(version := document.get("format")) is not int or version != RECEIPT_FORMAT:
+        raise FalseReceipt(f"it has format {version!r:.20}, and this release reads format {RECEIPT_FORMAT}")
+    if wrong_keys := _FIELDS ^ document.keys():
+        raise FalseReceipt(
+            f"the field {min(wrong_keys)!r:.40} is {'missing' if min(wrong_keys) in _FIELDS else 'unknown'}"
+        )
     for name in ("borders", "headers", "transactionProof", "receiptProof"):
         if not isinstance(document[name], list):
             raise FalseReceipt(f"{name} is no list")
@@ -138,8 +150,8 @@ def _check_form(document: Any) -> None:
 
 
 @contextmanager
-def _field(*names: str) -> Iterator[None]:
-    """Turn a fault into FalseReceipt with the fields that can cause it."""
+def _blaming_fields(*names: str) -> Iterator[None]:
+    """Turn a decoding or verification error (PeerFault) into a FalseReceipt that names these fields."""
     try:
         yield
     except PeerFault as fault:

@@ -1,4 +1,8 @@
-"""Receipt of shared files: verification, decryption, and an atomic move into place."""
+"""Writes a downloaded file to disk for `raclette file get`: verification, decryption and an atomic move.
+
+The *record* (`SharedFile`) is the file's description on the chain. Its size and hash refer to the bytes as they are
+served, which may be encrypted. An encrypted file has its name at the start of the plaintext.
+"""
 
 import os
 from hashlib import sha256
@@ -15,8 +19,8 @@ from raclette.wallet.download import NotFetched
 class Destination:
     """Target of a download: the file or folder `out`, else the current folder.
 
-    Only `out` may be a link, since the author chooses the name within a folder. Raises ConfigError if the folder is
-    missing, OSError if `out` is a pipe or device.
+    A symbolic link is followed only if it is `out` itself, since the file's untrusted author chooses the name within a
+    folder. Raises ConfigError if the folder is missing, OSError if `out` is a pipe or device.
     """
 
     def __init__(self, out: Path | None, *, overwrites: bool) -> None:
@@ -31,7 +35,7 @@ class Destination:
         path = self._file or self.folder / name
         check_replaceable(path)
         if os.path.lexists(path) and not self._overwrites:
-            raise _exists(path)
+            raise _exists_error(path)
         return path
 
     def move(self, temporary: Path, path: Path) -> None:
@@ -39,7 +43,7 @@ class Destination:
         try:
             move_file(temporary, path, replaces=self._overwrites)
         except FileExistsError:
-            raise _exists(path) from None
+            raise _exists_error(path) from None
 
 
 class Incoming:
@@ -50,7 +54,7 @@ class Incoming:
         self._cipher = None if key is None else PieceCipher(key, decrypts=True)
         self._path = None if self._cipher else destination.path_for(own_name(record.name, record))
         self._digest, self._size = sha256(), 0
-        self._failure: DecodeError | None = None
+        self._decryption_error: DecodeError | None = None
         self._temporary = temporary_in(destination.folder)
         self._file = open(self._temporary, "xb", opener=private if key else None)  # noqa: SIM115
 
@@ -62,33 +66,33 @@ class Incoming:
         delete(self._temporary)
 
     def write(self, data: bytes) -> None:
-        """Take the next of the stored bytes. Raises NotFetched if there are too many, ConfigError as `Destination`."""
+        """Process the next downloaded bytes. Raises NotFetched if there are too many, ConfigError as `Destination`."""
         self._size += len(data)
         if self._size > self._record.size:
             raise NotFetched(f"more than the {self._record.size:,} bytes that its record on the chain says")
         self._digest.update(data)
         if self._cipher is None:
             self._file.write(data)
-        elif self._failure is None:
+        elif self._decryption_error is None:
             try:
-                self._keep(self._cipher.feed(data))
-            except DecodeError as error:  # the hash check tells wrong bytes from a wrong key
-                self._failure = error
+                self._write_plaintext(self._cipher.feed(data))
+            except DecodeError as error:  # `finish` checks the hash first, to tell damage from a wrong key
+                self._decryption_error = error
 
     def finish(self) -> Path:
         """Check size and hash, move the file into place and return its path.
 
         Raises NotFetched on a mismatch, DecodeError if decryption fails, ConfigError as `Destination`.
         """
-        record, found = self._record, self._digest.hexdigest()
+        record, digest = self._record, self._digest.hexdigest()
         if self._size != record.size:
             raise NotFetched(f"{self._size:,} bytes, but its record on the chain says {record.size:,}")
-        if found != record.sha256:
-            raise NotFetched(f"changed or damaged: SHA-256 {found}, but its record on the chain says {record.sha256}")
-        if self._failure is not None:
-            raise self._failure
+        if digest != record.sha256:
+            raise NotFetched(f"changed or damaged: SHA-256 {digest}, but its record on the chain says {record.sha256}")
+        if self._decryption_error is not None:
+            raise self._decryption_error
         if self._cipher is not None:
-            self._keep(self._cipher.finish())
+            self._write_plaintext(self._cipher.finish())
         if self._path is None:
             raise DecodeError("bad-shared-file", "the encrypted file has no name")
         self._file.flush()
@@ -97,7 +101,7 @@ class Incoming:
         self._destination.move(self._temporary, self._path)
         return self._path
 
-    def _keep(self, data: bytes) -> None:
+    def _write_plaintext(self, data: bytes) -> None:
         if data and self._path is None:
             name, data = split_name(data)
             self._path = self._destination.path_for(own_name(name, self._record))
@@ -110,10 +114,11 @@ def own_name(name: str, record: SharedFile) -> str:
     Unsafe names lead to another folder or a device, are hidden files (which programs read automatically) or
     look like options.
     """
+    # STEERING matches control characters.
     is_ordinary = name and name[0] not in ".-~" and "/" not in name and "\\" not in name and not STEERING.search(name)
-    is_short = len(name.encode()) <= NAME_BYTES_MAX  # bytes that are no UTF-8 have become longer
+    is_short = len(name.encode()) <= NAME_BYTES_MAX  # replacing invalid UTF-8 can have made the name longer
     return name if is_ordinary and is_short and not is_special_name(name) else record.sha256
 
 
-def _exists(path: Path) -> ConfigError:
+def _exists_error(path: Path) -> ConfigError:
     return ConfigError(f"{path} exists: name another file with -o, or overwrite it with --force")

@@ -1,4 +1,8 @@
-"""Recipients of payments: the wallet's accounts, and peers that gave the tracker an account."""
+"""Lists the recipients that a user can choose for a payment.
+
+They are the wallet's own accounts, and the accounts that other nodes have announced to the tracker (the discovery
+server).
+"""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -22,9 +26,9 @@ def peers_in(host: Mapping[str, Any]) -> list[Payee]:
     """Return the tracker's peers that have an account. `host` is that field of `raclette_nodeInfo`."""
     peers: list[dict[str, Any]] = (host.get("tracker") or {}).get("peers", [])
     return [
-        Payee(one.name, checksum_address(one.address), peer["node_id"], one.public_key)
+        Payee(account.name, checksum_address(account.address), peer["node_id"], account.public_key)
         for peer in peers
-        for one in meanings_in(peer)
+        for account in meanings_in(peer)
     ]
 
 

@@ -25,12 +25,12 @@ class RpcError(RacletteError):
 
     @property
     def is_unknown_method(self) -> bool:
-        """Whether the node lacks the method, as an old one does. A node that withholds it names its setting."""
+        """Whether the node lacks the method (code -32601). False if its setting `rpc.methods` only disables it."""
         return self.code == -32601 and "rpc.methods" not in str(self)
 
     @property
     def is_of_repetition(self) -> bool:
-        """Whether it may refuse the second copy of a transaction, whose first copy has an unknown outcome."""
+        """Whether this error may refer to a resent copy of a transaction, so the first copy may still be executed."""
         return isinstance(self.data, dict) and "repeated" in self.data
 
     @property
@@ -62,9 +62,10 @@ class FalseAnswer(RacletteError):
 
 @contextmanager
 def refusing_malformed(method: str, *further: type[Exception]) -> Iterator[None]:
-    """Turn the errors of reading a malformed answer, and `further` ones, into FalseAnswer.
+    """Turn the MALFORMED errors, and the `further` exception types, into FalseAnswer.
 
-    Commands have `naming_the_node` around them, and need this only to catch FalseAnswer or for `further` errors.
+    Every command already runs inside `naming_the_node`, which reports malformed answers. Use this function only if the
+    caller catches FalseAnswer, or needs `further` types.
     """
     malformed: tuple[type[Exception], ...] = (*MALFORMED, *further)
     try:
@@ -77,8 +78,11 @@ def refusing_malformed(method: str, *further: type[Exception]) -> Iterator[None]
 
 @contextmanager
 def naming_the_node() -> Iterator[None]:
-    """Run a command, and name the node in a failure to read its answers. Before any answer, all errors pass."""
-    outer = last_node.set(None)
+    """Wrap a command, and add the node's address to errors that its answers may have caused.
+
+    Until a node has answered, errors pass through unchanged.
+    """
+    token = last_node.set(None)
     try:
         yield
     except FalseAnswer as error:
@@ -88,11 +92,11 @@ def naming_the_node() -> Iterator[None]:
         if isinstance(error, RacletteError) or (node := last_node.get()) is None:
             raise
         # A bug raises the same errors, so the message keeps what a report needs.
-        place = extract_tb(error.__traceback__)[-1]
+        frame = extract_tb(error.__traceback__)[-1]
         raise RacletteError(
             f"{node}: cannot use the node's answer: it is malformed, or Raclette has a bug "
-            f"({error!r:.80} in {PurePath(place.filename).name}:{place.lineno}); "
+            f"({error!r:.80} in {PurePath(frame.filename).name}:{frame.lineno}); "
             "use another node (--rpc), and report this line if that fails too"
         ) from error
     finally:
-        last_node.reset(outer)
+        last_node.reset(token)

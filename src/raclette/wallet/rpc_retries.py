@@ -16,12 +16,12 @@ ONCE = frozenset({"raclette_faucet", "raclette_mine"})
 SEND, SEND_MANY = "eth_sendRawTransaction", "raclette_sendRawTransactions"
 # JSON-RPC's code for a refused transaction, and the reasons with which a node may have taken it all the same.
 REFUSAL = -32000
-_UNDECIDED = ("node-failed", "node-stopping")
+_UNDECIDED_REASONS = ("node-failed", "node-stopping")
 # Codes of requests that a node has not looked at: invalid, unknown, or beyond a limit.
-_UNREAD = (-32600, -32601, -32602, -32005)
+_NOT_PROCESSED_CODES = (-32600, -32601, -32602, -32005)
 
-# Where an outcome stands, and the key or index under which it can be replaced.
-_Place = tuple[Any, str | int]
+# Where an error is in a parsed response: a dict or list, and the key or index under which it can be replaced.
+_Location = tuple[Any, str | int]
 
 
 def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
@@ -30,38 +30,40 @@ def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
 
 
 def is_refusal(error: RpcError) -> bool:
-    """Return whether this answer to a transaction proves that the node has not taken this copy, unlike a timeout."""
+    """Return whether this error proves that the node did not accept the transaction. A timeout does not prove that."""
     if error.is_of_repetition:
         return False
     reason = error.data.get("reason") if isinstance(error.data, dict) else None
-    return error.code in _UNREAD or (error.code == REFUSAL and reason is not None and reason not in _UNDECIDED)
+    return error.code in _NOT_PROCESSED_CODES or (
+        error.code == REFUSAL and reason is not None and reason not in _UNDECIDED_REASONS
+    )
 
 
-def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Place]:
+def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Location]:
     """Return the refused transactions by hash. Pass those that the node knows to `accept`, others to `leave_open`."""
     by_id = {answer.get("id"): answer for answer in answers}
-    refused: dict[str, _Place] = {}
+    refused: dict[str, _Location] = {}
     for request in requests:
         # The refusal of a request that the node has not read has no id.
         answer = answers[0] if len(requests) == len(answers) == 1 else by_id.get(request["id"], {})
-        for raw, place in _refusals(request, answer):
-            refused["0x" + keccak256(bytes.fromhex(raw[2:])).hex()] = place
+        for raw, location in _refusals(request, answer):
+            refused["0x" + keccak256(bytes.fromhex(raw[2:])).hex()] = location
     return refused
 
 
-def accept(transaction_hash: str, place: _Place) -> None:
+def accept(transaction_hash: str, location: _Location) -> None:
     """Replace the refusal of a second copy with the success that the first copy had."""
-    holder, key = place
+    container, key = location
     if key == "error":
-        del holder["error"]
+        del container["error"]
         key = "result"
-    holder[key] = transaction_hash
+    container[key] = transaction_hash
 
 
-def leave_open(transaction_hash: str, place: _Place) -> None:
-    """Add to the refusal of a second copy that the outcome of the first is unknown: `RpcError.is_of_repetition`."""
-    holder, key = place
-    error = holder[key]
+def leave_open(transaction_hash: str, location: _Location) -> None:
+    """Mark the refusal of a second copy: the first copy's outcome is unknown. See `RpcError.is_of_repetition`."""
+    container, key = location
+    error = container[key]
     data = error.get("data")
     error["data"] = (data if isinstance(data, dict) else {}) | {"repeated": True}
     error["message"] = (
@@ -70,7 +72,8 @@ def leave_open(transaction_hash: str, place: _Place) -> None:
     )
 
 
-def _refusals(request: dict[str, Any], answer: dict[str, Any]) -> Iterator[tuple[str, _Place]]:
+def _refusals(request: dict[str, Any], answer: dict[str, Any]) -> Iterator[tuple[str, _Location]]:
+    """Yield each refused transaction of a request as hex text, with the location of its error."""
     if request["method"] == SEND and "error" in answer:
         yield request["params"][0], (answer, "error")
     elif request["method"] == SEND_MANY and isinstance(answer.get("result"), list):

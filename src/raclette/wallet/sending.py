@@ -1,7 +1,11 @@
-"""The send path of every command that signs: a command that is repeated until it succeeds pays once.
+"""Makes signing commands idempotent: a command that is repeated until it succeeds pays only once.
 
-A command is a list of steps, each of which submits one transaction. A repeated command runs only the steps that have no
-recorded transaction, or one that no block can contain any more; the others' are submitted again if the node lacks them.
+A command is a list of *steps*, each of which submits one transaction. Its `Record` stores the signed transactions on
+disk. A repeated command signs again only for steps whose transaction is missing or *superseded*, which means that
+another transaction has used its nonce or its coins (UTXOs). It resends the other transactions if the node lacks them.
+
+A step's result is a dict with `hash` and `nonce`. It gains `block` and `succeeded` once the transaction is in a block,
+or `waits` with a reason if the command has stopped waiting for that.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -23,12 +27,12 @@ from raclette.wallet.unique_signing import without_signature
 
 # Blocks below the final one whose states every node keeps.
 RECENT_BLOCKS = 128
-_STATUS: tuple[str, list[Any]] = ("raclette_status", [])
+_STATUS_CALL: tuple[str, list[Any]] = ("raclette_status", [])
 
 
 @dataclass
 class Keeper:
-    """The place of one step in its command's record. A step passes it to the function that submits, as `keep`."""
+    """Writes one step's transaction into the command's record. A step passes it on as the argument `keep`."""
 
     record: Record
     step: int
@@ -40,21 +44,22 @@ class Keeper:
     refused: Sent | None = None
 
     def keep(self, sent: Sent) -> None:
-        """Record a signed transaction. Raises RpcError, as a node that had it would, if it is another command's.
+        """Record a signed transaction. Raises RpcError ("already known") if another command has recorded it.
 
-        A node that is behind leads equal payments to the same nonce or coins, where only one could be executed.
-        If `sent` is a new signing of the `refused` transaction, it becomes that one, which may still win.
+        That happens when a lagging node gives two equal payments the same nonce or coins; only one could be executed.
+        If `sent` differs from the `refused` transaction only in its signature, it is overwritten with that transaction,
+        which another node may still include.
         """
         chain_id, earlier = self.record.request.chain_id, self.refused
         if earlier is not None and without_signature(earlier, chain_id) == without_signature(sent, chain_id):
             sent.raw, sent["hash"] = earlier.raw, earlier["hash"]
         sent.update(self.details)
-        if other := self.record.keep(self.step, sent):
-            said = (
+        if other_record := self.record.keep(self.step, sent):
+            message = (
                 f"already known: another command has sent the same transaction. If this node lacks it, let it catch up "
-                f"or finish that command first; if all nodes have lost it or the chain was reset, delete {other}"
+                f"or finish that command first; if all nodes have lost it or the chain was reset, delete {other_record}"
             )
-            raise RpcError(REFUSAL, said)
+            raise RpcError(REFUSAL, message)
         self.record.forget_refused(self.step)
 
     def drop(self) -> None:
@@ -85,27 +90,33 @@ async def send_once(
     may_be_new: bool = False,
     refuses_pending: bool = False,
 ) -> list[dict[str, Any]]:
-    """Run or resume a command and return its transactions' outcomes. `sent_before` marks those found in a block.
+    """Run or resume a command, and return its steps' results.
 
-    `again` ignores earlier attempts; `may_be_new` ignores a completed one after a long pause. If an earlier attempt's
-    transaction is pending, `refuses_pending` raises AlreadyPending instead of waiting for it. Raises Refused if the
-    node refuses an earlier transaction that a block may still contain, and what `Record.open` and the steps raise.
+    A result has `sent_before` if an earlier attempt's transaction was found in a block.
+
+    - `again`: ignore earlier attempts.
+    - `may_be_new`: ignore an earlier attempt that is old and has all its transactions in blocks.
+    - `refuses_pending`: raise AlreadyPending instead of waiting for an earlier attempt's pending transaction.
+
+    Raises Refused if the node refuses an earlier transaction that a block may still include. Errors of `Record.open`
+    and of the steps pass through.
     """
     record.open(is_new=again)
-    if not again and not record.transactions and (former := record.former()) is not None:
-        record.migrate(former, is_of_this_chain=await is_known(client, former))
+    if not again and not record.transactions and (legacy := record.former()) is not None:
+        record.migrate(legacy, is_of_this_chain=await is_known(client, legacy))
+    # A transaction that was refused earlier may have arrived all the same. If so, it returns to the record.
     refused = {} if again else {step: record.refused(step) for step in range(len(steps))}
     for step, earlier in refused.items():
         if earlier is not None and await is_known(client, earlier):
             Keeper(record, step, again).keep(earlier)
-    is_named = record.name is not None
-    found = {step: await in_block(client, sent) for step, sent in record.transactions.items()}
-    if may_be_new and record.is_old and not is_named and len(found) == len(steps) and all(found.values()):
-        record.drop(*found)
-        found = {}
+    is_named = record.name is not None  # the command has an --id
+    included = {step: await in_block(client, sent) for step, sent in record.transactions.items()}
+    if may_be_new and record.is_old and not is_named and len(included) == len(steps) and all(included.values()):
+        record.drop(*included)
+        included = {}
     submitted: dict[int, dict[str, Any]] = {}
     for step, submit in enumerate(steps):
-        sent = found.get(step)
+        sent = included.get(step)
         if sent is None and step in record.transactions:
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
@@ -118,7 +129,7 @@ async def send_once(
     results = {
         step: sent if "block" in sent or "waits" in sent else await outcome(sent) for step, sent in submitted.items()
     }
-    await _settle(client, record, results)
+    await _update_record(client, record, results)
     return list(results.values())
 
 
@@ -137,7 +148,7 @@ async def in_block(client: RpcClient, sent: dict[str, Any]) -> dict[str, Any] | 
 
 
 async def _resume(client: RpcClient, record: Record, step: int, refuses_pending: bool) -> dict[str, Any] | None:
-    """Return a step's recorded transaction, which the node has afterwards; None if no block can ever contain it."""
+    """Resend a step's recorded transaction if the node lacks it, and return it; None if it is superseded."""
     sent = record.transactions[step]
     if not await is_known(client, sent):
         if await is_superseded(client, record.request.account, sent):
@@ -157,33 +168,34 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
                     )
                 if record.name is None:  # the record would refuse every later equal command, too
                     advice += f", or delete {record.path} if you know the outcome"
-                second = "--again" if record.name is None else "another --id"
-                said = (
+                resend_option = "--again" if record.name is None else "another --id"
+                message = (
                     f"the same was sent before as {sent['hash']}, which this node lacks and refuses for now ({why}); "
-                    f"{advice}; {second} sends a second one"
+                    f"{advice}; {resend_option} sends a second one"
                 )
-                raise Refused("outcome-unknown", said) from None
+                raise Refused("outcome-unknown", message) from None
         else:
             return sent
-    found = await in_block(client, sent)
-    if found is None and refuses_pending:
+    included = await in_block(client, sent)
+    if included is None and refuses_pending:
         raise AlreadyPending(sent["hash"])
-    return found or sent
+    return included or sent
 
 
 async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_final: bool = True) -> bool:
-    """Return whether another transaction in a final block has used the nonce or one of the coins. False without proof.
+    """Return whether another transaction in a final block has used the nonce or a coin of `sent`.
 
-    The questions go in one batch, so that one node answers them behind a load balancer, too. The last asks for the
-    transaction itself: if it has used its nonce or coins, the node knows it by then. A node that prunes
-    forgets old transactions, so there the nonce or coin must have been used in a block that it keeps.
-    Without `needs_final`, any block of the node's chain counts.
+    Returns False if that is not certain. Without `needs_final`, any block of the node's chain counts.
+
+    The queries go in one batch, so that a single node answers them even behind a load balancer. The lookup of `sent`
+    follows the state queries: if `sent` itself has used the nonce or coin, the node knows it by then. A node that
+    prunes forgets old transactions, so the nonce or coin must have been used in a block that the node still has.
     """
     if sent["nonce"] is not None:
         return await is_nonce_superseded(client, account, sent, "finalized" if needs_final else "latest")
     try:
         coins = decode_spend(sent.raw, int(await client.call("eth_chainId"), 16), names=True).coins
-    except (DecodeError, Refused):  # an entry, which nothing supersedes
+    except (DecodeError, Refused):  # a data entry has neither nonce nor coins, so nothing supersedes it
         return False
     height = await _final_height(client) if needs_final else await height_of(client)
     for coin in coins:
@@ -193,37 +205,47 @@ async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_
 
 
 async def _is_spent_by_another(client: RpcClient, account: bytes, sent: Sent, coin: Coin, height: int) -> bool:
-    """Return whether one node lacks both `sent` and its coin at `height`, and keeps the block that has spent that."""
+    """Return whether a transaction other than `sent` has certainly spent `coin` by block `height`.
+
+    The coin must be absent at `height`, and the node must not know `sent`. The coin must also have existed within the
+    blocks that the node keeps; otherwise `sent` could have spent it in a pruned block.
+    """
     recent, outpoint = max(0, height - RECENT_BLOCKS), "0x" + coin.outpoint.hex()
     creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
     before = ("raclette_query", ["output", [outpoint], hex(recent)])
     after = ("raclette_query", ["output", [outpoint], hex(height)])
-    itself = ("eth_getTransactionByHash", [sent["hash"]])
-    receipt, held, unspent, known, status = await client.batch([creation, before, after, itself, _STATUS])
-    if unspent is not None or known is not None or not isinstance(status, dict):
+    lookup = ("eth_getTransactionByHash", [sent["hash"]])
+    receipt, coin_before, coin_after, known, status = await client.batch(
+        [creation, before, after, lookup, _STATUS_CALL]
+    )
+    if coin_after is not None or known is not None or not isinstance(status, dict):
         return False
-    if isinstance(held, dict):  # the node has the blocks above any state that it shows
+    if isinstance(coin_before, dict):  # a node that has a block's state also has all later blocks
         return True
     if isinstance(receipt, dict):
         return first_in(status) <= int(receipt["blockNumber"], 16) <= height
     # Rewards and genesis balances have no receipt.
     rewards = {coinbase_hash(number, account) for number in range(max(recent, first_in(status)), height + 1)}
-    return coin.hash in rewards or (_has_all(status) and coin.hash == genesis_hash(account))
+    return coin.hash in rewards or (_has_all_blocks(status) and coin.hash == genesis_hash(account))
 
 
 async def is_nonce_superseded(client: RpcClient, account: bytes, sent: Sent, block: str = "finalized") -> bool:
     """Return whether one node shows that another transaction up to this block has used the nonce of `sent`."""
     recent = max(0, await _final_height(client) - RECENT_BLOCKS)
     before = ("eth_getTransactionCount", [checksum_address(account), hex(recent)])
-    count = ("eth_getTransactionCount", [checksum_address(account), block])
-    itself = ("eth_getTransactionByHash", [sent["hash"]])
-    unused, used, known, status = await client.batch([before, count, itself, _STATUS])
-    # The node has the blocks above any state that it shows.
-    is_kept = _has_all(status) or (isinstance(unused, str) and int(unused, 16) <= sent["nonce"])
-    return is_kept and known is None and isinstance(used, str) and int(used, 16) > sent["nonce"]
+    after = ("eth_getTransactionCount", [checksum_address(account), block])
+    lookup = ("eth_getTransactionByHash", [sent["hash"]])
+    count_before, count_after, known, status = await client.batch([before, after, lookup, _STATUS_CALL])
+    # A node that has a block's state also has all later blocks. A failed query gives an RpcError instead of a string.
+    has_spending_block = _has_all_blocks(status) or (
+        isinstance(count_before, str) and int(count_before, 16) <= sent["nonce"]
+    )
+    return (
+        has_spending_block and known is None and isinstance(count_after, str) and int(count_after, 16) > sent["nonce"]
+    )
 
 
-def _has_all(status: object) -> bool:
+def _has_all_blocks(status: object) -> bool:
     return isinstance(status, dict) and not first_in(status)
 
 
@@ -231,7 +253,7 @@ async def _final_height(client: RpcClient) -> int:
     return int((await status_of(client))["finalized"]["number"])
 
 
-async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:
+async def _update_record(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:
     """Update the record. A transaction that failed in a final block moved nothing, so its step may run again."""
     if any("waits" in result for result in results.values()):
         return
@@ -244,12 +266,12 @@ async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str
                 results[step] = unconfirmed | {"waits": hung, "unanswered": True}
             return
         height = int(status["finalized"]["number"])
-        seen = {step: one if "block" in one else await in_block(client, one) for step, one in results.items()}
+        included = {step: one if "block" in one else await in_block(client, one) for step, one in results.items()}
     except (RpcError, Unreachable):
-        height, seen = 0, {}
-    final = {step for step, one in seen.items() if one is not None and one["block"] <= height}
-    failed = {step for step, result in results.items() if not result.get("succeeded", True)}
-    if failed:
-        record.drop(*(failed & final & set(record.transactions)))
+        height, included = 0, {}
+    final_steps = {step for step, one in included.items() if one is not None and one["block"] <= height}
+    failed_steps = {step for step, result in results.items() if not result.get("succeeded", True)}
+    if failed_steps:
+        record.drop(*(failed_steps & final_steps & set(record.transactions)))
     else:
-        record.succeed(is_final=final == set(results))
+        record.succeed(is_final=final_steps == set(results))

@@ -1,4 +1,9 @@
-"""Shared files over RPC and HTTP, as `raclette file share` and `raclette file get` need them."""
+"""Shared files over RPC and HTTP, as `raclette file share` and `raclette file get` need them.
+
+The chain stores only a file's *record* (`SharedFile`), with its hash, its size and an optional link. The bytes come
+from a local folder, a node or that link. The record is the data of an Ethereum transaction, or an *entry*: a numbered
+piece of signed data, on ledgers that support those.
+"""
 
 import hmac
 import os
@@ -32,7 +37,7 @@ from raclette.wallet.sending import Keeper
 from raclette.wallet.verification import is_impersonated
 
 # Capabilities with which a transaction carries arbitrary data.
-_CARRIERS = frozenset({MESSAGES, ENTRIES})
+_DATA_CAPABILITIES = frozenset({MESSAGES, ENTRIES})
 # Bytes of a file in memory at a time.
 READ_BYTES = MEBIBYTE
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
@@ -40,7 +45,7 @@ _PUBLIC_KEY = re.compile("(?:0x)?(0[23][0-9a-f]{64})")
 # Digits of an entry's number: more than any chain has entries.
 _NUMBER = re.compile("[0-9]{1,15}")
 
-_NODE = "node"
+_NODE_SOURCE_NAME = "node"
 
 
 class SignedRecord(NamedTuple):
@@ -55,12 +60,13 @@ class SignedRecord(NamedTuple):
 async def require_ledger(client: RpcClient) -> tuple[str, ...]:
     """Return the chain's capabilities. Raises Refused if its transactions cannot carry a record."""
     capabilities = await operations.capabilities_of(client)
-    if _CARRIERS.isdisjoint(capabilities):
-        able = ledgers_with(lambda traits: not _CARRIERS.isdisjoint(traits.capabilities))
-        said = (
-            f"the ledger of this chain is {await operations.ledger_of(client)}; files are shared on the ledgers {able}"
+    if _DATA_CAPABILITIES.isdisjoint(capabilities):
+        suitable = ledgers_with(lambda traits: not _DATA_CAPABILITIES.isdisjoint(traits.capabilities))
+        message = (
+            f"the ledger of this chain is {await operations.ledger_of(client)}; "
+            f"files are shared on the ledgers {suitable}"
         )
-        raise Refused("other-ledger", said)
+        raise Refused("other-ledger", message)
     return capabilities
 
 
@@ -70,8 +76,10 @@ async def reader_key(names: Names, name: str) -> bytes:
         return bytes.fromhex(key[1])
     reader = await names.resolve(name)
     if reader.public_key is None:
-        said = f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
-        raise Refused("no-public-key", said)
+        message = (
+            f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
+        )
+        raise Refused("no-public-key", message)
     return reader.public_key
 
 
@@ -86,7 +94,7 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
         earlier = "0x" + keccak256(raw).hex()
         if await client.call("eth_getTransactionByHash", earlier) is not None:
             return {"hash": earlier, "nonce": None}
-        return await operations.hand_over(client, raw, None, keep)
+        return await operations.hand_over(client, raw, nonce=None, keep=keep)
     return await operations.send_next(
         client,
         key.address,
@@ -100,9 +108,9 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
 
     Raises Refused if there is no such signed transaction, DecodeError if it holds something else.
     """
-    offered, chain_id, text = await require_ledger(client), await operations.chain_id(client), bare(entry).lower()
-    if ENTRIES in offered and _NUMBER.fullmatch(text):
-        entries = await client.call("raclette_query", "entries", [int(text), 1])
+    capabilities, chain_id, text = await require_ledger(client), await operations.chain_id(client), bare(entry).lower()
+    if ENTRIES in capabilities and _NUMBER.fullmatch(text):
+        entries = await client.call("raclette_query", "entries", [int(text), 1])  # first number, count
         if not entries:
             raise Refused("no-entry", f"there is no entry {text} on this chain")
         author, data = parse_address(entries[0]["author"]), bytes.fromhex(entries[0]["data"][2:])
@@ -118,7 +126,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} {where}")
     if is_impersonated(transaction):
         raise Refused("unsigned", f"0x{digits[1]} is of an impersonated sender; expected a signed transaction")
-    if "input" not in transaction:
+    if "input" not in transaction:  # only Ethereum transactions have this field
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:
         author, data = parse_address(transaction["from"]), bytes.fromhex(transaction["input"][2:])
@@ -148,13 +156,13 @@ def stored_bytes(file: Path, digest: str, key: bytes | None) -> Iterator[bytes]:
     Raises ConfigError at the end if the file no longer has the SHA-256 `digest`. The caller must then discard the
     bytes: a key may encrypt one content only.
     """
-    cipher, found = None if key is None else PieceCipher(key), sha256()
+    cipher, hasher = None if key is None else PieceCipher(key), sha256()
     if cipher:
         yield cipher.feed(name_header(sendable(file.name)))
     for piece in read(file):
-        found.update(piece)
+        hasher.update(piece)
         yield cipher.feed(piece) if cipher else piece
-    if found.hexdigest() != digest:
+    if hasher.hexdigest() != digest:
         raise ConfigError(f"{file} has changed while it was read; share it when it is complete")
     if cipher:
         yield cipher.finish()
@@ -189,11 +197,11 @@ def sources(record: SharedFile, rpc: str, link: str) -> list[Source]:
         return [Source(link, str(parse_link(link)) if is_address else parse_path(link))]
     node = httpx.URL(as_url(rpc))
     address = node.copy_with(userinfo=b"", path=f"{node.path.rstrip('/')}/files/{record.sha256}")
-    found = [Source(_NODE, str(address))]
+    candidates = [Source(_NODE_SOURCE_NAME, str(address))]
     path = SharedFolder().find(record.sha256)
     if path is not None and os.access(path, os.R_OK):
-        found.insert(0, Source(str(path), path))
-    return [*found, Source(record.link, record.link, is_trusted=False)] if record.link else found
+        candidates.insert(0, Source(str(path), path))
+    return [*candidates, Source(record.link, record.link, is_trusted=False)] if record.link else candidates
 
 
 async def fetch(
@@ -214,7 +222,7 @@ async def fetch(
                     await downloader.fetch(source.place, record.size, incoming.write, is_trusted=source.is_trusted)
                 return incoming.finish(), source.name
         except (NotFetched, DecodeError) as error:
-            if isinstance(error, Absent) and source.name == _NODE:
+            if isinstance(error, Absent) and source.name == _NODE_SOURCE_NAME:
                 causes.append(
                     "the node does not have this file" + ("" if record.link else ", and its record has no link")
                 )

@@ -13,13 +13,17 @@ from raclette.wallet.verification import read_bytes
 
 
 async def payments_in(client: RpcClient, sent: Mapping[str, Any], method: str) -> list[tuple[bytes, bytes, int]]:
-    """Return payer, payee and wei of each payment of a transaction in an answer of `method`, without change."""
+    """Return (payer, payee, wei) for each payment in the transaction `sent`, except change back to the payer.
+
+    `sent` is a node's JSON. `method` is the RPC method that returned it, for error messages.
+    """
     from raclette.ledgers.coins.script import owner_of
     from raclette.ledgers.coins.transaction import decode_spend
 
-    if "input" in sent:
+    if "input" in sent:  # an Ethereum transaction
         wei = int(sent["value"], 16)
         return [(parse_address(sent["from"]), parse_address(sent["to"]), wei)] if sent["to"] and wei else []
+    # The only other format with payments is that of a UTXO ledger.
     if OUTPUTS not in await operations.capabilities_of(client):
         return []
     with refusing_malformed(method, DecodeError, Refused):

@@ -1,6 +1,8 @@
-"""Stamps of files over RPC: sending and finding them, and reading one from a checked receipt.
+"""Sends, finds and verifies *stamps*: records of a file's SHA-256 on the chain, which prove that the file existed.
 
-On `community` a stamp goes to the notary. On `data` it is an entry, which only a scan finds and which has no time.
+Two ledgers (chain applications) support them. On `community`, a stamp is a transaction to the *notary*, which indexes
+stamps by hash. On `data`, it is an *entry* in a plain list, so finding it needs a scan, and the state has no time for
+it. A *receipt* here is a verified proof that a transaction is final.
 """
 
 from collections.abc import Callable
@@ -22,7 +24,7 @@ from raclette.wallet.receipts import FalseReceipt, ProvenTransaction
 from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
 _QUERY = "raclette_query"
-# A search ends after so many stamps: keys are free, and a node can claim any count.
+# A search ends after this many stamps, since anyone can stamp with new keys, and a node can claim any count.
 FOUND_MAX = 10_000
 
 
@@ -42,15 +44,16 @@ async def _uses_entries(client: RpcClient) -> bool:
 async def own_stamp(client: RpcClient, key: AccountKey, digest: bytes) -> dict[str, Any] | None:
     """Return {"hash", "block"} of the account's stamp of a file, if a block has one. Raises Refused."""
     if await _uses_entries(client):
+        # An entry's signature is deterministic, so signing it again gives the earlier transaction's hash.
         raw = sign_entry(key, chain_id=await operations.chain_id(client), data=entry_of(digest))
-        receipt = await client.call("eth_getTransactionReceipt", wanted := "0x" + keccak256(raw).hex())
-        return None if receipt is None else {"hash": wanted, "block": int(receipt["blockNumber"], 16)}
-    found = await client.call(_QUERY, "stamp", ["0x" + digest.hex(), checksum_address(key.address)])
-    return None if found is None else {"hash": found["transaction"], "block": found["block"]}
+        receipt = await client.call("eth_getTransactionReceipt", transaction_hash := "0x" + keccak256(raw).hex())
+        return None if receipt is None else {"hash": transaction_hash, "block": int(receipt["blockNumber"], 16)}
+    stamp = await client.call(_QUERY, "stamp", ["0x" + digest.hex(), checksum_address(key.address)])
+    return None if stamp is None else {"hash": stamp["transaction"], "block": stamp["block"]}
 
 
 async def submit(client: RpcClient, key: AccountKey, digest: bytes, keep: Keep) -> dict[str, Any]:
-    """Sign and submit a stamp. Returns {"hash", "nonce"}, of an equal pending one if any. Raises Refused."""
+    """Submit a stamp and return {"hash", "nonce"}. If an equal stamp is pending, return its hash. Raises Refused."""
     if await _uses_entries(client):
         return await operations.add_entry(client, key, entry_of(digest), keep)
     if earlier := await equal_waiting(client, key.address, equal_request(NOTARY_ADDRESS, 0, digest)):
@@ -73,35 +76,42 @@ async def find(client: RpcClient, digest: bytes, progress: Callable[[int, int], 
 
 
 async def _list_stamps(client: RpcClient, digest: bytes, progress: Callable[[int, int], None]) -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = []
+    stamps: list[dict[str, Any]] = []
     page = await client.call(_QUERY, "stamps", ["0x" + digest.hex()])
     count = page["count"]
     while True:
-        found += (
-            _stamp(one["author"], int(one["time"]), int(one["block"]), one["transaction"]) for one in page["stamps"]
+        stamps += (
+            _stamp_json(one["author"], int(one["time"]), int(one["block"]), one["transaction"])
+            for one in page["stamps"]
         )
-        if len(found) >= min(count, FOUND_MAX):
-            return found
+        if len(stamps) >= min(count, FOUND_MAX):
+            return stamps
         if not page["stamps"]:
-            raise FalseAnswer(_QUERY, f"it counts {count} stamps and lists {len(found)}")
-        progress(len(found), count)
-        page = await client.call(_QUERY, "stamps", ["0x" + digest.hex(), len(found)])
+            raise FalseAnswer(_QUERY, f"it counts {count} stamps and lists {len(stamps)}")
+        progress(len(stamps), count)
+        page = await client.call(_QUERY, "stamps", ["0x" + digest.hex(), len(stamps)])
 
 
 async def _scan_entries(client: RpcClient, digest: bytes, progress: Callable[[int, int], None]) -> list[dict[str, Any]]:
-    found, wanted, count = [], "0x" + entry_of(digest).hex(), await client.call(_QUERY, "count", [])
+    stamps, wanted, count = [], "0x" + entry_of(digest).hex(), await client.call(_QUERY, "count", [])
     for first in range(0, count, ENTRIES_SHOWN_MAX):
         progress(first, count)
         page = await client.call(_QUERY, "entries", [first, ENTRIES_SHOWN_MAX])
         if not page:
             raise FalseAnswer(_QUERY, f"it counts {count} entries and lists {first}")
-        found += [_stamp(one["author"]) | {"entry": at} for at, one in enumerate(page, first) if one["data"] == wanted]
-        if len(found) >= FOUND_MAX:
+        stamps += [
+            _stamp_json(entry["author"]) | {"entry": number}
+            for number, entry in enumerate(page, first)
+            if entry["data"] == wanted
+        ]
+        if len(stamps) >= FOUND_MAX:
             break
-    return found
+    return stamps
 
 
-def _stamp(author: str, time: int | None = None, block: int | None = None, hash_: str | None = None) -> dict[str, Any]:
+def _stamp_json(
+    author: str, time: int | None = None, block: int | None = None, hash_: str | None = None
+) -> dict[str, Any]:
     return {"author": checksum_address(parse_address(author)), "time": time, "block": block, "transaction": hash_}
 
 
@@ -129,4 +139,4 @@ def stamp_in(proven: ProvenTransaction, digest: bytes) -> dict[str, Any] | None:
     if not proven.receipt.succeeded:
         raise FalseReceipt(f"its transaction 0x{transaction.hash.hex()} has failed")
     author, header = checksum_address(transaction.sender), proven.header
-    return _stamp(author, header.timestamp, header.number, "0x" + transaction.hash.hex()) if is_same else None
+    return _stamp_json(author, header.timestamp, header.number, "0x" + transaction.hash.hex()) if is_same else None

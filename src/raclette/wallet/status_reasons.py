@@ -5,6 +5,7 @@ from typing import Any
 
 # Why a transaction has failed on a ledger without traces.
 UNRECORDED = "rejected by the ledger, which records no reason"
+# Why a transaction has not returned to the mempool after a reorganisation, by the node's reason code.
 _OBSTACLES = {
     None: "it is not in the node's mempool",
     "insufficient-funds": "the sender lacks the funds on this branch",
@@ -13,7 +14,7 @@ _OBSTACLES = {
 
 
 def say_gap(nonce: int, unused: int) -> str | None:
-    """Say which nonce keeps a pooled transaction out of blocks, given its sender's first `unused` one; else None."""
+    """Explain that a transaction waits for the sender's first `unused` nonce; return None if it does not."""
     if nonce <= unused:
         return None
     return (
@@ -23,7 +24,10 @@ def say_gap(nonce: int, unused: int) -> str | None:
 
 
 def say_removal(removal: Mapping[str, Any], gap: str | None) -> str:
-    """Say what became of a transaction in an answer of `raclette_removal`; `gap` is that of a pooled one."""
+    """Explain what became of a transaction that a reorganisation has removed from the chain.
+
+    `removal` is the answer of `raclette_removal`. `gap` is the result of `say_gap`, if it is in the mempool again.
+    """
     cause, reason = f"its block {removal['block']:,} was replaced by another branch", removal["reason"]
     if removal["pending"]:
         return f"{cause}; {gap or 'it waits for a new block'}"

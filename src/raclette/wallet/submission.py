@@ -2,6 +2,10 @@
 
 A proxy may deliver a request twice, even to two nodes, and return the second answer. So a refusal alone never shows
 that a transaction will not be executed.
+
+A *rival* is another transaction with the same nonce or the same coins (UTXOs). A new transaction is signed only once
+the rival has won. `keep` is the on-disk record of the calling command, and `Sent` is a dict that describes a signed
+transaction.
 """
 
 import asyncio
@@ -33,7 +37,7 @@ _NONCE_USED = ("nonce too low", "already known", "replacement transaction underp
 _COIN_USED = ("conflict", "unknown-output")
 
 # Tasks take turns with an account, so that they do not compete for a nonce or coin.
-_turns: WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], asyncio.Lock] = WeakValueDictionary()
+_account_locks: WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], asyncio.Lock] = WeakValueDictionary()
 
 
 async def next_nonce(client: RpcClient, address: bytes) -> int:
@@ -65,7 +69,7 @@ async def send_next(
 
     async def sign_next() -> Sent:
         nonce = await next_nonce(client, address)
-        if equal is not None:  # after the nonce was read: a later equal transaction needs the same nonce
+        if equal is not None:  # check after reading the nonce, so that any later duplicate competes for it
             await check_new(client, address, equal)
         return Sent(sign(nonce), nonce)
 
@@ -76,7 +80,7 @@ async def send_in_turn(
     client: RpcClient, address: bytes, sign_next: Callable[[], Awaitable[Sent]], keep: Keep | None
 ) -> Sent:
     """Sign and submit, and repeat both while other transactions win the nonce or the coins. Raises as `hand_over`."""
-    async with _turns.setdefault((asyncio.get_running_loop(), address), asyncio.Lock()):
+    async with _account_locks.setdefault((asyncio.get_running_loop(), address), asyncio.Lock()):
         for tries_left in reversed(range(NONCE_TRIES)):
             sent = await sign_next()
             try:
@@ -90,11 +94,13 @@ async def send_in_turn(
 async def hand_over(
     client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None, *, sender: bytes | None = None
 ) -> Sent:
-    """Record a signed transaction in `keep` and submit it. Coins and entries have no nonce.
+    """Record a signed transaction in `keep` and submit it. `nonce` is None for formats without nonces.
 
-    Returns {"hash", "nonce"}, with `already_known` if the node refused it but has it, and with `waits` if the node may
-    have received it but does not answer. If it has a rival, `sender` lets the call wait for the deciding block.
-    Raises RpcError, and Unreachable if the node did not receive it. A cancellation carries a note with the hash.
+    Returns {"hash", "nonce"}. The result also has `already_known` if the node refused the transaction but has it, and
+    `waits` if the node may have received it but does not answer. With the `sender`'s address, the call can find out
+    whether a rival has won.
+
+    Raises RpcError, and Unreachable if the node did not receive it. A CancelledError gets a note with the hash.
     """
     sent = Sent(raw, nonce)
     await _refuse_earlier_copy(client, sent)
@@ -145,32 +151,35 @@ async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
             raise
         has_arrived = await _has_arrived(client, sent, sender, error)
         if has_arrived is None:
-            said = (
+            message = (
                 f"{error}; if a proxy has repeated the request, the transaction may still be executed: "
                 f"look up {sent['hash']} before you send a new one"
             )
             data = error.data if isinstance(error.data, dict) else {}
-            raise RpcError(error.code, said, data | {"repeated": True}) from None
+            raise RpcError(error.code, message, data | {"repeated": True}) from None
         if not has_arrived:
             raise
         sent["already_known"] = True
 
 
 async def _has_arrived(client: RpcClient, sent: Sent, sender: bytes | None, refusal: RpcError) -> bool | None:
-    """Return whether the node has a transaction that it refused; None if that stays undecided.
+    """Return True if the node has a transaction that it refused, False if the refusal holds, None if undecided.
 
-    If it has a rival, an empty lookup proves nothing: a lagging node may answer it, and a pending rival may lose.
-    Where finality is slow or absent, any block with the rival decides: only a proxy can have spread a refused copy.
+    If there is a rival, a lookup that finds nothing is no proof: a lagging node may have answered, and a pending rival
+    may still lose. So wait for a final block with the rival. After PATIENCE_S any block suffices, since finality may be
+    slow or absent, and only a proxy can have spread the refused copy.
     """
     now = asyncio.get_running_loop().time
-    patience, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
+    finality_deadline, deadline = now() + PATIENCE_S, now() + INCLUSION_TIMEOUT_S
     with suppress(RpcError, Unreachable):
         while not await is_known(client, sent):
             if not has_rival(refusal):
                 return False
-            if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < patience):
+            if sender is not None and await is_superseded(client, sender, sent, needs_final=now() < finality_deadline):
                 return False
-            if now() >= patience and await mines_on_request(client):  # no block will decide, so the mempool does
+            if now() >= finality_deadline and await mines_on_request(
+                client
+            ):  # no block will decide, so the mempool does
                 if sender is None or sent["nonce"] is None:
                     return None
                 return False if await is_nonce_superseded(client, sender, sent, "pending") else None

@@ -1,4 +1,10 @@
-"""A chain's validators as a node reports them, verified from the genesis file, so that a false answer is not signed."""
+"""Reads a chain's validator sets from a node and verifies them, so that no operator signs on false data.
+
+A *term* is the period of one validator set, and its `base` is the block before its first. A *border* proves the change
+from one term to the next, so all terms can be verified from the genesis file. A *proposal* is a next validator set that
+is collecting signed *approvals*. A *reset* is a change that operators made without a vote; nothing proves it, so it is
+accepted only from a local file.
+"""
 
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -20,7 +26,10 @@ from raclette.wallet.verification import read_bytes
 
 
 class KnownNode(NamedTuple):
-    """The asked node or one of its peers, by its own claim. `rules` is 0 if it is too old for validator changes."""
+    """The queried node or one of its peers, as it describes itself.
+
+    `rules` is the version of the protocol's rules that it supports; 0 if it is too old for validator changes.
+    """
 
     id: str
     name: str
@@ -29,7 +38,11 @@ class KnownNode(NamedTuple):
 
 
 class Standing(NamedTuple):
-    """Verified terms, proposals and a recent final block. The fields from `nodes` (by id) on are the node's claims."""
+    """The state of a chain's validators.
+
+    `terms`, `proposals` and the recent final block `certified` are verified. The other fields are only the node's
+    claims. `nodes` is keyed by node id, and `keep_history` and `silent` list node ids.
+    """
 
     terms: Terms
     proposals: list[Proposal]
@@ -50,25 +63,26 @@ class Standing(NamedTuple):
 
 
 def reading_terms() -> AbstractContextManager[None]:
-    """Raise FalseAnswer if the block finds the node's answer malformed."""
+    """Return a context manager that turns errors from parsing `raclette_terms` into FalseAnswer."""
     return refusing_malformed("raclette_terms")
 
 
 async def ask_terms(client: RpcClient) -> dict[str, Any]:
     """Return the node's unverified `raclette_terms`. Raises Refused if the node is too old, RpcError."""
     try:
-        said: dict[str, Any] = await client.call("raclette_terms")
+        answer: dict[str, Any] = await client.call("raclette_terms")
     except RpcError as error:
         if not error.is_unknown_method:
             raise
         raise Refused("too-old", f"the node at {client.url} is too old for validator changes: upgrade it") from None
-    return said
+    return answer
 
 
 class TermReader:
-    """Reader of the terms of one chain. It accepts the resets in `data_dir`, and no chain without them.
+    """Reads and verifies the terms of one chain.
 
-    Raises Refused ("no-terms"), ConfigError.
+    It accepts the resets stored in `data_dir`, and refuses a node that has not applied them all. Raises ConfigError,
+    and Refused ("no-terms") if the protocol has no validator changes.
     """
 
     def __init__(self, genesis: Genesis, data_dir: Path) -> None:
@@ -80,26 +94,26 @@ class TermReader:
 
     async def read(self, client: RpcClient) -> Standing:
         """Fetch and verify the node's terms. Raises FalseAnswer, Refused, ConfigError (another chain), RpcError."""
-        said = await ask_terms(client)
+        answer = await ask_terms(client)
         try:
             with reading_terms():
-                return await self._verify(client, said)
+                return await self._verify(client, answer)
         except PeerFault as fault:
             if fault.reason == "border-reset":
                 raise Refused("reset-unknown", f"{fault.detail}: see `raclette validators reset --file`") from None
             raise FalseAnswer("raclette_terms", str(fault)) from None
 
-    async def _verify(self, client: RpcClient, said: dict[str, Any]) -> Standing:
-        proof, ours = said["proof"], self._terms.all[0].base.hash
+    async def _verify(self, client: RpcClient, answer: dict[str, Any]) -> Standing:
+        proof, ours = answer["proof"], self._terms.all[0].base.hash
         if (theirs := read_bytes(proof["genesis"])) != ours:
             raise ConfigError(
                 f"the node at {client.url} is on another chain: its block 0 is 0x{theirs.hex()[:16]}…, that of the "
                 f"genesis file 0x{ours.hex()[:16]}…"
             )
-        while self._terms.current.number < said["term"]:
+        while self._terms.current.number < answer["term"]:
             page = (await client.call("raclette_borders", self._terms.current.number))["borders"]
             if not page:
-                raise FalseAnswer("raclette_terms", f"no border leads to term {said['term']}")
+                raise FalseAnswer("raclette_terms", f"no border leads to term {answer['term']}")
             borders = [Border.decode(read_bytes(one)) for one in page]
             self._terms = self._terms.verified(borders, self._verifier, self._resets)
         for reset in self._resets:
@@ -111,20 +125,31 @@ class TermReader:
             self._terms.verify(header, read_bytes(proof["certificate"]), self._verifier)
         else:
             header = term.base
-        # A border may have passed between the two calls.
-        offered = [Approvals.decode(read_bytes(one)) for one in proof["approvals"] if term.number == said["term"]]
-        nodes = [
-            KnownNode(one["id"], str(one["name"]), str(one["version"]), int(one["rules"])) for one in said["nodes"]
+        # Ignore the proposals if a new term began between the calls of `raclette_terms` and `raclette_borders`.
+        open_approvals = [
+            Approvals.decode(read_bytes(one)) for one in proof["approvals"] if term.number == answer["term"]
         ]
-        claimed = {read_bytes(one["id"]): str(one["lacks"] or "") for one in said["proposals"]}
-        proposals = [self._proposal(term, approvals, claimed.get(approvals.record.hash, "")) for approvals in offered]
-        by_id, keep_history = {read_bytes(one.id): one for one in nodes}, map(read_bytes, said.get("keep_history", ()))
-        silent = tuple(map(read_bytes, said.get("silent", ())))
-        is_syncing, has_seen = bool(said["syncing"]), said.get("seen_proposal")
+        nodes = [
+            KnownNode(one["id"], str(one["name"]), str(one["version"]), int(one["rules"])) for one in answer["nodes"]
+        ]
+        claimed_shortfalls = {read_bytes(one["id"]): str(one["lacks"] or "") for one in answer["proposals"]}
+        proposals = [
+            self._proposal(term, approvals, claimed_shortfalls.get(approvals.record.hash, ""))
+            for approvals in open_approvals
+        ]
+        by_id, keep_history = (
+            {read_bytes(one.id): one for one in nodes},
+            map(read_bytes, answer.get("keep_history", ())),
+        )
+        silent = tuple(map(read_bytes, answer.get("silent", ())))
+        is_syncing, has_seen = bool(answer["syncing"]), answer.get("seen_proposal")
         return Standing(self._terms, proposals, header, by_id, is_syncing, tuple(keep_history), silent, has_seen)
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
-        """Verify a proposal. The node's `claimed` shortfall may add to the missing approvals, not hide them."""
+        """Verify a proposal's signatures, and add its *shortfall*: a text that says what it still lacks.
+
+        The node's `claimed` text is used only if it begins with the text computed here, so it cannot hide anything.
+        """
         is_backed = term.precedes(approvals.record) and not approvals.signers.isdisjoint(term.record.validators)
         if not is_backed or not all(map(self._verifier.holds, approvals.claims())):
             raise FalseAnswer("raclette_terms", f"no validator of term {term.number} has signed one of its proposals")

@@ -1,4 +1,7 @@
-"""Token amounts in the unit that their contract states. Any contract can state any symbol, so the address follows."""
+"""Formats token amounts with the symbol and decimals that their contract reports.
+
+Any contract can claim any symbol, so the text always includes the contract's address.
+"""
 
 from typing import Any, NamedTuple
 
@@ -8,7 +11,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 
-# Most characters shown of a symbol, and most decimals accepted.
+# Maximum characters shown of a symbol, and maximum decimals: 10**77 is the largest power of ten in a uint256.
 SYMBOL_MAX, DECIMALS_MAX = 16, 77
 # Gas limit of each call.
 GAS = 100_000
@@ -24,12 +27,12 @@ class TokenUnit(NamedTuple):
 async def unit_of(client: RpcClient, token: str) -> TokenUnit | None:
     """Ask a contract for its unit at the head; return None if it states none, or the node does not call it."""
 
-    async def ask(signature: bytes, kind: str) -> Any:
+    async def call_getter(signature: bytes, abi_type: str) -> Any:
         fields = {"to": token, "data": "0x" + keccak256(signature)[:4].hex(), "gas": hex(GAS)}
-        return decode([kind], bytes.fromhex((await client.call("eth_call", fields, "latest"))[2:]))[0]
+        return decode([abi_type], bytes.fromhex((await client.call("eth_call", fields, "latest"))[2:]))[0]
 
     try:
-        symbol, decimals = await ask(b"symbol()", "string"), await ask(b"decimals()", "uint8")
+        symbol, decimals = await call_getter(b"symbol()", "string"), await call_getter(b"decimals()", "uint8")
     except (RpcError, DecodeError):
         return None
     shown = "".join(letter for letter in symbol if letter.isprintable() and letter != '"')

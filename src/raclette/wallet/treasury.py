@@ -1,4 +1,9 @@
-"""The client side of `spec/treasury.md`: queries, and the submission of actions."""
+"""The client side of `spec/treasury.md`: queries, and the submission of actions.
+
+The *treasury* manages a community's own currency and its members. An *action* is a transaction to the address RESERVE,
+which also holds the money that is not in circulation. A *recovery* moves a member's account to a new key, its
+*successor*; the new key completes it with the action `Claim`. The commands in `cli/treasury` call this module.
+"""
 
 from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
@@ -30,7 +35,7 @@ from raclette.wallet.sending import Keeper
 
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20
-# Recoveries of one account that a client follows; it also ends the answers of a node that lies.
+# Maximum recoveries of one account that a client follows. A malicious node could report an endless series.
 RECOVERIES_MAX = 100
 
 
@@ -51,15 +56,15 @@ async def read_treasury(client: RpcClient) -> Treasury:
     if TREASURY not in await operations.capabilities_of(client):
         raise Refused("no-treasury", "this chain was founded without --currency; see `raclette docs treasury-commands`")
     block = await height_of(client)
-    found = await client.call("raclette_query", "treasury", [], hex(block))
+    answer = await client.call("raclette_query", "treasury", [], hex(block))
     return Treasury(
         block=block,
-        currency=currency_in(found),
-        name=found["name"],
-        circulation=int(found["circulation"]),
-        reserve=int(found["reserve"]),
-        recovery_seconds=found.get("recoverySeconds"),
-        answer=found,
+        currency=currency_in(answer),
+        name=answer["name"],
+        circulation=int(answer["circulation"]),
+        reserve=int(answer["reserve"]),
+        recovery_seconds=answer.get("recoverySeconds"),
+        answer=answer,
     )
 
 
@@ -76,38 +81,49 @@ async def query_each(client: RpcClient, query: str, arguments: Sequence[Any], bl
 
 
 async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
-    """Return the result of the query `member`, whose address commands sign. Raises FalseAnswer."""
-    asked = checksum_address(account)
-    found = await client.call("raclette_query", "member", [asked])
-    if not isinstance(found, dict) or found.get("address") != asked:
-        raise FalseAnswer("the query member", f"it does not describe {asked}")
-    return found
+    """Return the result of the query `member`. Raises FalseAnswer for another address, since commands sign that."""
+    address = checksum_address(account)
+    member = await client.call("raclette_query", "member", [address])
+    if not isinstance(member, dict) or member.get("address") != address:
+        raise FalseAnswer("the query member", f"it does not describe {address}")
+    return member
 
 
 async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
     """Return the keys to which recoveries have moved an account, in order."""
-    found = [account]
-    while len(found) <= RECOVERIES_MAX and (successor := (await read_member(client, found[-1]))["successor"]):
-        found.append(parse_address(successor))
-    return found[1:]
+    lineage = [account]
+    while len(lineage) <= RECOVERIES_MAX and (successor := (await read_member(client, lineage[-1]))["successor"]):
+        lineage.append(parse_address(successor))
+    return lineage[1:]
 
 
 async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:
-    """Return each account's name; a retired one has that of its last successor."""
+    """Return each account's name. An account that was recovered gets the name of its last successor."""
     names: dict[str, str | None] = dict.fromkeys(accounts)
-    asked = {account: account for account in accounts}
+    latest_address = {account: account for account in accounts}
     for _ in range(RECOVERIES_MAX):
-        members = dict(zip(asked, await query_each(client, "member", [[one] for one in asked.values()]), strict=True))
+        members = dict(
+            zip(
+                latest_address,
+                await query_each(client, "member", [[one] for one in latest_address.values()]),
+                strict=True,
+            )
+        )
         names |= {account: member["name"] for account, member in members.items()}
-        asked = {account: member["successor"] for account, member in members.items() if member["successor"]}
+        latest_address = {account: member["successor"] for account, member in members.items() if member["successor"]}
     return names
 
 
 async def predecessor_in(client: RpcClient, entries: Sequence[dict[str, Any]]) -> bytes | None:
-    """Return the key from which an account with this history was recovered: its first own action is then the claim."""
-    own = (one for one in reversed(entries) if one["succeeded"] and one["direction"] == "out")
-    first = next((one for one in own if one["to"] == checksum_address(RESERVE) and not int(one["amount"])), None)
-    signed = first and await client.call("eth_getTransactionByHash", first["transaction"])
+    """Return the address from which an account was recovered, or None.
+
+    `entries` is the account's history, newest first. A recovered account's first action is the `Claim`.
+    """
+    outgoing = (one for one in reversed(entries) if one["succeeded"] and one["direction"] == "out")
+    first_action = next(
+        (one for one in outgoing if one["to"] == checksum_address(RESERVE) and not int(one["amount"])), None
+    )
+    signed = first_action and await client.call("eth_getTransactionByHash", first_action["transaction"])
     data = bytes.fromhex(signed["input"].removeprefix("0x")) if signed else b""
     return action.old if data and isinstance(action := parse_action(data), Claim) else None
 
@@ -122,13 +138,14 @@ async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, 
 async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: Keeper) -> Sent:
     """Sign and submit an action. Raises as `operations.send_next`."""
     data, chain = encode_action(*words_of(action)), await operations.chain_id(client)
-    # A node refuses an estimate whose `from` lacks `send`, as tickets, new keys and suspended accounts do.
+    # Omit `from`: a node refuses the estimate for an account without the permission `send`, such as an invitation's
+    # key, a new key or a suspended account.
     gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
 
     def sign(nonce: int) -> bytes:
         return sign_transaction(UniqueSigner(key), chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
 
-    # Only an issue has a second effect if it is repeated.
+    # Check for a pending duplicate only when issuing money: no other action has a second effect if it is repeated.
     equal = equal_request(RESERVE, 0, data) if isinstance(action, Issue) and not keep.again else None
     return await operations.send_next(client, key.address, sign, equal, keep)
 
@@ -139,7 +156,7 @@ async def why_failed(client: RpcClient, transaction_hash: str) -> str:
     Receipts have no reason, so the node gets the same bytes again. Their nonce is used, so they can have no effect, and
     the refusal's message names the broken rule (REP-8).
     """
-    general = "another transaction of that block has changed its conditions, or it came too early or too late"
+    fallback = "another transaction of that block has changed its conditions, or it came too early or too late"
     try:
         await client.call(SEND, await client.call("eth_getRawTransactionByHash", transaction_hash))
     except RpcError as error:
@@ -147,4 +164,4 @@ async def why_failed(client: RpcClient, transaction_hash: str) -> str:
             return str(error)
     except Unreachable:
         pass
-    return general
+    return fallback

@@ -1,4 +1,10 @@
-"""The chain of trust from a fingerprint to a final block: block 0, genesis file, borders, certificate."""
+"""Verifies that a block is final on a chain, for the light client and for offline proofs.
+
+Trust starts at the wallet's *pin*, which holds the hash of block 0. Block 0 commits to the genesis file (the `rules`),
+which names the first validators. A *term* is the period of one validator set, and its `base` is the block before its
+first. A *border* proves the change to the next term, and a *certificate* that a term's validators finalised a block. A
+*reset* is a border that operators made without a vote; it counts only if the user has added it to the pin.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -14,7 +20,8 @@ from raclette.protocols.terms import Border, Terms, has_terms
 from raclette.rpc.methods.proofs import not_verifiable
 from raclette.wallet.pins import Pin
 
-# Parsed JSON takes up to 60 bytes for each byte of "[". Accounts have this many bytes for each list, object and comma.
+# Parsed JSON takes up to 60 bytes of memory for each "[". A real genesis file's accounts have at least this many bytes
+# of text for each opening bracket and each comma, so denser text is refused.
 _BYTES_PER_BRACKET, _BYTES_PER_COMMA = 32, 8
 
 
@@ -50,9 +57,10 @@ def verified_rules(first: Header, file: bytes) -> Genesis:
 
 
 class TrustedChain:
-    """A pinned chain with its verified `terms`; `first` is the block with the pin's fingerprint.
+    """A pinned chain with its verified `terms`. `first` is the header of block 0.
 
-    Protocol and ledger are this machine's: `rules` only names them. Raises Refused ("no-terms"), ConfigError.
+    `rules` only names the protocol and the ledger; their code comes from this machine. Raises ConfigError, and Refused
+    ("no-terms") if the protocol cannot be verified in this way.
     """
 
     def __init__(self, pin: Pin, first: Header, rules: Genesis) -> None:
@@ -91,16 +99,18 @@ class TrustedChain:
 
     def verify(self, header: Header, certificate: bytes) -> None:
         """Check that the validators of the block's term have made it final. Raises InvalidCertificate, Refused."""
+        # `problem` is advice for an operator whose release lacks the term's rules. A wallet has no node to restart.
         if problem := self.terms.at(header.number).problem:
             raise Refused("later-rules", problem.removesuffix(" and restart the node"))
         self.terms.verify(header, certificate, self._verifier)
 
     def check_place(self, header: Header) -> None:
-        """Check that a block lies between the ends of its term, whose keys may sign anything later.
+        """Check a block's hash and time against the known blocks that bound its term.
 
-        Raises InvalidCertificate.
+        This limits what former validators can forge with their old keys. Raises InvalidCertificate.
         """
         term = self.terms.at(header.number)
+        # `end` is empty for the current term, and otherwise has one header.
         start, *end = (one.base for one in self.terms.all[term.number : term.number + 2])
         if any(header.number == known.number and header.hash != known.hash for known in (start, *end)):
             raise InvalidCertificate("block-conflict", f"the wallet knows another block {header.number}")
@@ -116,7 +126,7 @@ class TrustedChain:
             self.verify(border.header, border.certificate)
 
     def _after_resets(self, terms: Terms) -> Terms:
-        """Apply the accepted resets that follow, so that the abandoned validators prove nothing above them."""
+        """Append the accepted resets that follow `terms`, so that replaced validators cannot certify later blocks."""
         while reset := next((one for one in self._resets if terms.current.precedes(one.record)), None):
             terms = terms.extended(reset)
         return terms

@@ -1,6 +1,8 @@
-"""The answer to a command whose `--id` has a record with other contents or another account.
+"""Handles a command whose `--id` (an idempotency key) was already used for a different request.
 
-A recovery gives a member another address, so the same words may have become another request.
+Usually the command is refused, with a description of what the earlier one sent. The exception is a *recovery*, which
+moves a community member to a new address, its *successor*. The same command line then resolves to other addresses, but
+still counts as a retry.
 """
 
 from dataclasses import replace
@@ -25,20 +27,25 @@ SHOWN_MAX = 3
 
 
 async def sent_before(client: RpcClient, request: Request, taken: IdTaken, steps: int) -> list[dict[str, Any]]:
-    """Return the record's outcomes if it has carried out the request before a recovery; else raise Refused."""
+    """Return the earlier command's results if it has succeeded and differs from `request` only by a recovery.
+
+    `steps` is the number of transactions that the command needs. In all other cases, raise Refused.
+    """
     sent = list(taken.transactions.values())
     outcomes = [await in_block(client, one) for one in sent]
     succeeded = [one for one in outcomes if one is not None and one["succeeded"]]
     if len(succeeded) == len(sent) == steps and await _is_same_by_recovery(client, request, taken):
         return succeeded
-    told = [await _describe(client, one["hash"], found) for one, found in zip(sent[:SHOWN_MAX], outcomes, strict=False)]
+    descriptions = [
+        await _describe(client, one["hash"], outcome) for one, outcome in zip(sent[:SHOWN_MAX], outcomes, strict=False)
+    ]
     more = f"; and {len(sent) - SHOWN_MAX:,} more" if len(sent) > SHOWN_MAX else ""
-    said = f"{taken}. That command has sent {'; '.join(told)}{more}"
-    raise Refused(taken.reason, f"{said}. Nothing was sent now; another --id would send a further transaction")
+    message = f"{taken}. That command has sent {'; '.join(descriptions)}{more}"
+    raise Refused(taken.reason, f"{message}. Nothing was sent now; another --id would send a further transaction")
 
 
 async def _is_same_by_recovery(client: RpcClient, request: Request, taken: IdTaken) -> bool:
-    """Return whether the request equals the recorded one with its payer's and payee's addresses of that time."""
+    """Return whether the request equals the recorded one once payer and payee get their earlier addresses back."""
     if TREASURY not in await operations.capabilities_of(client):
         return False
     sent = await client.call(_BY_HASH, next(iter(taken.transactions.values()))["hash"])
@@ -47,8 +54,8 @@ async def _is_same_by_recovery(client: RpcClient, request: Request, taken: IdTak
     payer, payee = parse_address(sent["from"]), parse_address(sent["to"])
     if request.account not in (payer, *await successors_of(client, payer)):
         return False
-    later = await successors_of(client, payee)
-    contents = tuple(payee if part in later else part for part in request.contents)
+    payee_successors = await successors_of(client, payee)
+    contents = tuple(payee if part in payee_successors else part for part in request.contents)
     return replace(request, account=payer, contents=contents).digest == taken.request
 
 

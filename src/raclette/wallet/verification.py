@@ -1,6 +1,8 @@
-"""Checks of a node's answers against the request: a public key has its address, a transaction its hash and sender.
+"""Checks a node's RPC answers for consistency with the request.
 
-`RpcClient` applies them to every answer. SECURITY.md lists what a client cannot check.
+A public key must match its address, and a transaction must match its hash and sender. `RpcClient` calls `verify` on
+every answer. SECURITY.md lists what a client cannot check. In a node's JSON, an Ethereum transaction has the field
+`input`; a transaction in a ledger's own format has only its bytes, as `raw`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -45,9 +47,9 @@ def read_bytes(text: str) -> bytes:
     return bytes.fromhex(text[2:])
 
 
-def is_impersonated(found: _Json) -> bool:
+def is_impersonated(transaction: _Json) -> bool:
     """Return whether a verified transaction is an unsigned one of a development chain: nothing proves its sender."""
-    return "input" in found and read_stamped(encode_transaction(_fields(found))) is not None
+    return "input" in transaction and read_stamped(encode_transaction(_parse_signed_fields(transaction))) is not None
 
 
 class _Mismatch(Exception):
@@ -55,13 +57,16 @@ class _Mismatch(Exception):
 
 
 def _check_key(address: str, key: str | None) -> None:
-    asked = parse_address(address)
-    if key is not None and (owner := address_of(read_bytes(key))) != asked:
-        raise _Mismatch(f"the public key for {checksum_address(asked)} is that of {checksum_address(owner)}")
+    expected = parse_address(address)
+    if key is not None and (owner := address_of(read_bytes(key))) != expected:
+        raise _Mismatch(f"the public key for {checksum_address(expected)} is that of {checksum_address(owner)}")
 
 
 def _check_query(parameters: Sequence[Any], result: Any) -> None:
-    """Check the directory's queries. A custom ledger may use their names for values that are no public keys."""
+    """Check the public key in an answer from the chain's name registry. `parameters` is (query, arguments, ...).
+
+    A custom ledger may use the same query names for other values, so anything that is not a public key passes.
+    """
     path = parameters[0]
     key = result.get("public_key") if isinstance(result, dict) else result
     if path not in ("public_key", "account", "whois") or not is_public_key(key):
@@ -78,51 +83,55 @@ def is_public_key(value: Any) -> bool:
     return True
 
 
-def _check_hash(asked: str, found: bytes) -> None:
-    if read_bytes(asked) != found:
-        raise _Mismatch(f"the transaction for 0x{read_bytes(asked).hex()} has the hash 0x{found.hex()}")
+def _check_hash(expected_hex: str, actual: bytes) -> None:
+    if read_bytes(expected_hex) != actual:
+        raise _Mismatch(f"the transaction for 0x{read_bytes(expected_hex).hex()} has the hash 0x{actual.hex()}")
 
 
-def _check_transaction(asked: str, found: _Json) -> None:
-    """Check each form that `found` has: `raw` (only its ledger can recover the sender), and Ethereum's fields."""
-    _check_hash(asked, read_bytes(found["hash"]))
-    if "raw" in found:
-        _check_hash(asked, keccak256(read_bytes(found["raw"])))
-        if "input" not in found:
-            if "value" in found or "to" in found:
+def _check_transaction(expected_hash: str, transaction: _Json) -> None:
+    """Check a transaction's hash and, for Ethereum's format, its sender. Only the ledger can decode other formats."""
+    _check_hash(expected_hash, read_bytes(transaction["hash"]))
+    if "raw" in transaction:
+        _check_hash(expected_hash, keccak256(read_bytes(transaction["raw"])))
+        if "input" not in transaction:
+            if "value" in transaction or "to" in transaction:
                 raise _Mismatch("the transaction has a recipient or a value, but not the fields that prove them")
             return
-    fields = _fields(found)
+    fields = _parse_signed_fields(transaction)
     raw = encode_transaction(fields)
-    _check_hash(asked, keccak256(raw))
-    if (named := parse_address(found["from"])) != (signer := _sender(raw, fields.chain_id or 0)):
+    _check_hash(expected_hash, keccak256(raw))
+    if (named := parse_address(transaction["from"])) != (signer := _sender(raw, fields.chain_id or 0)):
         raise _Mismatch(f"{checksum_address(signer)} has signed the transaction, not {checksum_address(named)}")
 
 
 def _check_receipt(parameters: Sequence[Any], receipt: _Json) -> None:
-    """Check the hash and the form of the status. A fork's receipts from before Byzantium have `root` instead."""
+    """Check the hash and the form of the status. Ethereum's receipts from before Byzantium have `root` instead."""
     _check_hash(parameters[0], read_bytes(receipt["transactionHash"]))
     if (status := receipt.get("status")) not in ("0x0", "0x1") and not receipt.get("root"):
         raise _Mismatch(f"the receipt's status is {status!r:.40}, not 0x0 or 0x1")
 
 
 def _sender(raw: bytes, chain_id: int) -> bytes:
+    # An impersonated transaction is "stamped": it states its sender in place of a signature.
     if stamped := read_stamped(raw):
         return stamped[0]
     types = (*ORDINARY, BLOB, SET_CODE)
     return decode_authored(raw, chain_id, allow_unprotected=True, allow_high_s=True, types=types).sender
 
 
-def _fields(found: _Json) -> EthereumTransaction:
-    """Read the signed fields. A fork forwards other clients' answers, in which optional fields are absent or null."""
+def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
+    """Convert a transaction's JSON to the fields that its hash covers.
 
-    def number(name: str, source: _Json = found) -> int:
+    A development chain that forks Ethereum forwards other clients' answers, whose optional fields are absent or null.
+    """
+
+    def number(name: str, source: _Json = answer) -> int:
         return int(source[name], 16)
 
-    kind = number("type") if found.get("type") else LEGACY
+    kind = number("type") if answer.get("type") else LEGACY
     fees = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
-    chain_id = (number("chainId") or None) if found.get("chainId") else None
-    v = number("v" if kind == LEGACY or not found.get("yParity") else "yParity")
+    chain_id = (number("chainId") or None) if answer.get("chainId") else None
+    v = number("v" if kind == LEGACY or not answer.get("yParity") else "yParity")
     if kind == LEGACY and chain_id is None and v >= _PROTECTED_V:
         chain_id = (v - _PROTECTED_V) // 2
     return EthereumTransaction(
@@ -132,12 +141,12 @@ def _fields(found: _Json) -> EthereumTransaction:
         max_priority_fee=number(fees[0]),
         max_fee=number(fees[1]),
         gas=number("gas"),
-        to=None if found["to"] is None else parse_address(found["to"]),
+        to=None if answer["to"] is None else parse_address(answer["to"]),
         value=number("value"),
-        data=read_bytes(found["input"]),
+        data=read_bytes(answer["input"]),
         access_list=tuple(
             (read_bytes(one["address"]), tuple(map(read_bytes, one["storageKeys"])))
-            for one in found.get("accessList") or ()
+            for one in answer.get("accessList") or ()
         ),
         y_parity=(v + 1) % 2 if kind == LEGACY else v,
         r=number("r"),
@@ -148,17 +157,17 @@ def _fields(found: _Json) -> EthereumTransaction:
                 read_bytes(one["address"]),
                 *(number(name, one) for name in ("nonce", "yParity", "r", "s")),
             )
-            for one in found.get("authorizationList") or ()
+            for one in answer.get("authorizationList") or ()
         ),
-        blobs=tuple(map(read_bytes, found.get("blobVersionedHashes") or ())),
+        blobs=tuple(map(read_bytes, answer.get("blobVersionedHashes") or ())),
         max_blob_fee=number("maxFeePerBlobGas") if kind == BLOB else 0,
     )
 
 
 def _check_pending(sender: str, transactions: _Json) -> None:
-    for found in transactions.values():
-        _check_transaction(found["hash"], found)
-        if parse_address(found["from"]) != parse_address(sender):
+    for transaction in transactions.values():
+        _check_transaction(transaction["hash"], transaction)
+        if parse_address(transaction["from"]) != parse_address(sender):
             raise _Mismatch(f"a transaction of {checksum_address(parse_address(sender))} has another sender")
 
 
@@ -173,8 +182,8 @@ def _check_pool(_: Sequence[Any], pool: _Json) -> None:
             _check_pending(sender, transactions)
 
 
-def _check_claims(_: Sequence[Any], found: Mapping[str, Any]) -> None:
-    for claim in (found, *found.get("namesakes", ())):
+def _check_claims(_: Sequence[Any], answer: Mapping[str, Any]) -> None:
+    for claim in (answer, *answer.get("namesakes", ())):
         _check_key(claim["address"], claim["publicKey"])
 
 
@@ -184,13 +193,13 @@ def _check_removals(_: Sequence[Any], answer: _Json) -> None:
 
 
 _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
-    "eth_getRawTransactionByHash": lambda asked, raw: (
-        None if raw == "0x" else _check_hash(asked[0], keccak256(read_bytes(raw)))
+    "eth_getRawTransactionByHash": lambda params, raw: (
+        None if raw == "0x" else _check_hash(params[0], keccak256(read_bytes(raw)))
     ),
-    "eth_getTransactionByHash": lambda asked, found: _check_transaction(asked[0], found),
+    "eth_getTransactionByHash": lambda params, found: _check_transaction(params[0], found),
     "eth_getTransactionReceipt": _check_receipt,
     "raclette_query": _check_query,
-    "raclette_removal": lambda asked, found: _check_transaction(asked[0], found["transaction"]),
+    "raclette_removal": lambda params, found: _check_transaction(params[0], found["transaction"]),
     "raclette_removalsOf": _check_removals,
     "raclette_resolve": _check_claims,
     "txpool_content": _check_pool,

@@ -1,4 +1,4 @@
-"""Parsing of voter lists: an address or a name a row."""
+"""Parses the list of accounts that may vote in an election. Each row has one address or account name."""
 
 import re
 from collections.abc import Iterator
@@ -8,13 +8,14 @@ from raclette.primitives.spelling import quoted
 from raclette.primitives.tables import ItemColumn, Reading, Table, at_line, collect
 from raclette.primitives.text import TextError
 
-# Mistyped addresses match too, so that their rows are refused and not taken for a header.
+# Hex with or without 0x, or ICAP ("XE..."). Mistyped addresses match too, so that their rows are refused and not
+# mistaken for a header.
 _ADDRESS = re.compile(r"(?<!\w)(?:0[xX]\w+|[0-9a-fA-F]{36,}(?!\w)|XE\d\d[0-9A-Z]{30,31}(?!\w))")
 ADDRESSES = ItemColumn(
-    "voter",
-    ("address", "addresses", "wallet", "wallet address", "ethereum address", "eth address", "voter address"),
-    ("account", "accounts", "member", "members", "name", "names", "voter", "voters"),
-    lambda cell: _ADDRESS.search(cell) is not None,
+    noun="voter",
+    names=("address", "addresses", "wallet", "wallet address", "ethereum address", "eth address", "voter address"),
+    vague_names=("account", "accounts", "member", "members", "name", "names", "voter", "voters"),
+    is_item=lambda cell: _ADDRESS.search(cell) is not None,
     names_in_a_row=True,
 )
 
@@ -28,8 +29,10 @@ def voters_in(text: str) -> Reading[str]:
 
 
 def _voters(table: Table) -> Iterator[tuple[int, str, str]]:
+    """Yield (line, key for detecting duplicates, voter) for each row, as `collect` expects."""
     cells = ADDRESSES.cells(table)
-    # Beside other columns, a word among addresses is a remark such as "pending", which anyone can register as a name.
+    # In a table with several columns, a word among addresses is probably a remark such as "pending". Do not read it as
+    # an account name, since anyone could register that name.
     needs_address = table.width > 1 and bool(table.used) and any(ADDRESSES.is_item(cell) for _, cell in cells)
     for row, cell in cells:
         addresses = _ADDRESS.findall(cell)

@@ -1,6 +1,10 @@
-"""The public data of an election in one block's state, and its check by the rules of Belenios alone.
+"""Reads and verifies the *board* of a secret election: its public data in the state of one block.
 
-This needs no old block, and does not use the ledger's running sum. A trustee's page does the same.
+Elections follow the Belenios protocol. The *trustees* generate a shared key in the *ceremony*. Voters encrypt their
+ballots with it, and only the encrypted *sum* of each voter's last ballot is decrypted, by `threshold` trustees.
+
+The checks here need no old blocks, and recompute the sum instead of trusting the ledger's. A trustee's web page runs
+the same checks.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,8 +28,8 @@ from raclette.system.usage import usable_cores
 from raclette.wallet.rpc_errors import MALFORMED
 from raclette.wallet.secret_elections.session import FINAL, Session
 
-# Reasons why a node cannot answer, which do not make an election false.
-_NO_VERDICT = (
+# Reason codes which say that the node cannot answer. They do not mean that the election is invalid.
+_UNAVAILABLE_REASONS = (
     "unknown-election",
     "no-secret-ballots",
     "no-blocks",
@@ -37,7 +41,11 @@ _NO_VERDICT = (
 
 
 class Board(NamedTuple):
-    """The answers of the queries. `voters` are those of `secret_ballots`; `events` are all, in their order."""
+    """An election's public data, as the node's queries return it.
+
+    `status` comes from `secret_election`, and `voters` from `secret_ballots`. `decryptions` has the partial decryptions
+    by trustee number, from 1. `events` is the log of all the election's actions, in order.
+    """
 
     status: dict[str, Any]
     ceremony: keys.Ceremony
@@ -62,7 +70,7 @@ def verifying(name: str) -> Iterator[None]:
     try:
         yield
     except Refused as refused:
-        if refused.reason in _NO_VERDICT:
+        if refused.reason in _UNAVAILABLE_REASONS:
             raise
         raise mismatch(f"{name} fails verification: {refused}") from None
     except (*MALFORMED, DecodeError) as error:
@@ -104,6 +112,7 @@ async def read_board(session: Session) -> Board:
         await read_ceremony(session, status),
         await read_tally(session, status),
     )
+    # The log has two parts: "casts" for ballots, "trace" for all other actions. `place` is the index in the whole log.
     events = [*await session.pages("trace", block), *await session.pages("casts", block)]
     voters = await session.pages("ballots", block)
     return Board(status, ceremony, voters, *summed, sorted(events, key=lambda event: event["place"]))
@@ -116,7 +125,7 @@ def expect(what: str, stated: object, found: object) -> None:
 
 
 def check_setup(status: dict[str, Any], ceremony: keys.Ceremony) -> None:
-    """Verify the ceremony so far, and that it and the questions give the status's election and fingerprints."""
+    """Verify the trustees' messages so far, and recompute the election's text and fingerprints in `status`."""
     threshold, size, rounds = ceremony.threshold, ceremony.size, len(ceremony.messages)
     if not 1 <= threshold <= size or rounds != keys.rounds_of(threshold, size):
         raise mismatch(f"the ceremony for {threshold} of {size} trustees has {rounds} rounds")
@@ -124,10 +133,10 @@ def check_setup(status: dict[str, Any], ceremony: keys.Ceremony) -> None:
         for trustee, text in enumerate(texts, 1):
             if text:
                 keys.check_contribution(ceremony, round_, trustee, text)
-    prints = [trustee_fingerprint(text) if text else None for text in ceremony.messages[0]]
-    expect("the list of trustees' fingerprints", [one["fingerprint"] for one in status["trustees"]], prints)
+    fingerprints = [trustee_fingerprint(text) if text else None for text in ceremony.messages[0]]
+    expect("the list of trustees' fingerprints", [one["fingerprint"] for one in status["trustees"]], fingerprints)
     election = None
-    if not ceremony.round:
+    if not ceremony.round:  # the ceremony is complete
         key, questions = keys.election_key(ceremony), [*map(Question.of, status["questions"])]
         election = election_text(status["title"], status["description"], key, questions, status["uuid"])
     expect("the election", (status["election"], status["fingerprint"]), (election, election and fingerprint(election)))
@@ -146,10 +155,12 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
     status = board.status
     check_setup(status, board.ceremony)
     voted = [voter for voter in board.voters if voter["ballots"]]
-    for count, weight, voters in (("voters", "weight", board.voters), ("voted", "voted_weight", voted)):
-        expect(f"the number {count!r}", status[count], len({parse_address(voter["account"]) for voter in voters}))
-        expect(f"the number {count!r}", status[count], len(voters))
-        expect(f"the number {weight!r}", status[weight], sum(voter["weight"] for voter in voters))
+    for count_key, weight_key, voters in (("voters", "weight", board.voters), ("voted", "voted_weight", voted)):
+        expect(
+            f"the number {count_key!r}", status[count_key], len({parse_address(voter["account"]) for voter in voters})
+        )
+        expect(f"the number {count_key!r}", status[count_key], len(voters))
+        expect(f"the number {weight_key!r}", status[weight_key], sum(voter["weight"] for voter in voters))
     expect("the number of credentials", len(voted), len({voter["credential"] for voter in voted}))
     if (status["phase"] in (CLOSED, COUNTED) or board.decryptions) and len(voted) < status["minimum"]:
         raise mismatch(f"the election is counted with {len(voted)} ballots; its minimum is {status['minimum']}")
@@ -167,7 +178,7 @@ def check_board(board: Board, progress: Callable[[int, int], None] = lambda done
 
 
 def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
-    """Return a voter's weighted ciphertexts."""
+    """Verify a voter's last ballot, and return its ciphertexts multiplied by the voter's weight."""
     election, ballot, what = status["election"], ballot_of(voter["ballot"]), f"the ballot of {voter['account']}"
     receipt = claims.receipt_of(parameters_of(election), ballot)
     stated = voter["receipt"], fingerprint(voter["ballot"]), voter["credential"]
@@ -176,9 +187,10 @@ def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
         raise mismatch(f"{what} has the weight {voter['weight']}")
     cast = Cast(status["id"].encode(), voter["nonce"], ballot, proof_of(voter["binding"]))
     claim = claims.ProofCheck(claims.ballot_holds, (election, cast, parse_address(voter["account"]), voter["weight"]))
-    if isinstance(found := claims.VERDICTS.settle(claim), str):
-        raise mismatch(f"{what} is invalid: {found}")
-    return found
+    # `settle` runs the check. It returns an error text, or the weighted ciphertexts.
+    if isinstance(verdict := claims.VERDICTS.settle(claim), str):
+        raise mismatch(f"{what} is invalid: {verdict}")
+    return verdict
 
 
 def _check_result(board: Board) -> None:

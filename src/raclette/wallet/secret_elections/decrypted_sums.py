@@ -1,6 +1,8 @@
-"""A wallet's record of the one sum that a trustee decrypts in an election (SEC-24).
+"""Keeps a trustee from decrypting two different sums of one election's encrypted ballots (SEC-24).
 
-The chain cannot keep it: a restore from a backup removes decryptions that others have seen.
+A *trustee* holds a share of the election's key. Two decrypted sums would reveal the ballots in which they differ, so
+the wallet records the first sum. The chain cannot keep this record: restoring it from a backup removes decryptions that
+others have already seen.
 """
 
 from hashlib import sha256
@@ -17,7 +19,7 @@ def claim_sum(wallet: Path, account: bytes, board: Board) -> None:
     path = wallet / "decrypted" / sha256(account + board.status["uuid"].encode()).hexdigest()
     record = f"format 1: {sha256(board.sum).hexdigest()}".encode()
     try:
-        recorded = _first_content(path, record)
+        recorded = _create_or_read(path, record)
     except OSError as error:
         raise Refused(
             "sum-not-recorded",
@@ -33,7 +35,7 @@ def claim_sum(wallet: Path, account: bytes, board: Board) -> None:
         )
 
 
-def _first_content(path: Path, content: bytes) -> bytes:
+def _create_or_read(path: Path, content: bytes) -> bytes:
     """Create a file unless it exists, and return what it holds. Of two processes, only one creates it."""
     make_folder(path.parent)
     try:

@@ -1,7 +1,9 @@
-"""Corrections of voters' names and addresses in the folder of links, like `booth/details.js`.
+"""Corrects voters' names and mail addresses in the organiser's files of voting links (`link_files`).
 
-A correction rewrites the rows of all the voter's links. `former.json` keeps what they said, so that an outdated list
-neither undoes the correction nor adds a voter. Its format 1 has `[account, name, email]` for each correction.
+A correction rewrites the rows of all the voter's links. `former.json` keeps the old details as `[account, name,
+email]`, so that importing an outdated list neither undoes the correction nor adds the voter again. A member's
+`identity` is the normalised pair (name, email), and `member[:2]` is that pair as written. The web page does the same in
+`booth/details.js`.
 """
 
 import json
@@ -50,7 +52,7 @@ def _read_former(files: LinkFiles) -> list[tuple[str, str, str]]:
 
 
 def save_corrections(files: LinkFiles, corrections: Sequence[Correction], title: str) -> None:
-    """Change these voters in all files and slips. Raises ConfigError, OSError."""
+    """Apply the corrections to the CSV files and the printable pages of links. Raises ConfigError, OSError."""
     if changes := [one for one in corrections if one.is_change]:
         former = _read_former(files) + [(one.saved.link.key.address.hex(), *one.saved.member[:2]) for one in changes]
         write_file(files.folder / FORMER_FILE, json.dumps({"format": FORMAT, "former": former}).encode(), 0o600)
@@ -58,23 +60,29 @@ def save_corrections(files: LinkFiles, corrections: Sequence[Correction], title:
 
 
 def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], list[Correction]]:
-    """Return a list's people with their latest details, and the corrections that it implies. Raises ConfigError."""
+    """Match the rows of an imported list with the saved voters. Raises ConfigError.
+
+    Returns each row's member with the latest details, and the corrections that the list implies. A row matches by a
+    link in one of its extra columns (`more`), or else by its current or former name and address. Only a row with a link
+    can correct a voter.
+    """
     people = files.by_person()
     by_secret = {one.link.secret: links[-1] for links in people.values() for one in links}
-    stored = _read_former(files)
-    by_account = {one.link.key.address.hex(): links[-1] for links in people.values() for one in links if stored}
-    former = {Member(name, email).identity: by_account.get(account) for account, name, email in stored}
-    members, corrections, seen = [], [], dict[Invitation, Member]()
+    former_rows = _read_former(files)
+    by_account = {one.link.key.address.hex(): links[-1] for links in people.values() for one in links if former_rows}
+    former = {Member(name, email).identity: by_account.get(account) for account, name, email in former_rows}
+    members, corrections, matched_rows = [], [], dict[Invitation, Member]()
     for row in rows:
-        linked = next(filter(None, (by_secret.get(cell.rpartition("#")[2]) for _, cell in row.more)), None)
-        named = people[row.identity][-1] if row.identity in people else former.get(row.identity)
-        if (saved := linked or named) is None:
+        by_link = next(filter(None, (by_secret.get(cell.rpartition("#")[2]) for _, cell in row.more)), None)
+        by_name = people[row.identity][-1] if row.identity in people else former.get(row.identity)
+        if (saved := by_link or by_name) is None:
             members.append(row)
             continue
-        if seen.setdefault(saved, row) is not row:
-            raise ConfigError(f"{seen[saved]} and {row} are the same voter; accepted: one row for each link")
+        if matched_rows.setdefault(saved, row) is not row:
+            raise ConfigError(f"{matched_rows[saved]} and {row} are the same voter; accepted: one row for each link")
         latest = row._replace(name=saved.member.name, email=saved.member.email)
-        if linked and (named != linked or row.identity in people):
+        # A row that has the same voter's former details is merely outdated, and corrects nothing.
+        if by_link and (by_name != by_link or row.identity in people):
             latest = row._replace(name=row.name or latest.name, email=row.email or latest.email)
             if people.get(latest.identity, [saved])[-1] != saved:
                 raise ConfigError(f"{row} has the link of {saved.member}; accepted: each voter with their own link")

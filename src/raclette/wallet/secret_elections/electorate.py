@@ -1,4 +1,8 @@
-"""An election's status with its `electorate`, from the signed transactions that its trace names."""
+"""Adds the `electorate` to an election's status: the voters when voting opened, and the corrections since.
+
+The election's *trace* is its log of actions other than ballots. It lacks the voting weights that corrections added or
+removed, so those are read from the signed transactions.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,12 +20,12 @@ async def with_electorate(session: Session, status: dict[str, Any], warn: Callab
     with verifying(session.name):
         trace = await session.pages("trace", hex(status["height"]))
         weights = {}
-        if needed := events_to_weigh(status, trace):
-            chain = int(await session.unproven("eth_chainId"), 16)
+        if events := events_to_weigh(status, trace):
+            chain_id = int(await session.unproven("eth_chainId"), 16)
             try:
-                steps = await read_steps(session, needed, chain)
+                steps = await read_steps(session, events, chain_id)
             except (RpcError, Refused) as error:
                 warn(f"the weight of the corrections is unknown: {error}")
             else:
-                weights = weigh(needed, (step.raw for step in steps), chain)
+                weights = weigh(events, (step.raw for step in steps), chain_id)
         return status | {"electorate": electorate_of(status, trace, weights)}

@@ -1,4 +1,8 @@
-"""Export of a verified election as the archive of Belenios (SEC-26)."""
+"""Exports a verified election in the archive format of the Belenios voting system (SEC-26).
+
+An archive is a sequence of events and data items. `archive.data` stores an item and returns the hash by which an event
+refers to it. Belenios defines the names of the events and their fields.
+"""
 
 from typing import BinaryIO
 
@@ -12,7 +16,10 @@ from raclette.wallet.secret_elections.verification import Audit
 
 
 def write_archive(audit: Audit, file: BinaryIO) -> None:
-    """Write the election as far as it has come; without its blocks, only each voter's last ballot. Raises Refused."""
+    """Write the election up to its current phase. Raises Refused if it has no key yet.
+
+    If the node had pruned the election's blocks, the archive has only each voter's last ballot.
+    """
     board, status = audit.board, audit.board.status
     if status["election"] is None:
         raise Refused("election-pending", f"{status['id']} has no key, so there is nothing to export")
@@ -31,9 +38,9 @@ def write_archive(audit: Audit, file: BinaryIO) -> None:
     if status["phase"] not in (CLOSED, COUNTED):
         return
     archive.event("EndBallots")
-    summed = archive.data(by_question(election.questions, ciphertexts_json(board.sum)))
+    sum_hash = archive.data(by_question(election.questions, ciphertexts_json(board.sum)))
     sizes = {"num_tallied": len(voted), "total_weight": status["voted_weight"]}
-    archive.event("EncryptedTally", {**sizes, "encrypted_tally": summed})
+    archive.event("EncryptedTally", {**sizes, "encrypted_tally": sum_hash})
     for trustee, decryption in board.decryptions.items():
         archive.event(
             "PartialDecryption", {"owner": trustee, "payload": archive.data(decryption.as_json(election.questions))}

@@ -1,4 +1,9 @@
-"""The voters whose choices a result would reveal through their weights (SEC-31). `booth/exposure.js` does the same."""
+"""Finds the voters whose secret choices a weighted election's result would reveal (SEC-31).
+
+An answer's *count* is the total weight of the voters who chose it. With weights 1, 1 and 5, for example, any count
+shows how the third voter chose. A weight is *exposed* if most possible counts show its holder's choice. This is a
+subset-sum problem. The web page has the same computation in `booth/exposure.js`.
+"""
 
 import math
 from collections import Counter
@@ -9,14 +14,14 @@ from raclette.wallet.secret_elections.session import Session
 
 # Limits of the computation: the total weight, and its product with the number of different weights.
 TOTAL_MAX, WORK_MAX = 1_000_000, 50_000_000
-# A voter's client reads all weights only up to so many voters, since they come with the ballots.
+# A voter's client reads the weights only up to this many voters, since they are downloaded with the ballots.
 VOTERS_READ_MAX = 500
 
 
 def exposed_weights(weights: Sequence[int]) -> set[int]:
-    """Return the weights whose holders' choices follow from most counts that an answer can get.
+    """Return the exposed weights. The two counts of a unanimous vote are not considered.
 
-    The two unanimous counts are left out. Past the limits, return the weights that only one voter has.
+    If the computation would exceed its limits, return the weights that only one voter has.
     """
     if len(set(weights)) < 2:
         return set()
@@ -24,29 +29,35 @@ def exposed_weights(weights: Sequence[int]) -> set[int]:
     holders, total = Counter(weight // unit for weight in weights), sum(weights) // unit
     if total > TOTAL_MAX or total * len(holders) > WORK_MAX:
         return {unit * weight for weight, count in holders.items() if count == 1}
-    # Bit n of a set of sums says whether some voters have the weight n together.
+    # `sums` is a bit set: bit n is set if some subset of the voters has the total weight n. Add all holders of each
+    # weight but one, in groups of 1, 2, 4, ..., which can combine to any number of them.
     sums = 1
     for weight, count in holders.items():
-        left, step = count - 1, 1
-        while left:
-            step = min(step, left)
-            sums |= sums << weight * step
-            left, step = left - step, 2 * step
+        remaining, group_size = count - 1, 1
+        while remaining:
+            group_size = min(group_size, remaining)
+            sums |= sums << weight * group_size
+            remaining, group_size = remaining - group_size, 2 * group_size
     return {unit * weight for weight in _exposed(sums, list(holders))}
 
 
 def _exposed(sums: int, weights: list[int]) -> Iterator[int]:
-    """Test each weight. `sums` are those of all voters except one holder of each."""
+    """Yield the exposed ones among `weights`. `sums` covers all voters except one holder of each of these weights.
+
+    The recursion adds one half of the weights to `sums` and tests the other half, until only one voter is left out.
+    """
     if len(weights) == 1:
-        chosen = sums << weights[0]
-        if 2 * (sums & chosen).bit_count() < (sums | chosen).bit_count() - 2:
+        sums_with_voter = sums << weights[0]
+        # A count that is possible both with and without this voter hides the choice. Test whether fewer than half of
+        # the possible counts do so, not counting the 2 unanimous ones.
+        if 2 * (sums & sums_with_voter).bit_count() < (sums | sums_with_voter).bit_count() - 2:
             yield weights[0]
         return
     for tested, others in ((weights[::2], weights[1::2]), (weights[1::2], weights[::2])):
-        more = sums
+        sums_with_others = sums
         for weight in others:
-            more |= more << weight
-        yield from _exposed(more, tested)
+            sums_with_others |= sums_with_others << weight
+        yield from _exposed(sums_with_others, tested)
 
 
 def exposure_of(weights: Sequence[int], own: int | None = None) -> str:

@@ -1,7 +1,9 @@
-"""The organiser's folder of links: for each batch, a CSV file for a mail merge and a page of QR slips.
+"""Stores the secret links that an election's organiser hands out to voters and trustees.
 
-A batch is saved before its links are enrolled. After that they get their pin, which depends on the announcement, and
-their slips. In a finished batch, only names and addresses can change.
+A *batch* is the links that one command has created. It has a CSV file for a mail merge, and an HTML page of *slips*: QR
+codes to print and cut out. The CSV file is saved before the links are enrolled on the chain. Afterwards the batch is
+*finished*: the slips are written, and each link gets its *pin*, a URL parameter that identifies the announced election
+and its chain. In a finished batch, only names and mail addresses can change.
 """
 
 import csv
@@ -33,7 +35,7 @@ _STYLE = (
 
 
 class Invitation(NamedTuple):
-    """A person's link to the pages at `page`."""
+    """A person's link. `page` is the base URL of the node's election pages."""
 
     member: Member
     page: str
@@ -45,12 +47,12 @@ class Invitation(NamedTuple):
         return self.link.url(self.page)
 
     def as_typed(self) -> "Invitation":
-        """Remove the apostrophes that a file has before a name or address that looks like a formula."""
+        """Remove the apostrophes with which the CSV file escapes a name or address that looks like a formula."""
         name, email = map(from_cell, self.member[:2])
         return self._replace(member=self.member._replace(name=name, email=email.strip()))
 
 
-def _invitation(row: dict[str, str]) -> Invitation:
+def _parse_row(row: dict[str, str]) -> Invitation:
     more = tuple((title, cell) for title, cell in row.items() if title and title not in COLUMNS)
     return Invitation(Member(row["name"], row["email"], int(row["weight"]), more), *parse_link(row["link"]))
 
@@ -68,22 +70,22 @@ def read_invitations(path: Path) -> list[Invitation]:
         raise ConfigError(f"{path}: the header in line {lines_above + 1} lacks {', '.join(missing)}; {accepted}")
     rows = csv.DictReader(io.StringIO(table), delimiter=delimiter, restval="")
     try:
-        found = [_invitation(row) for row in rows if any(row.values())]
+        invitations = [_parse_row(row) for row in rows if any(row.values())]
     except (KeyError, ValueError, csv.Error):
-        said = f"line {lines_above + rows.line_num} is damaged; {accepted}"
-        raise ConfigError(f"{path}: {said}") from None
+        problem = f"line {lines_above + rows.line_num} is damaged; {accepted}"
+        raise ConfigError(f"{path}: {problem}") from None
     for title in COLUMNS:
         if (rows.fieldnames or ()).count(title) > 1:
             raise ConfigError(f"{path} has several columns {title!r}; rename all but one")
-    return found
+    return invitations
 
 
 def by_person(invitations: Iterable[Invitation]) -> dict[tuple[str, str], list[Invitation]]:
     """Group invitations by their member's identity, keeping their order."""
-    found: dict[tuple[str, str], list[Invitation]] = {}
+    groups: dict[tuple[str, str], list[Invitation]] = {}
     for one in invitations:
-        found.setdefault(one.member.identity, []).append(one)
-    return found
+        groups.setdefault(one.member.identity, []).append(one)
+    return groups
 
 
 class LinkFiles:
@@ -92,18 +94,18 @@ class LinkFiles:
     def __init__(self, folder: Path, name: str, role: str) -> None:
         """Read the folder, which need not exist. Raises ConfigError, OSError."""
         self.folder, self.name, self.role = folder, name, role
-        found = (re.fullmatch(rf"{_STEMS[role]}-([1-9][0-9]*)\.csv", path.name) for path in visible(folder, "*.csv"))
-        self.batches = {number: self._read(number) for number in sorted(int(one[1]) for one in found if one)}
+        matches = (re.fullmatch(rf"{_STEMS[role]}-([1-9][0-9]*)\.csv", path.name) for path in visible(folder, "*.csv"))
+        self.batches = {number: self._read(number) for number in sorted(int(match[1]) for match in matches if match)}
 
     def path(self, number: int) -> Path:
         """Return the CSV file of a batch."""
         return self.folder / f"{_STEMS[self.role]}-{number}.csv"
 
     def _read(self, number: int) -> list[Invitation]:
-        found = read_invitations(self.path(number))
-        if {(one.link.name, one.link.role) for one in found} != {(self.name, self.role)}:
+        invitations = read_invitations(self.path(number))
+        if {(one.link.name, one.link.role) for one in invitations} != {(self.name, self.role)}:
             raise ConfigError(f"{self.path(number)} is not a list of {_STEMS[self.role]} of {self.name}")
-        return found
+        return invitations
 
     def by_person(self) -> dict[tuple[str, str], list[Invitation]]:
         """Return each person's invitations, oldest first."""
@@ -115,7 +117,7 @@ class LinkFiles:
         batch = [Invitation(member, page, Link.new(self.name, self.role)._replace(pin=pin)) for member in members]
         number = max(self.batches, default=0) + 1
         make_folder(self.folder)
-        create_file(self.path(number), _table(batch))
+        create_file(self.path(number), _render_csv(batch))
         self.batches[number] = batch
         return batch
 
@@ -130,8 +132,8 @@ class LinkFiles:
             if (changed := [*map(renamed, batch)]) != batch:
                 if self.is_finished(number):
                     typed = [one.as_typed() for one in changed]
-                    write_file(self.path(number).with_suffix(".html"), _slips(typed, title).encode(), 0o600)
-                write_file(self.path(number), _table(changed), 0o600)
+                    write_file(self.path(number).with_suffix(".html"), _render_slips(typed, title).encode(), 0o600)
+                write_file(self.path(number), _render_csv(changed), 0o600)
                 self.batches[number] = changed
 
     def is_finished(self, number: int) -> bool:
@@ -146,19 +148,20 @@ class LinkFiles:
                 slips = self.path(number).with_suffix(".html")
                 if not self.is_finished(number):
                     pinned = [one._replace(link=one.link._replace(pin=pin)) for one in batch]
-                    write_file(self.path(number), _table(pinned), 0o600)
-                    create_file(slips, _slips(pinned, title))
+                    write_file(self.path(number), _render_csv(pinned), 0o600)
+                    create_file(slips, _render_slips(pinned, title))
                 paths += [self.path(number), slips]
         return paths
 
 
-def _table(batch: Sequence[Invitation]) -> bytes:
+def _render_csv(batch: Sequence[Invitation]) -> bytes:
     titles = [*dict.fromkeys(title for one in batch for title, _ in one.member.more)]
+    # `member[:3]` is name, email and weight. `more` has the extra columns of the organiser's list.
     rows = ((*one.member[:3], one.url, *map(dict(one.member.more).get, titles)) for one in batch)
     return to_csv([(*COLUMNS, *titles), *rows])
 
 
-def _slips(batch: Sequence[Invitation], title: str) -> str:
+def _render_slips(batch: Sequence[Invitation], title: str) -> str:
     import segno
 
     parts = [f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{escape(title)}</title>']

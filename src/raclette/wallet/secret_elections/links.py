@@ -1,4 +1,9 @@
-"""Invitation links. The secret stands behind `#`, which browsers do not send to the server (SEC-3)."""
+"""Invitation links. The secret stands behind `#`, which browsers do not send to the server (SEC-3).
+
+A link has the form `https://HOST/elections/NAME/ROLE?pin=PIN#SECRET`. The secret yields the key of the account with
+which a voter or trustee acts. The optional *pin* lets a client detect a node with another election or chain: it has the
+election's UUID, and may add the first digits of the chain's fingerprint (the hash of block 0).
+"""
 
 import os
 import re
@@ -76,5 +81,6 @@ def parse_link(text: str) -> tuple[str, Link]:
     found = _LINK.fullmatch(text.strip().strip("<>(\"'").replace("%23", "#"))
     if found is None:
         raise Misuse(f"this is no invitation; accepted: the whole link, as https://HOST/elections/NAME/{VOTER}#SECRET")
-    secret = read_secret(found[5], "the part of the link after #")
-    return found[1], Link(found[2], found[3], secret, pin_in(found[4] or ""))
+    node, name, role, query, fragment = found.groups()
+    secret = read_secret(fragment, "the part of the link after #")
+    return node, Link(name, role, secret, pin_in(query or ""))

@@ -1,4 +1,8 @@
-"""The organiser's actions. The caller draws the links and saves them first, so an interrupted call can be repeated."""
+"""The actions of a secret election's organiser, who opens it and decides who may vote.
+
+Each voter and trustee gets a `Link`, whose secret yields an account. *Trustees* generate the election's key together,
+in the *ceremony*. The caller creates and saves the links first, so that an interrupted call can be repeated.
+"""
 
 from collections.abc import Callable, Sequence
 
@@ -12,7 +16,7 @@ from raclette.wallet.secret_elections.session import Session
 
 
 def yes_no_abstain(text: str) -> Question:
-    """Return a motion."""
+    """Return a question with the answers Yes, No and Abstain."""
     return Question(text, ("Yes", "No", "Abstain"))
 
 
@@ -53,9 +57,10 @@ async def invite(
     status = await session.status()
     known = {parse_address(voter["account"]) for voter in await session.pages("voters")}
     accounts = ((link.key.address, weight) for link, weight in voters)
-    new = sorted(pair for pair in accounts if pair[0] not in known)
+    new = sorted((account, weight) for account, weight in accounts if account not in known)
+    # The list of voters omits removed links, so those must be looked up one by one.
     if status.get("removed"):
-        new = [pair for pair in new if not await session.ask("voter", f"0x{pair[0].hex()}")]
+        new = [(account, weight) for account, weight in new if not await session.ask("voter", f"0x{account.hex()}")]
     for start in range(0, len(new), VOTERS_PER_ACTION_MAX):
         part = tuple(new[start : start + VOTERS_PER_ACTION_MAX])
         await session.send(key, Invite(session.name.encode(), part))

@@ -1,4 +1,9 @@
-"""Sessions that hold a node to the chain and election of a link (SEC-30)."""
+"""Checks that a node serves the election and the chain that a voter's or trustee's link names (SEC-30).
+
+A link's *pin* is the text `UUID-CHAIN`: the election's UUID, and the first digits of the chain's *fingerprint* (the
+hash of block 0). If it names a chain, queries go through a light client (`ProvenClient`). The classes `Pin` and `Pins`
+are something else: the wallet's records of trusted chains, which that client consults.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -20,6 +25,7 @@ async def provable_chain(client: RpcClient) -> str:
     """Return the fingerprint that the node states, in hex; empty if it cannot prove its answers to a new client."""
     try:
         proof = (await client.call("raclette_terms"))["proof"]
+        # An offset past the end tests that the node serves its genesis file, without downloading it.
         await client.call("raclette_genesis", GENESIS_BYTES_MAX)
     except RpcError:
         return ""
@@ -27,9 +33,9 @@ async def provable_chain(client: RpcClient) -> str:
 
 
 async def pin_of(session: Session) -> str:
-    """Return the pin for an election's links. It names the chain if the port of the pages can prove its answers."""
+    """Return the pin for an election's links. It names the chain only if the node's web port can send proofs."""
     uuid: str = (await session.status())["uuid"]
-    # That port has sent proofs since the release that knows corrections.
+    # `has_corrections` serves as a version test: the release that added that query also added proofs to the web port.
     chain = "" if await session.has_corrections() is None else await provable_chain(session.client)
     return f"{uuid}-{chain[:CHAIN_DIGITS]}" if chain else uuid
 
@@ -44,8 +50,8 @@ class _OneChain(Pins):
 
     def expect(self, shown: bytes, given: bytes | None, url: str = "") -> Pin:
         if not shown.hex().startswith(self._digits):
-            said = f"the node at {url} is on chain 0x{shown.hex()}, but this election is on 0x{self._digits}…"
-            raise OtherChain(f"{said}; use a node of that chain (--rpc), and tell the trustees")
+            problem = f"the node at {url} is on chain 0x{shown.hex()}, but this election is on 0x{self._digits}…"
+            raise OtherChain(f"{problem}; use a node of that chain (--rpc), and tell the trustees")
         return self._verified or self.find(shown) or Pin(shown)
 
     def remember(self, before: Pin, after: Pin, url: str, *, is_given: bool = False) -> None:
@@ -59,24 +65,24 @@ class PinnedSession(Session):
         super().__init__(client, name)
         self._uuid, self.prover = uuid, prover
         self._headers: dict[str, Header] = {}
-        self._asking = asyncio.Lock()
+        self._prover_lock = asyncio.Lock()
 
     async def ask(self, path: str, *arguments: Any, block: str = LATEST) -> Any:
         """Run a query. `block` is a tag or the height of an earlier answer. Raises Refused, OtherChain, FalseAnswer."""
         if self.prover is None:
-            found = await super().ask(path, *arguments, block=block)
+            answer = await super().ask(path, *arguments, block=block)
         else:
-            async with self._asking:
+            async with self._prover_lock:
                 if block in (LATEST, FINAL):
                     await self.prover.anchor(is_recent=block == LATEST)
                     self._headers[hex(self.prover.header.number)] = self.prover.header
                 else:
                     self.prover.header = self._headers[block]
-                found = await Session(self.prover, self.name).ask(path, *arguments)
-        if path == "election" and found and self._uuid not in ("", found["uuid"]):
-            said = f"the node's election {self.name} is {found['uuid']}, but yours is {self._uuid}"
-            raise Refused("other-election", f"{said}; use another node (--rpc), and tell the trustees")
-        return found
+                answer = await Session(self.prover, self.name).ask(path, *arguments)
+        if path == "election" and answer and self._uuid not in ("", answer["uuid"]):
+            problem = f"the node's election {self.name} is {answer['uuid']}, but yours is {self._uuid}"
+            raise Refused("other-election", f"{problem}; use another node (--rpc), and tell the trustees")
+        return answer
 
 
 @asynccontextmanager
@@ -84,8 +90,8 @@ async def pinned_session(client: RpcClient, name: str, pin: str, wallet: Path) -
     """Yield a session for a pin `UUID-CHAIN`, in which either part may be empty. `wallet` may have accepted resets."""
     uuid, _, chain = pin.partition("-")
     if not chain:
-        yield PinnedSession(client, name, uuid, None)
+        yield PinnedSession(client, name, uuid, prover=None)
         return
-    prover = ProvenClient(client.url, _OneChain(wallet, chain), bytes.fromhex(chain), lambda _: None)
+    prover = ProvenClient(client.url, _OneChain(wallet, chain), bytes.fromhex(chain), warn=lambda _: None)
     async with prover:
         yield PinnedSession(client, name, uuid, prover)

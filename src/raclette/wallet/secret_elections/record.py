@@ -1,4 +1,9 @@
-"""An election's record: a file with its signed transactions and the validators' proof, checked offline (SEC-32)."""
+"""Writes and verifies an election's *record*: a file with which anyone can check the result offline (SEC-32).
+
+It has all the election's signed transactions. Replaying them rebuilds the *board*, the election's public data. An
+optional proof shows that the chain's validators finalised exactly this election. It leads from the genesis file through
+the *borders* (changes of the validator set) to a certified header, and by Merkle proofs into that block's state.
+"""
 
 import json
 from collections.abc import Callable, Iterator
@@ -39,6 +44,7 @@ def _proven_queries(board: Board) -> Iterator[tuple[str, list[Any]]]:
     """Yield the queries whose answers fix all transactions of the election, with their order and times."""
     name, ballots = board.status["id"], board.status["ballots"]
     yield "secret_election", [name]
+    # The log "casts" has the ballots, and "trace" has all other actions.
     for log, count in (("trace", len(board.events) - ballots), ("casts", ballots)):
         yield from ((f"secret_{log}", [name, start]) for start in range(0, count, PAGE_ENTRIES))
 
@@ -46,43 +52,44 @@ def _proven_queries(board: Board) -> Iterator[tuple[str, list[Any]]]:
 async def proof_of(board: Board, prover: ProvenClient) -> dict[str, Any]:
     """Fetch the proof of an election that was read at the prover's block."""
     block = hex_data(prover.header.hash)
-    nodes = [await prover.unverified("raclette_proveQuery", *query, block) for query in _proven_queries(board)]
+    trie_nodes = [await prover.unverified("raclette_proveQuery", *query, block) for query in _proven_queries(board)]
     return {
         "genesisHeader": hex_data(prover.chain.terms.all[0].base.encoded),
         "genesis": decode(await prover.genesis_file()),
         "borders": [hex_data(border.encode()) for border in prover.chain.terms.borders],
         "header": hex_data(prover.header.encoded),
         "certificate": hex_data(prover.certificate),
-        "state": nodes,
+        "state": trie_nodes,
     }
 
 
-def _sealed(fields: dict[str, Any]) -> bytes:
-    """Return the file's only valid bytes for these fields."""
+def _encode_with_checksum(fields: dict[str, Any]) -> bytes:
+    """Encode the fields and their SHA-256. A valid file has exactly these bytes."""
     return json.dumps({**fields, "sha256": sha256(json.dumps(fields).encode()).hexdigest()}).encode()
 
 
 def make_record(audit: Audit, chain_id: int, proof: dict[str, Any] | None, tally: dict[str, Any]) -> bytes:
-    """Return the record of an election whose verification lacked no block. `tally` is for other readers."""
+    """Encode the record of an audit that has all transactions. `tally` is included for other programs."""
     status = audit.board.status
     about = {"kind": KIND, "format": FORMAT, "chainId": chain_id}
     about |= {name: status[name] for name in ("id", "organiser", "height", "time")}
     steps = [[height, time, hex_data(raw)] for height, time, raw in audit.steps]
-    return _sealed({**about, "tally": tally, "transactions": steps, "proof": proof})
+    return _encode_with_checksum({**about, "tally": tally, "transactions": steps, "proof": proof})
 
 
 def check_record(
     data: bytes, pins: Pins, progress: Callable[[int, int], None] = lambda done, count: None, given: bytes | None = None
 ) -> CheckedRecord:
-    """Verify a record. `pins` may have accepted resets, and `given` is a further trusted chain.
+    """Verify a record: its checksum, a replay of its transactions, and its proof if it has one.
 
-    Raises Refused, and ConfigError for a later format or for the custom modules of a chain that is not trusted.
+    `pins` has the chains that the wallet trusts, and `given` is the fingerprint of one more. Raises Refused if the
+    record is invalid. Raises ConfigError if it has a later format, or if an untrusted chain needs custom modules.
     """
     with verifying("the record"):
         check_density(data)
         fields = json.loads(data)
         fields.pop("sha256", None)
-        if _sealed(fields) != data or fields["kind"] != KIND:
+        if _encode_with_checksum(fields) != data or fields["kind"] != KIND:
             raise mismatch("its checksum is wrong: the file was changed, or is no record of `raclette election export`")
     if fields.get("format") != FORMAT:
         raise ConfigError(
@@ -112,27 +119,31 @@ def check_record(
 
 
 def _untrusted_modules(proof: dict[str, Any], pins: Pins, given: bytes | None) -> list[str]:
-    """Return the custom modules that an unknown chain names; a file of that name may have come with the record."""
-    first = Header.decode(read_hex(proof["genesisHeader"]))
-    if first.hash == given or pins.trusts(first.hash):
+    """Return the custom protocol and ledger modules that an untrusted chain names.
+
+    They must not be imported: an attacker could have sent a Python file of that name along with the record.
+    """
+    genesis_header = Header.decode(read_hex(proof["genesisHeader"]))
+    if genesis_header.hash == given or pins.trusts(genesis_header.hash):
         return []
-    rules = verified_rules(first, proof["genesis"].encode())
+    rules = verified_rules(genesis_header, proof["genesis"].encode())
     return [name for name, built_in in ((rules.protocol, PROTOCOLS), (rules.ledger, LEDGERS)) if name not in built_in]
 
 
 def _check_proof(proof: dict[str, Any], audit: Audit, replay: Replay, pins: Pins) -> bytes:
     """Return the fingerprint of the chain whose final state has the replayed election."""
-    first, header = (Header.decode(read_hex(proof[name])) for name in ("genesisHeader", "header"))
-    rules = verified_rules(first, proof["genesis"].encode())
-    chain = TrustedChain(pins.find(first.hash) or Pin(first.hash), first, rules)
+    genesis_header, header = (Header.decode(read_hex(proof[name])) for name in ("genesisHeader", "header"))
+    rules = verified_rules(genesis_header, proof["genesis"].encode())
+    chain = TrustedChain(pins.find(genesis_header.hash) or Pin(genesis_header.hash), genesis_header, rules)
     chain.follow(Border.decode(read_hex(one)) for one in proof["borders"])
+    # The block on which a validator set starts is already verified, and needs no certificate.
     if all(term.base.hash != header.hash for term in chain.terms.all):
         chain.verify(header, read_hex(proof["certificate"]))
         chain.check_place(header)
     ledger = ledger_of(rules)
-    for (path, arguments), nodes in zip(_proven_queries(audit.board), proof["state"], strict=True):
-        state = ProvenState(header.state_root, map(read_hex, nodes))
+    for (path, arguments), trie_nodes in zip(_proven_queries(audit.board), proof["state"], strict=True):
+        state = ProvenState(header.state_root, map(read_hex, trie_nodes))
         found = ledger.query(path, arguments, state)
         state.check()
         expect(f"the answer to {path}", found, replay.ask(path.removeprefix("secret_"), *arguments[1:]))
-    return first.hash
+    return genesis_header.hash

@@ -1,4 +1,8 @@
-"""The ledger's rules, applied to the signed transactions of one election on an empty state."""
+"""Rebuilds a secret election by executing its signed transactions on an empty state.
+
+Verification compares the outcome with what a node or a record file claims. The election logs each action as an event:
+ballots in the log "casts", all others in "trace". An event's `place` is its index among all actions.
+"""
 
 from typing import Any, NamedTuple
 
@@ -24,12 +28,16 @@ class Step(NamedTuple):
 
 
 class Replay:
-    """An election as its `steps` make it. `ballots` are all accepted ones. Methods raise Refused and DecodeError."""
+    """One election after the `steps` applied so far. Methods raise Refused and DecodeError.
+
+    `ballots` has every accepted ballot, including those that a voter has replaced later.
+    """
 
     def __init__(self, name: str, chain_id: int, organiser: str) -> None:
         self._name, self._chain_id = name.encode(), chain_id
+        # The only initial entry allows this account to organise elections.
         self._state = DictState({organiser_key(parse_address(organiser)): b"\x01"})
-        self._nonces: dict[bytes, int] = {}
+        self._last_ballot_nonces: dict[bytes, int] = {}
         self.steps: list[Step] = []
         self.ballots: list[Ballot] = []
 
@@ -45,9 +53,9 @@ class Replay:
         if isinstance(action, Cast):
             if action.nonce != detail.nonce:
                 raise mismatch(f"a ballot in block {step.height} is bound to another nonce")
-            if action.nonce <= self._nonces.get(sender, -1):
+            if action.nonce <= self._last_ballot_nonces.get(sender, -1):
                 raise mismatch(f"the ballots of {checksum_address(sender)} are not in the order of their nonces")
-            self._nonces[sender] = action.nonce
+            self._last_ballot_nonces[sender] = action.nonce
             self.ballots.append(action.ballot)
 
     def end(self, height: int, time: int) -> None:
@@ -57,9 +65,10 @@ class Replay:
 
     def ask(self, path: str, *arguments: Any) -> Any:
         """Run the query `secret_PATH`."""
-        return SECRET_QUERIES[f"secret_{path}"][0]([self._name, *arguments], self._state)
+        run_query = SECRET_QUERIES[f"secret_{path}"][0]
+        return run_query([self._name, *arguments], self._state)
 
-    def _pages(self, path: str) -> list[Any]:
+    def _all_entries(self, path: str) -> list[Any]:
         entries: list[Any] = []
         while page := self.ask(path, len(entries))["entries"]:
             entries += page
@@ -67,7 +76,7 @@ class Replay:
 
     def electorate(self) -> dict[str, Any] | None:
         """Return the voters at the opening, and the corrections since."""
-        status, trace = self.ask("election"), self._pages("trace")
+        status, trace = self.ask("election"), self._all_entries("trace")
         needed = events_to_weigh(status, trace)
         transactions = (self.steps[event["place"]].raw for event in needed)
         return electorate_of(status, trace, weigh(needed, transactions, self._chain_id))
@@ -75,6 +84,6 @@ class Replay:
     def board(self) -> Board:
         """Return the election's public data."""
         status = self.ask("election")
-        events = sorted([*self._pages("trace"), *self._pages("casts")], key=lambda event: event["place"])
+        events = sorted([*self._all_entries("trace"), *self._all_entries("casts")], key=lambda event: event["place"])
         ceremony = ceremony_of(status, self.ask("ceremony"))
-        return Board(status, ceremony, self._pages("ballots"), *tally_of(self.ask("tally")), events)
+        return Board(status, ceremony, self._all_entries("ballots"), *tally_of(self.ask("tally")), events)

@@ -1,4 +1,7 @@
-"""Queries of one election, and the submission of its actions."""
+"""The connection to one secret election on a node, which the modules for organiser, voter and trustee use.
+
+A `Session` runs the election's queries, submits its actions, and waits until they are in a final block.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -15,7 +18,7 @@ from raclette.wallet.proven_client import ProvenClient
 from raclette.wallet.rpc_errors import RpcError
 
 LATEST, FINAL = "latest", "finalized"
-# Seconds after which a wait ends if the node knows why no block comes. A validator that restarts is back before.
+# Seconds after which a wait ends if the node knows why no block comes. This leaves a validator time to restart.
 STALL_PATIENCE_S = 15.0
 
 
@@ -30,17 +33,17 @@ class Session:
 
     async def ask(self, path: str, *arguments: Any, block: str = LATEST) -> Any:
         """Run the query `secret_PATH` of this election. Raises Refused if the chain has no secret ballots."""
-        where = () if isinstance(self.client, ProvenClient) else (block,)
+        block_argument = () if isinstance(self.client, ProvenClient) else (block,)
         try:
-            return await self.client.call("raclette_query", f"secret_{path}", [self.name, *arguments], *where)
+            return await self.client.call("raclette_query", f"secret_{path}", [self.name, *arguments], *block_argument)
         except RpcError as error:
             if not error.is_unknown_query:
                 raise
-            said = "this chain has no secret ballots: they need a genesis of poll or community with secretBallots"
-            raise Refused("no-secret-ballots", said) from None
+            message = "this chain has no secret ballots: they need a genesis of poll or community with secretBallots"
+            raise Refused("no-secret-ballots", message) from None
 
     async def has_corrections(self) -> bool | None:
-        """Return whether the chain's genesis has `corrections`; None if the node is too old to know them."""
+        """Return whether the genesis lets organisers remove voters, extend and cancel; None if the node is too old."""
         try:
             return bool(await self.client.call("raclette_query", "corrections", []))
         except RpcError as error:
@@ -73,9 +76,9 @@ class Session:
     async def wait_for(self, is_reached: Callable[[dict[str, Any]], object], what: str) -> dict[str, Any]:
         """Return the status in the last final block once it passes the test. Raises as `BlockWait.pause`."""
         wait = BlockWait(self)
-        while (found := await self.ask("election", block=FINAL)) is None or not is_reached(found):
+        while (status := await self.ask("election", block=FINAL)) is None or not is_reached(status):
             await wait.pause(what)
-        return dict(found)
+        return dict(status)
 
     async def submit(self, key: AccountKey, make: Callable[[int], SecretAction]) -> str:
         """Send the action that `make` returns for the account's next nonce. Return the transaction's hash."""
@@ -87,9 +90,9 @@ class Session:
         return str((await operations.send_next(self.client, key.address, sign))["hash"])
 
     async def _final_height(self) -> int:
-        """Return the last final block's number. The port of the pages, which links name, has no `raclette_status`."""
-        if (found := await self.ask("election", block=FINAL)) is not None:
-            return int(found["height"])
+        """Return the last final block's number. Try the election first: a node's web port has no `raclette_status`."""
+        if (status := await self.ask("election", block=FINAL)) is not None:
+            return int(status["height"])
         return int((await self.client.call("raclette_status"))["finalized"]["number"])
 
     async def confirm(self, transaction: str) -> int:
@@ -113,7 +116,7 @@ class Session:
 
 
 class BlockWait:
-    """One wait of a session for a block, from now on."""
+    """The timing of one polling loop that waits for a final block. Its timeout starts when it is created."""
 
     def __init__(self, session: Session) -> None:
         self._session, self._now = session, asyncio.get_running_loop().time

@@ -1,4 +1,9 @@
-"""Download of the signed transactions that an election's logs name: from blocks, or from the port of the pages."""
+"""Downloads the signed transactions of a secret election, so that `replay` can execute them again.
+
+The election's log has an *event* for each action; its `place` is its index in the log. The transactions are taken from
+raw blocks. The port of a node's web pages serves no blocks, so `page_electionTransactions` is used there. An
+`ActionKey` can be computed from both an event and a transaction, and matches the two.
+"""
 
 from collections.abc import AsyncIterator
 from itertools import groupby
@@ -20,7 +25,7 @@ Events = list[dict[str, Any]]
 
 async def read_steps(session: Session, events: Events, chain_id: int) -> list[Step]:
     """Return the transaction of each event. Raises Refused, and RpcError if the node has pruned one."""
-    for source in (_from_blocks, _from_pages):
+    for source in (_from_blocks, _from_web_port):
         try:
             return [step async for step in source(session, events, chain_id)]
         except RpcError as error:
@@ -29,21 +34,22 @@ async def read_steps(session: Session, events: Events, chain_id: int) -> list[St
         except Refused as refused:
             if refused.reason != "too-old":  # how a `ProvenClient` reports a missing method
                 raise
-    said = f"{session.client.url} sends neither blocks nor an election's transactions, which the verification needs"
-    raise Refused("no-blocks", f"{said}; ask its operator to upgrade the node, or give a node's RPC as --rpc")
+    problem = f"{session.client.url} sends neither blocks nor an election's transactions, which the verification needs"
+    raise Refused("no-blocks", f"{problem}; ask its operator to upgrade the node, or give a node's RPC as --rpc")
 
 
 async def _from_blocks(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
-    for height, of_block in groupby(events, key=lambda event: event["height"]):
+    for height, block_events in groupby(events, key=lambda event: event["height"]):
         header, items, *_ = rlp.decode_list(read_hex(await session.unproven("debug_getRawBlock", hex(height))))
+        # In a block, a typed transaction is a byte string, and a legacy transaction is an RLP list.
         raws = [item if isinstance(item, bytes) else rlp.encode(item) for item in rlp.as_list(items)]
-        actions = _by_key(raws, session.name, chain_id)
+        actions = _index_by_action_key(raws, session.name, chain_id)
         time = Header.decode(rlp.encode(header)).timestamp
-        for event in of_block:
+        for event in block_events:
             yield _step_of(event, time, actions)
 
 
-async def _from_pages(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
+async def _from_web_port(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
     page: dict[int, Any] = {}
     for event in events:
         if (place := event["place"]) not in page:
@@ -52,10 +58,10 @@ async def _from_pages(session: Session, events: Events, chain_id: int) -> AsyncI
                 raise mismatch(f"the node sends no final transaction of the election for block {event['height']}")
             page = dict(enumerate(entries, place))
         _, time, raw = page[place]
-        yield _step_of(event, time, _by_key([read_hex(raw)], session.name, chain_id))
+        yield _step_of(event, time, _index_by_action_key([read_hex(raw)], session.name, chain_id))
 
 
-def _by_key(raws: list[bytes], name: str, chain_id: int) -> dict[ActionKey, bytes]:
+def _index_by_action_key(raws: list[bytes], name: str, chain_id: int) -> dict[ActionKey, bytes]:
     return {key: raw for raw in raws if (key := action_key(raw, name.encode(), chain_id))}
 
 

@@ -1,4 +1,11 @@
-"""A trustee's actions: the ceremony, the decryption and the result. After round 1 its secret suffices, without link."""
+"""The actions of a *trustee*, who holds a share of a secret election's key.
+
+The trustees generate the key in the rounds of the *ceremony*. After voting, each decrypts the sum of the ballots
+partially, and `threshold` such decryptions give the result. A trustee sends round 1 from the account of the organiser's
+`link`, and everything later from an account derived from the trustee's own `secret`.
+
+Trustees and rounds are numbered from 1. `ceremony.round` is the current round, or 0 when the ceremony is complete.
+"""
 
 import asyncio
 import os
@@ -38,9 +45,9 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
     if checksum_address(link.key.address) not in links:
         raise Refused("no-trustee", f"this link is no trustee's in attempt {status['attempt']} of {session.name}")
     trustee = links.index(checksum_address(link.key.address)) + 1
-    ceremony, own = await read_setup(session, status), account_key(secret)
+    ceremony, own_key = await read_setup(session, status), account_key(secret)
     # The organiser knows the link, and could send a copy of the trustee's message with another account.
-    has_account = status["trustees"][trustee - 1]["account"] == checksum_address(own.address)
+    has_account = status["trustees"][trustee - 1]["account"] == checksum_address(own_key.address)
     if ceremony.messages[0][trustee - 1] and not (has_account and keys.trustee_with(ceremony, secret) == trustee):
         remedy = "a restart" if ceremony.round else "a new election"
         raise Refused("link-used", f"this link was used with another secret; if that is not yours, ask for {remedy}")
@@ -48,8 +55,8 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
         raise Refused("election-void", f"{session.name} has ended before its key was made")
     if ceremony.round and not ceremony.messages[ceremony.round - 1][trustee - 1]:
         message = keys.make_message(ceremony, trustee, secret, os.urandom)
-        action = Contribute(session.name.encode(), status["attempt"], trustee, ceremony.round, message, own.address)
-        await session.send(link.key if ceremony.round == 1 else own, action)
+        action = Contribute(session.name.encode(), status["attempt"], trustee, ceremony.round, message, own_key.address)
+        await session.send(link.key if ceremony.round == 1 else own_key, action)
     return status
 
 
@@ -59,9 +66,9 @@ async def hold_ceremony(
     """Take part in all rounds, however long the others take, and return the status with the election's key."""
     while (status := await advance(session, link, secret))["election"] is None:
         progress(status)
-        seen = status["attempt"], status["phase"], status["trustees"]
+        last_state = status["attempt"], status["phase"], status["trustees"]
         # `advance` verifies all messages, so it runs only after a change.
-        while seen == ((status := await session.status(FINAL))["attempt"], status["phase"], status["trustees"]):
+        while last_state == ((status := await session.status(FINAL))["attempt"], status["phase"], status["trustees"]):
             await asyncio.sleep(session.interval)
     return status
 
@@ -71,12 +78,12 @@ async def review(session: Session, progress: Callable[[int, int], None] = lambda
     status = await session.status(FINAL)
     refuse_cancelled(status)
     if status["phase"] == VOID:
-        said = f"{session.name} has {status['voted']} ballots, below its minimum of {status['minimum']}"
-        raise Refused("election-void", f"{said}, and is not counted")
+        problem = f"{session.name} has {status['voted']} ballots, below its minimum of {status['minimum']}"
+        raise Refused("election-void", f"{problem}, and is not counted")
     if status["phase"] not in (CLOSED, COUNTED):
         is_closed = (await session.status())["phase"] in (CLOSED, COUNTED, VOID)
-        said = "the block that closed it is not final yet" if is_closed else "it has not closed"
-        raise Refused("not-closed", f"{session.name} cannot be decrypted: {said}")
+        problem = "the block that closed it is not final yet" if is_closed else "it has not closed"
+        raise Refused("not-closed", f"{session.name} cannot be decrypted: {problem}")
     return await verify(session, progress)
 
 
@@ -95,15 +102,15 @@ async def decrypt(
     trustee = keys.trustee_with(board.ceremony, secret)
     if trustee is None:
         raise Refused("no-trustee", f"this secret belongs to no trustee of {session.name}")
-    own, status = account_key(secret), await session.status()
+    own_key, status = account_key(secret), await session.status()
     refuse_cancelled(status)
     if wallet is not None:
-        claim_sum(wallet, own.address, board)
+        claim_sum(wallet, own_key.address, board)
     if status["phase"] != COUNTED and not status["trustees"][trustee - 1]["decrypted"]:
         share = keys.decryption_key(board.ceremony, trustee, secret)
-        made = tally.decrypt(parameters_of(board.status["election"]), board.sum, share, os.urandom)
-        await _send_unless_counted(session, own, Decrypt(session.name.encode(), trustee, made))
-    return await publish(session, own)
+        decryption = tally.decrypt(parameters_of(board.status["election"]), board.sum, share, os.urandom)
+        await _send_unless_counted(session, own_key, Decrypt(session.name.encode(), trustee, decryption))
+    return await publish(session, own_key)
 
 
 async def publish(session: Session, key: AccountKey) -> dict[str, Any]:

@@ -1,4 +1,8 @@
-"""Verification of an election from the chain (SEC-25): its state, then a replay of its signed transactions."""
+"""Verification of an election from the chain (SEC-25): its state, then a replay of its signed transactions.
+
+The *board* is the election's public data in the node's state. First its cryptographic proofs are checked. Then the
+transactions are executed again locally, and must produce the same board.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
@@ -55,9 +59,9 @@ async def verify_board(board: Board, session: Session, progress: Callable[[int, 
 
 async def _replay(session: Session, board: Board) -> Audit:
     """Apply the rules to the transactions that the election's log names, and compare the outcome with the board."""
-    status, chain = board.status, int(await session.unproven("eth_chainId"), 16)
+    status, chain_id = board.status, int(await session.unproven("eth_chainId"), 16)
     try:
-        steps = await read_steps(session, board.events, chain)
+        steps = await read_steps(session, board.events, chain_id)
     except RpcError as error:
         if error.code != PRUNED:
             raise
@@ -67,17 +71,19 @@ async def _replay(session: Session, board: Board) -> Audit:
             "each voter's last ballot, the sum, the decryptions and the result. Not verified: the signatures of "
             "organiser and links, the times, and ballots that were replaced. A node with all blocks has them"
         )
-        return Audit(board.with_electorate(electorate_of(status, board.events, {})), None, lacks)
-    replay = Replay(session.name, chain, status["organiser"])
+        return Audit(board.with_electorate(electorate_of(status, board.events, {})), ballots=None, lacks=lacks)
+    replay = Replay(session.name, chain_id, status["organiser"])
     for step in steps:
         replay.apply(step)
     replay.end(status["height"], status["time"])
     _compare(board, replay.ask)
-    return Audit(board.with_electorate(replay.electorate()), replay.ballots, None, replay.steps)
+    return Audit(board.with_electorate(replay.electorate()), replay.ballots, lacks=None, steps=replay.steps)
 
 
 def _compare(board: Board, ask: Callable[..., Any]) -> None:
+    """Raise Refused unless the node's board equals the replayed election, which `ask` queries."""
     status = ask("election")
+    # The last two fields are optional, so check them even if only the node reports them.
     for field in (*status, "removed", "extended_from"):
         expect(f"the field {field!r}", board.status.get(field), status.get(field))
     expect("the ceremony", board.ceremony, ceremony_of(status, ask("ceremony")))

@@ -1,4 +1,9 @@
-"""The voter's actions."""
+"""A voter's actions in a secret election: checking the invitation link, and casting a ballot.
+
+The *link* comes from the organiser, and yields the account that sends the ballot. The *credential* is a secret that the
+voter creates, and that signs the ballot. The first ballot registers it, so voting again needs the same credential. A
+ballot's *receipt* is its public hash.
+"""
 
 import os
 from collections.abc import Collection, Sequence
@@ -73,14 +78,18 @@ async def check_link(session: Session, link: Link, credential: str | None = None
         raise Refused("election-closed", f"{session.name} is closed")
     await read_setup(session, status)
     secret = ballots.credential_secret(status["uuid"], credential or "")
+    # The chain stores the credential's public key: the group's base point times the secret.
     if voter["credential"] not in (None, text_of(base_times(secret))):
-        said = "this link is already used; voting again needs the credential from its receipt"
-        raise Refused("link-used", f"{said}. If you did not vote, report it")
+        problem = "this link is already used; voting again needs the credential from its receipt"
+        raise Refused("link-used", f"{problem}. If you did not vote, report it")
     return status
 
 
 async def vote(session: Session, link: Link, credential: str, selected: Sequence[Collection[int]]) -> Counted:
-    """Cast the selected answers (numbers from 0) of each question; none is a blank vote. The last ballot counts."""
+    """Cast a ballot and wait until it is final. Only a voter's last ballot counts.
+
+    `selected` has the chosen answers of each question, numbered from 0. An empty selection is a blank vote.
+    """
     credential, key = read_credential(credential), link.key
     election, receipts = (await check_link(session, link, credential))["election"], []
 
@@ -91,7 +100,7 @@ async def vote(session: Session, link: Link, credential: str, selected: Sequence
 
     transaction = await session.submit(key, make)
     block = await session.confirm(transaction)
-    # A pinned session proves this answer, but not the transaction's receipt.
+    # Look the ballot up, too. A session that verifies proofs can prove this answer, but not that of `confirm`.
     if await session.ask("receipt", receipts[-1]) is None:
         raise Refused("not-recorded", f"the node reports your ballot in block {block}, but the election lacks it")
     return Counted(receipts[-1], block, transaction)

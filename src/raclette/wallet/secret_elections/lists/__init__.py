@@ -1,5 +1,6 @@
-"""The organiser's list of voters as a table: guesses preset its layout and mark rows, and the organiser decides.
+"""Imports an organiser's list of voters from a spreadsheet or a text file.
 
-`webapp/static/booth/lists` has the same rules in files of the same names; tests/webapp/test_voter_lists.py compares
-the two.
+The code guesses the table's layout and flags suspicious rows, and the organiser decides what is unclear.
+`webapp/static/booth/lists` has the same rules in files of the same names; tests/webapp/test_voter_lists.py compares the
+two.
 """

@@ -1,4 +1,10 @@
-"""The organiser's choices about a list, as a command's options give them, and the questions that they leave open."""
+"""Applies a command's options to a spreadsheet of voters, and finds what the organiser must still decide.
+
+The *layout* says which line is the header, and gives each column a *role*: name, address, weight or unused. Options
+override the guessed layout. A role that ends in `?` is an uncertain guess, and leads to a `Question`. A *doubt* is a
+warning about one row, which the organiser must accept or skip. If the doubt `is_fault`, the row can only be skipped.
+Options count columns from 1, and the code from 0.
+"""
 
 import re
 from collections.abc import Sequence
@@ -30,7 +36,7 @@ _OPTIONS = {NAME: "names", ADDRESS: "emails", WEIGHT: "weights"}
 
 
 class Choices(NamedTuple):
-    """The options as typed; None or empty leaves a choice to its preset."""
+    """The options as the user typed them. For None or an empty text, the guess applies."""
 
     sheet: str | None = None
     header: str | None = None
@@ -47,7 +53,7 @@ class Choices(NamedTuple):
         return self._replace(**answer)
 
     def options_beyond(self, earlier: "Choices") -> list[str]:
-        """Return the words of the options that differ from `earlier`."""
+        """Return the command-line arguments for the options that differ from `earlier`."""
         changed = ((name, value) for name, value in self._asdict().items() if value != getattr(earlier, name))
         return [word for name, value in changed for word in ("--" + name.replace("_", "-"), value)]
 
@@ -70,57 +76,66 @@ class Listed(NamedTuple):
     undecided: list[Entry]
 
     def members(self) -> list[Member]:
-        """Return the kept rows, each with the other columns under titles that a mail-merge file has only once."""
+        """Return the kept rows as members, with their extra columns.
+
+        An extra column's title gets the column's number added if it is empty or would occur twice in the file of links.
+        """
         titles, names = titles_of(self.sheet.rows, self.layout.header), self.layout.columns(NAME)
-        plain, others = list(map(column_name, titles)), {}
+        normalised, extra_columns = list(map(column_name, titles)), {}
         for column in sorted(self.layout.columns(UNUSED) + (names if len(names) > 1 else [])):
-            is_taken = plain[column] in ("", *COLUMNS, *plain[:column])
-            others[f"{titles[column]} ({column + 1})".strip() if is_taken else titles[column]] = column
+            is_taken = normalised[column] in ("", *COLUMNS, *normalised[:column])
+            extra_columns[f"{titles[column]} ({column + 1})".strip() if is_taken else titles[column]] = column
         return [
-            Member(one.name, one.email, one.weight, tuple((title, one.row.at(at)) for title, at in others.items()))
+            Member(
+                one.name,
+                one.email,
+                one.weight,
+                tuple((title, one.row.at(index)) for title, index in extra_columns.items()),
+            )
             for one in self.kept
         ]
 
 
 def apply_choices(sheets: Sequence[Sheet], choices: Choices) -> Listed | Question:
     """Read the list, or return the first question about its layout. Raises ConfigError for an unusable option."""
-    sheet = _sheet(sheets, choices.sheet)
+    sheet = _choose_sheet(sheets, choices.sheet)
     if isinstance(sheet, Question):
         return sheet
-    accepted, accepted_kinds = _lines("--accept-lines", choices.accept_lines, sheet)
-    skipped, skipped_kinds = _lines("--skip-lines", choices.skip_lines, sheet)
-    layout = _layout(sheet, choices, accepted)
+    accepted, accepted_kinds = _parse_lines_option("--accept-lines", choices.accept_lines, sheet)
+    skipped, skipped_kinds = _parse_lines_option("--skip-lines", choices.skip_lines, sheet)
+    layout = _choose_layout(sheet, choices, accepted)
     if isinstance(layout, Question):
         return layout
-    # Twice, since a row does not repeat one that is left out for another doubt.
+    # Turn the skipped kinds of doubt into skipped lines. Duplicates ("same-...") wait for a second pass, since a row is
+    # not a duplicate if the earlier row is skipped for another reason.
     for kinds in ({kind for kind in skipped_kinds if not kind.startswith("same-")}, skipped_kinds):
         for entry in read_entries(sheet.rows, layout, skipped) if kinds else ():
             if entry.row.line not in accepted and any(doubt.kind in kinds for doubt in entry.doubts):
                 skipped.add(entry.row.line)
-    listed = Listed(sheet, layout, [], [], [])
+    listed = Listed(sheet, layout, kept=[], skipped=[], undecided=[])
     for entry in read_entries(sheet.rows, layout, skipped):
-        is_named = entry.row.line in accepted
+        is_accepted = entry.row.line in accepted
         if entry.row.line in skipped:
             listed.skipped.append(entry)
-        elif all(not doubt.is_fault and (is_named or doubt.kind in accepted_kinds) for doubt in entry.doubts):
+        elif all(not doubt.is_fault and (is_accepted or doubt.kind in accepted_kinds) for doubt in entry.doubts):
             listed.kept.append(entry)
         else:
             listed.undecided.append(entry)
     return listed
 
 
-def _sheet(sheets: Sequence[Sheet], name: str | None) -> Sheet | Question:
+def _choose_sheet(sheets: Sequence[Sheet], name: str | None) -> Sheet | Question:
     found = likely_sheets(sheets) if name is None else [one for one in sheets if same_text(one.name) == same_text(name)]
     if not found:
         accepted = listing(quoted(one.name) for one in sheets if one.name) or "no --sheet for a text file"
         raise ConfigError(f"--sheet: there is no sheet {quoted(name)}; accepted: {accepted}")
     if len(found) == 1:
         return found[0]
-    said = f"the sheets {listing(quoted(one.name) for one in found)} could each hold the voters"
-    return Question(0, said, [{"sheet": one.name} for one in found])
+    prompt = f"the sheets {listing(quoted(one.name) for one in found)} could each hold the voters"
+    return Question(line=0, text=prompt, answers=[{"sheet": one.name} for one in found])
 
 
-def _lines(option: str, text: str, sheet: Sheet) -> tuple[set[int], set[str]]:
+def _parse_lines_option(option: str, text: str, sheet: Sheet) -> tuple[set[int], set[str]]:
     """Return the lines and the kinds of doubt that an option names. Raises ConfigError."""
     lines, kinds = set[int](), set()
     for word in text.replace(",", " ").split():
@@ -134,45 +149,49 @@ def _lines(option: str, text: str, sheet: Sheet) -> tuple[set[int], set[str]]:
     return lines, kinds
 
 
-def _layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Question:
+def _choose_layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Question:
     header, is_sure = guess_header(sheet.rows)
     if choices.header is not None:
         if choices.header not in (NONE, *(str(row.line) for row in sheet.rows)):
             raise ConfigError(f"--header {quoted(choices.header)}: accepted: the number of a line with values, or none")
         header, is_sure = 0 if choices.header == NONE else int(choices.header), True
-    titles, top = titles_of(sheet.rows, header), header or sheet.rows[0].line
+    titles, top_line = titles_of(sheet.rows, header), header or sheet.rows[0].line
     if not is_sure and header not in accepted:
-        said = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
-        return Question(header, said, [{"header": str(header)}, {"header": NONE}])
+        prompt = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
+        return Question(header, prompt, [{"header": str(header)}, {"header": NONE}])
     layout = _with_columns(guess_layout(sheet.rows, header), titles, choices)
-    if repeats_names(layout, titles) and (blocks := _blocks(layout)):
-        return Question(top, "lists stand side by side; take one, and add the other with `election add-voters`", blocks)
+    if repeats_names(layout, titles) and (blocks := _side_by_side_lists(layout)):
+        return Question(
+            top_line, "lists stand side by side; take one, and add the other with `election add-voters`", blocks
+        )
     for role, option in _OPTIONS.items():
         columns = layout.columns(f"{role}?")
-        # An accepted header confirms that its numbers are no weights, unless their titles say so.
-        is_confirmed = role == WEIGHT and top in accepted and not any(means("weight", titles[one]) for one in columns)
+        # Accepting the top line confirms that columns of numbers are not weights, unless a title says that they are.
+        is_confirmed = (
+            role == WEIGHT and top_line in accepted and not any(means("weight", titles[one]) for one in columns)
+        )
         if columns and not is_confirmed:
             answers = [label_of(titles, column) for column in columns]
-            said = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
+            prompt = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
             if role == WEIGHT and any(re.match(r"[0-9]+ ?/", row.at(one)) for row in sheet.rows for one in columns):
-                said += " (to weigh by shares such as 120/10000, write only the 120 in the list)"
+                prompt += " (to weigh by shares such as 120/10000, write only the 120 in the list)"
             if role == NAME and not repeats_names(layout, titles):
                 pair = ",".join(str(column + 1) for column in columns[:2])  # a first and a last name
                 answers += [pair] * (len(columns) > 1) + [NONE]
-            return Question(top, said, [{option: one} for one in answers + [NONE] * (role == WEIGHT)])
+            return Question(top_line, prompt, [{option: one} for one in answers + [NONE] * (role == WEIGHT)])
     return layout._replace(roles=tuple(UNUSED if role.endswith("?") else role for role in layout.roles))
 
 
-def _blocks(layout: Layout) -> list[dict[str, str]]:
+def _side_by_side_lists(layout: Layout) -> list[dict[str, str]]:
     """Return the columns of each list, if several with the same titles stand side by side."""
     count = len(layout.columns(f"{ADDRESS}?"))
     blocks: list[dict[str, str]] = [{} for _ in range(count)]
     for role, option in _OPTIONS.items():
         numbers = [str(column + 1) for column in layout.columns(f"{role}?")]
         if count and numbers and (len(numbers) == count or (role == NAME and not len(numbers) % count)):
-            each = len(numbers) // count
-            for place, block in enumerate(blocks):
-                block[option] = ",".join(numbers[place * each : (place + 1) * each])
+            per_list = len(numbers) // count
+            for index, block in enumerate(blocks):
+                block[option] = ",".join(numbers[index * per_list : (index + 1) * per_list])
     return blocks
 
 
@@ -181,15 +200,16 @@ def _with_columns(preset: Layout, titles: Sequence[str], choices: Choices) -> La
     typed = {role: text for role, option in _OPTIONS.items() if (text := getattr(choices, option)) is not None}
     roles = [UNUSED if role.removesuffix("?") in typed else role for role in preset.roles]
     for role, text in typed.items():
+        # Only the name can span several columns, which the option separates by commas.
         for word in [] if text == NONE else text.split(",") if role == NAME and text not in titles else [text]:
-            column = _column(f"--{_OPTIONS[role]}", word.strip(), titles)
+            column = _find_column(f"--{_OPTIONS[role]}", word.strip(), titles)
             if roles[column] in typed:
                 raise ConfigError(f"column {quoted(word)} is chosen twice; accepted: one role for each column")
             roles[column] = role
     return preset._replace(roles=tuple(roles))
 
 
-def _column(option: str, word: str, titles: Sequence[str]) -> int:
+def _find_column(option: str, word: str, titles: Sequence[str]) -> int:
     found = [at for at in range(len(titles)) if word == str(at + 1)]
     found = found or [at for at, title in enumerate(titles) if title and column_name(title) == column_name(word)]
     if len(found) != 1:

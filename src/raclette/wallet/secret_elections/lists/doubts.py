@@ -1,4 +1,8 @@
-"""The doubts that come from comparing a list's rows: sums, gaps and repetitions."""
+"""Flags suspicious rows in a spreadsheet of voters by comparing them: totals, missing cells and duplicates.
+
+A *doubt* is a warning about one row, which the organiser must then accept or skip. `entries` finds the doubts that
+concern a single row, and calls `compare_rows`. A *weight* is a voter's number of votes.
+"""
 
 from collections import Counter
 from collections.abc import Container, Iterator, Sequence
@@ -11,12 +15,13 @@ KINDS = (
     *("hidden", "struck", "above", "header", "cells", "comment", "standing", "error", "weight", "empty"),
     *("bad-address", "sum", "no-address", "no-name", "gap", "same-voter", "same-name", "same-address"),
 )
-# A row with a mail address is suspected only as the total of so many others: 1, 2 and 3 are ordinary weights.
+# A row with a mail address is suspected to be a total only if it sums at least this many rows. Otherwise a list with
+# the ordinary weights 1, 2 and 3 would be flagged.
 _SUMMANDS_MIN = 3
 
 
 class Doubt(NamedTuple):
-    """What is odd about a row: one of `KINDS`, and the words for it. A row with a fault can only be left out."""
+    """A warning about a row: one of `KINDS`, and its message. With `is_fault`, the row cannot be accepted."""
 
     kind: str
     text: str
@@ -34,16 +39,17 @@ class Entry(NamedTuple):
 
 
 def compare_rows(entries: Sequence[Entry], left_out: Container[int]) -> None:
-    """Add these doubts to the entries."""
+    """Append doubts to the entries. `left_out` has the skipped lines, which make no later row a duplicate."""
     weighed = [entry for entry in entries if entry.weight]
-    sums = {entry.row.line: entry for entry in (*_sums(weighed), *_sums(weighed[::-1]))}
+    # Search in both directions, since a total can be below or above its rows.
+    sums = {entry.row.line: entry for entry in (*_total_rows(weighed), *_total_rows(weighed[::-1]))}
     for entry in sums.values():
         entry.doubts.append(Doubt("sum", "looks like a row of sums"))
-    for entry, doubt in (*_gaps(entries), *_repetitions(entries, left_out)):
+    for entry, doubt in (*_incomplete_rows(entries), *_duplicate_rows(entries, left_out)):
         entry.doubts.append(doubt)
 
 
-def _sums(entries: Sequence[Entry]) -> Iterator[Entry]:
+def _total_rows(entries: Sequence[Entry]) -> Iterator[Entry]:
     """Yield the rows whose weight is the sum of the voters before them: of all, or of those since the last sum."""
     count = total = subtotal = 0
     for entry in entries:
@@ -60,28 +66,33 @@ def _sums(entries: Sequence[Entry]) -> Iterator[Entry]:
             count, total, subtotal = count + 1, total + entry.weight, subtotal + entry.weight
 
 
-def _gaps(entries: Sequence[Entry]) -> Iterator[tuple[Entry, Doubt]]:
+def _incomplete_rows(entries: Sequence[Entry]) -> Iterator[tuple[Entry, Doubt]]:
     """Yield the rows without a name or an address; in a list without addresses, those without a usual cell."""
     has_mail, has_names = any(one.email for one in entries), any(one.name for one in entries)
     filled = Counter(column for one in entries for column, cell in enumerate(one.row.cells) if cell)
-    usual = [column for column, count in filled.items() if 2 * count >= len(entries)]
+    usually_filled = [column for column, count in filled.items() if 2 * count >= len(entries)]
     for entry in (one for one in entries if one.name or one.email):
         if has_mail and not entry.email:
             yield entry, Doubt("no-address", "has no mail address, unlike other rows")
         elif has_names and not entry.name:
             yield entry, Doubt("no-name", "has no name, unlike other rows")
-        elif not has_mail and not all(map(entry.row.at, usual)):
+        elif not has_mail and not all(map(entry.row.at, usually_filled)):
             yield entry, Doubt("gap", "lacks a cell that most rows have")
 
 
-def _repetitions(entries: Sequence[Entry], left_out: Container[int]) -> Iterator[tuple[Entry, Doubt]]:
-    lines: dict[tuple[str, str], int] = {}
+def _duplicate_rows(entries: Sequence[Entry], left_out: Container[int]) -> Iterator[tuple[Entry, Doubt]]:
+    """Yield the rows that repeat an earlier row's name, its address, or both (the same "voter")."""
+    first_line_of: dict[tuple[str, str], int] = {}
     for entry in entries:
         name, email = same_text(entry.name).lower(), same_text(entry.email).lower()
-        words = " ".join(sorted(name.replace(",", " ").split()))
-        keys = [key for key in (("voter", f"{name} {email}".strip()), ("name", words), ("address", email)) if key[1]]
-        if same := next((key for key in keys if key in lines), None):
-            yield entry, Doubt(f"same-{same[0]}", f"has the same {same[0]} as row {lines[same]}", same[0] == "voter")
+        sorted_name = " ".join(sorted(name.replace(",", " ").split()))
+        keys = [
+            key for key in (("voter", f"{name} {email}".strip()), ("name", sorted_name), ("address", email)) if key[1]
+        ]
+        if same := next((key for key in keys if key in first_line_of), None):
+            field, _ = same
+            text = f"has the same {field} as row {first_line_of[same]}"
+            yield entry, Doubt(f"same-{field}", text, is_fault=field == "voter")
         if entry.row.line not in left_out:
             for key in keys:
-                lines.setdefault(key, entry.row.line)
+                first_line_of.setdefault(key, entry.row.line)

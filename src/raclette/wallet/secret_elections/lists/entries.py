@@ -1,4 +1,9 @@
-"""The rows of a list as voters, under a layout, each with the doubts about it."""
+"""Converts the rows of a spreadsheet to voters, and flags the suspicious rows.
+
+The `Layout` says which columns hold the name, the mail address and the weight (the number of votes). A *doubt* is a
+warning about a row, which the organiser must then accept or skip. `means(kind, cell)` tests whether a cell is a known
+word of that kind; the kind "standing" covers titles about the right to vote, such as "eligible".
+"""
 
 import re
 from collections.abc import Container, Iterator, Mapping, Sequence
@@ -21,53 +26,62 @@ from raclette.wallet.secret_elections.lists.layout import (
     titles_of,
 )
 
-_ERROR = re.compile(r"#[A-Z/0]+[!?]|#N/A")
+_SPREADSHEET_ERROR = re.compile(r"#[A-Z/0]+[!?]|#N/A")
 # The apostrophe that a mail-merge file has before a formula.
-_GUARD = re.compile(r"""(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])""")
+_FORMULA_ESCAPE = re.compile(r"""(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])""")
 
 
 def read_entries(rows: Sequence[SheetRow], layout: Layout, left_out: Container[int] = ()) -> list[Entry]:
-    """Return the rows that may be voters: all but header, titles and comments. Those `left_out` repeat no other."""
+    """Return an entry for each row that may be a voter. A row above the header counts only if it has an address.
+
+    `left_out` has the skipped lines. They are returned too, but make no later row a duplicate.
+    """
     titles = titles_of(rows, layout.header)
     header = next((row for row in rows if row.line == layout.header), SheetRow(0, ()))
-    names = sorted(layout.columns(NAME), key=lambda one: [not means(kind, titles[one]) for kind in ("first", "last")])
+    # First names come first, then last names, then other name columns.
+    name_columns = sorted(
+        layout.columns(NAME), key=lambda one: [not means(kind, titles[one]) for kind in ("first", "last")]
+    )
     body = [row for row in rows if row.line > header.line]
-    denials = {column: _denials(body, column, titles[column]) for column in layout.columns(UNUSED)}
+    ineligible = {column: _ineligible_values(body, column, titles[column]) for column in layout.columns(UNUSED)}
     entries = []
     for row in rows:
         is_above = row.line < header.line and len(row.cells) > 1 and any(map(is_address, row.cells))
         if is_above or (row.line > header.line and not is_comment(row)):
-            shown, email = mailbox(_text(row, layout.columns(ADDRESS)))
-            weight = _text(row, layout.columns(WEIGHT)) if WEIGHT in layout.roles else "1"
-            entry = Entry(row, _text(row, names) or shown, email, _weight_of(weight), [])
-            entry.doubts.extend((*_of_looks(row, header, denials), *_of_values(entry, weight)))
+            display_name, email = mailbox(_joined_cells(row, layout.columns(ADDRESS)))
+            weight = _joined_cells(row, layout.columns(WEIGHT)) if WEIGHT in layout.roles else "1"
+            entry = Entry(row, _joined_cells(row, name_columns) or display_name, email, _weight_of(weight), [])
+            entry.doubts.extend((*_doubts_about_row(row, header, ineligible), *_doubts_about_values(entry, weight)))
             entries.append(entry)
     compare_rows(entries, left_out)
     return entries
 
 
-def _denials(body: Sequence[SheetRow], column: int, title: str) -> set[str]:
-    """Return the values by which a column denies a vote: if its title is about that, and it has other values too."""
+def _ineligible_values(body: Sequence[SheetRow], column: int, title: str) -> set[str]:
+    """Return the values in a column which say that a person may not vote, such as "no" or "former".
+
+    The set is empty unless the title is about eligibility or status, and the column has other values too.
+    """
     is_standing = means("standing", title)
     values = {row.at(column) for row in body} if is_standing or means("status", title) else set()
-    found = {value for value in values if means("no", value)}
+    negative = {value for value in values if means("no", value)}
     blanks = values & {"", "-"}
-    if is_standing and found | blanks != values:  # a blank denies only beside a value that allows
-        found |= blanks
-    return set() if found == values else found
+    if is_standing and negative | blanks != values:  # a blank means no only if another row says yes
+        negative |= blanks
+    return set() if negative == values else negative
 
 
-def _text(row: SheetRow, columns: Sequence[int]) -> str:
-    return " ".join(filter(None, (_GUARD.sub(r"\1", bare(row.at(column))) for column in columns)))
+def _joined_cells(row: SheetRow, columns: Sequence[int]) -> str:
+    return " ".join(filter(None, (_FORMULA_ESCAPE.sub(r"\1", bare(row.at(column))) for column in columns)))
 
 
 def _weight_of(cell: str) -> int:
-    """Return a cell's weight; 0 if it is none."""
+    """Parse a whole number such as "12", "1'200" or "12.00". Return 0 if the cell is not a valid weight."""
     found = re.fullmatch(r"([0-9]{1,10})(?:[.,]00?)?", re.sub(r"(?<=[0-9])[\s'\u2019](?=[0-9]{3})", "", cell))
     return int(found[1]) if found and int(found[1]) <= WEIGHT_MAX else 0
 
 
-def _of_looks(row: SheetRow, header: SheetRow, denials: Mapping[int, set[str]]) -> Iterator[Doubt]:
+def _doubts_about_row(row: SheetRow, header: SheetRow, ineligible: Mapping[int, set[str]]) -> Iterator[Doubt]:
     if row.look:
         yield Doubt(row.look, "is hidden or filtered out" if row.look == HIDDEN else "is struck out")
     if row.line < header.line:
@@ -76,15 +90,15 @@ def _of_looks(row: SheetRow, header: SheetRow, denials: Mapping[int, set[str]]) 
         yield Doubt("header", "looks like the names of columns")
     if 1 < header.width < len(row.cells):
         yield Doubt("cells", f"has {len(row.cells)} cells below a header of {header.width}")
-    if re.match(r"#\D", row.cells[0]) and not _ERROR.match(row.cells[0]):
+    if re.match(r"#\D", row.cells[0]) and not _SPREADSHEET_ERROR.match(row.cells[0]):
         yield Doubt("comment", "begins with #, and may be a comment")
-    for column, values in denials.items():
+    for column, values in ineligible.items():
         if row.at(column) in values:
             yield Doubt("standing", f"has {quoted(row.at(column))} under {quoted(header.at(column))}")
 
 
-def _of_values(entry: Entry, weight: str) -> Iterator[Doubt]:
-    if error := _ERROR.search(f"{entry.name} {weight}"):
+def _doubts_about_values(entry: Entry, weight: str) -> Iterator[Doubt]:
+    if error := _SPREADSHEET_ERROR.search(f"{entry.name} {weight}"):
         cause = "a formula without a stored result" if error[0] == NO_RESULT else f"the error {error[0]}"
         yield Doubt("error", f"has {cause}", is_fault=True)
     elif not entry.weight:

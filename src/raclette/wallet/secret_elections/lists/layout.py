@@ -1,4 +1,8 @@
-"""The presets for a list's sheet, header and columns. Where two readings are plausible, there is none."""
+"""Guesses which sheet, header row and columns of a spreadsheet hold a list of voters.
+
+A *title* is a cell of the header. Each column gets a *role*: name, mail address, weight (number of votes) or unused. An
+ambiguous guess is marked as uncertain, and `choices` then asks the organiser.
+"""
 
 import re
 from collections.abc import Callable, Sequence
@@ -11,7 +15,9 @@ from raclette.store.workbooks import Sheet, SheetRow
 NAME, ADDRESS, WEIGHT, UNUSED = "name", "address", "weight", "unused"
 # Rows among which the header is searched.
 HEAD_ROWS = 12
-# Patterns of whole cells, in lower case and with spaces for punctuation.
+# Patterns of whole cells, in lower case and with spaces for punctuation. "first", "last" and "full" are titles of name
+# columns, and "vague" ones may be. "code" is for numbers that are not weights. "standing" and "status" are for columns
+# that may say who can vote, and "no" matches the negative values in them.
 WORDS = {
     "first": "(first|given|fore) ?names?|vornamen?|pr[ée]noms?|nombres?|nome|voornaam",
     "last": "(last|family|sur|nach|familien|zu) ?name|nom de famille|(.* )?apellidos?( .*)?|cognome|achternaam",
@@ -34,7 +40,7 @@ _PATTERNS = {kind: re.compile(pattern) for kind, pattern in WORDS.items()}
 _CELL_CHARS_MAX = 320
 _MAILBOX = re.compile(r"([^<>]*)<([^<>]*)>")
 _ADDRESS = re.compile(r'[^\s@,;:<>()"]+@[^\s@,;:<>()"/.]+(\.[^\s@,;:<>()"/.]+)+')
-# Also with groups of thousands, as a share such as 125/1000, and with a unit. Dates do not match.
+# A number, which may have thousands separators or a unit, or be a share such as 125/1000. Dates do not match.
 _NUMBER = re.compile(
     r"([$€£]\s?)?(0|[1-9][0-9'\u2019\s]{0,12})([.,][0-9]{3})*([.,][0-9]+)?"
     r"(\s?/\s?1[0.,'\u2019\s]+)?\s?([%‰$€£]|m[²2])?"
@@ -42,7 +48,7 @@ _NUMBER = re.compile(
 
 
 class Layout(NamedTuple):
-    """The header's line (0: none) and each column's role. One that ends with `?` awaits the organiser's choice."""
+    """The header's line (0 if there is no header) and each column's role. An uncertain role ends with `?`."""
 
     header: int
     roles: tuple[str, ...]
@@ -74,7 +80,7 @@ def is_address(cell: str) -> bool:
 
 
 def is_comment(row: SheetRow) -> bool:
-    """Return whether the row is one cell that begins with #, unlike a number or a spreadsheet's error."""
+    """Return whether the row is a single cell that begins with #, except one such as "#12" or "#REF!"."""
     return len(row.cells) == 1 and re.match(r"#(?![0-9]|[A-Z/0]+[!?]|N/A)", row.cells[0]) is not None
 
 
@@ -92,14 +98,15 @@ def _has_people(rows: Sequence[SheetRow]) -> bool:
 def guess_header(rows: Sequence[SheetRow]) -> tuple[int, bool]:
     """Return the header's line (0: none), and whether that is sure."""
     head = [row for row in rows if not is_comment(row)][:HEAD_ROWS]
-    start = next((place for place, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
-    # Below an address, as in a letterhead, a header needs two titles.
-    titled = [row for place, row in enumerate(head) if _count_titles(row, rows) > (place >= start)]
+    first_address = next((index for index, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
+    # A header needs one known title. From the first mail address on, which may be in a letterhead, it needs two.
+    titled = [row for index, row in enumerate(head) if _count_titles(row, rows) > (index >= first_address)]
     if titled:
         return next((row for row in titled if len(row.cells) > 1), titled[0]).line, True
-    if not start:
+    if not first_address:
         return 0, True
-    return max(head[:start], key=lambda row: len(row.cells) > 1 and start < len(head)).line, False
+    # No title is known. Suggest the first row with several cells above the first address, or else the very first row.
+    return max(head[:first_address], key=lambda row: len(row.cells) > 1 and first_address < len(head)).line, False
 
 
 def _count_titles(row: SheetRow, rows: Sequence[SheetRow]) -> int:
@@ -117,7 +124,11 @@ def titles_of(rows: Sequence[SheetRow], header: int) -> list[str]:
 
 
 def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
-    """Preset the roles of the columns below this header."""
+    """Guess the role of each column, from its title and otherwise from its cells.
+
+    Addresses are assigned first, then weights, then names; each search sees only the columns without a role. If no
+    weight was found, the remaining columns of numbers become uncertain weights.
+    """
     titles = titles_of(rows, header)
     roles = [UNUSED] * len(titles)
     if titles[:4] == ["name", "email", "weight", "link"]:  # a mail-merge file
@@ -128,6 +139,7 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
         return [column for column, title in enumerate(titles) if roles[column] == UNUSED and means(kind, title)]
 
     def holding(test: Callable[[str], object]) -> list[int]:
+        """Return the unassigned columns in which most filled cells pass the test."""
         free = (column for column, role in enumerate(roles) if role == UNUSED)
         return [column for column in free if _mostly(test, [row.at(column) for row in body])]
 
@@ -139,23 +151,25 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     addresses = [one for one in titled("address") if one in with_addresses] or with_addresses or titled("address")
     assign(addresses, ADDRESS, is_sure=len(addresses) == 1)
     # Without titles, three columns are name, address and weight.
-    is_plain = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
-    weights = [2] if is_plain else titled("weight")
+    is_untitled_triple = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
+    weights = [2] if is_untitled_triple else titled("weight")
     assign(weights, WEIGHT, is_sure=len(weights) == 1)
-    first = [one for one in titled("first") if one not in holding(_NUMBER.fullmatch)]  # Nombre is French for number
-    names = first + titled("last")
-    if not (first and titled("last")):
+    first_names = [
+        one for one in titled("first") if one not in holding(_NUMBER.fullmatch)
+    ]  # Nombre is French for number
+    names = first_names + titled("last")
+    if not (first_names and titled("last")):
         names += titled("full")
-    wordy = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
+    text_columns = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
     if any(titles[1:]):  # a column without a title has remarks, unless it is the first
-        wordy = [column for column in wordy if titles[column] or not column]
+        text_columns = [column for column in text_columns if titles[column] or not column]
     vague = [one for one in titled("vague") if one in holding(bool)]
-    is_guess = not (names or vague) and len(wordy) > 1
-    names = names or vague[:1] or wordy
+    is_guess = not (names or vague) and len(text_columns) > 1
+    names = names or vague[:1] or text_columns
     if not names and not addresses:
         names = holding(bool)[:1]
-    known = [titles[column] for column in names if titles[column]]
-    is_repeated = len(set(known)) < len(known) or len(set(titled("full")) & set(names)) > 1
+    name_titles = [titles[column] for column in names if titles[column]]
+    is_repeated = len(set(name_titles)) < len(name_titles) or len(set(titled("full")) & set(names)) > 1
     assign(names, NAME, is_sure=not (is_guess or is_repeated))
     if not weights:
         codes = titled("code") + [column for column, title in enumerate(titles) if title == "#"]
@@ -164,9 +178,9 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
 
 
 def repeats_names(layout: Layout, titles: Sequence[str]) -> bool:
-    """Return whether the name is open since its titles repeat, as in lists side by side."""
-    known = [titles[column] for column in layout.columns(f"{NAME}?") if titles[column]]
-    return len(set(known)) < len(known) or any(map(is_title, known))
+    """Return whether the name column is uncertain because several have a name's title, as in lists side by side."""
+    name_titles = [titles[column] for column in layout.columns(f"{NAME}?") if titles[column]]
+    return len(set(name_titles)) < len(name_titles) or any(map(is_title, name_titles))
 
 
 def _mostly(test: Callable[[str], object], cells: Sequence[str]) -> bool:

@@ -1,4 +1,8 @@
-"""The sheets of a list's file: those of a workbook, or the one of a text."""
+"""Reads a file with a list of voters into rows of cells.
+
+A spreadsheet workbook can have several sheets. A text file, such as CSV, becomes one sheet, and its encoding and
+separator are guessed. A *title* is a known column heading, such as "Name".
+"""
 
 import codecs
 import re
@@ -37,19 +41,22 @@ def _from_windows_1252(data: bytes) -> bytes | None:
 
 def parse_rows(text: str) -> list[SheetRow]:
     """Split a text at the separator that most rows have. Raises TextError."""
-    if named := re.match(r'"?sep=([;,|\t])"?[;,\t]*(?=\n)', text, re.IGNORECASE):
-        text = text[named.end() :]
-    splits = [_split(text, separator) for separator in (named[1] if named else _separators(text))]
+    # Excel's first line "sep=;" declares the separator.
+    if declared := re.match(r'"?sep=([;,|\t])"?[;,\t]*(?=\n)', text, re.IGNORECASE):
+        text = text[declared.end() :]
+    splits = [_split(text, separator) for separator in (declared[1] if declared else _separators(text))]
+    # Each split is (rows, lines with an unclosed quote). Take the one with the most well-formed rows of several cells.
     rows, unclosed = max(splits, key=lambda one: sum(len(row.cells) > 1 and row.line not in one[1] for row in one[0]))
     if unclosed:
         raise TextError(
             'a quotation mark is not closed; accepted: quotes around a whole cell, as "a, b"', min(unclosed)
         )
-    if len(rows) == 1 and all(map(is_address, rows[0].cells)):  # the recipients of a mail
-        return [SheetRow(line, (cell,), "", 1) for line, cell in enumerate(rows[0].cells, 1)]
+    if len(rows) == 1 and all(map(is_address, rows[0].cells)):  # a pasted "To:" line: one voter for each cell
+        return [SheetRow(line, (cell,), width=1) for line, cell in enumerate(rows[0].cells, 1)]
     titled = [row for row in rows if any(map(is_title, row.cells))]
-    if titled and "@" not in text and all(row.width == 1 for row in titled):  # names such as Meier, Ann
-        return [SheetRow(row.line, (", ".join(row.cells),), "", 1) for row in rows]
+    if titled and "@" not in text and all(row.width == 1 for row in titled):
+        # The header has one column, so the commas belong to names such as "Meier, Ann".
+        return [SheetRow(row.line, (", ".join(row.cells),), width=1) for row in rows]
     return rows
 
 
@@ -67,22 +74,22 @@ def _split(text: str, separator: str) -> tuple[list[SheetRow], set[int]]:
     # A quoted field, else anything up to the separator; then what ends it.
     field = re.compile(rf' *(?:"([^"]*(?:""[^"]*)*)" *?|([^{separator}\n]*))([{separator}\n]|\Z)')
     rows, unclosed, cells = [], set(), list[str]()
-    line = start = 1
-    for found in field.finditer(text):
-        in_quotes, plain, ending = found.groups()
-        if plain and re.fullmatch(r'"[^"]*', plain):
-            unclosed.add(start)
-        if plain and not cells and ending != separator:  # a single column may have comments
-            plain = re.sub(r"\s#(\D.*)?$", "", plain)
-        cells.append(_cleaned(plain if in_quotes is None else in_quotes.replace('""', '"')))
-        line += found[0].count("\n")
+    line = row_line = 1
+    for match in field.finditer(text):
+        in_quotes, unquoted, ending = match.groups()
+        if unquoted and re.fullmatch(r'"[^"]*', unquoted):
+            unclosed.add(row_line)
+        if unquoted and not cells and ending != separator:  # a single column may have comments
+            unquoted = re.sub(r"\s#(\D.*)?$", "", unquoted)
+        cells.append(_cleaned(unquoted if in_quotes is None else in_quotes.replace('""', '"')))
+        line += match[0].count("\n")
         if ending != separator:
             width = len(cells)
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
-                rows.append(SheetRow(start, tuple(cells), "", width))
-            cells, start = [], line
+                rows.append(SheetRow(row_line, tuple(cells), width=width))
+            cells, row_line = [], line
     return rows, unclosed
 
 

@@ -2,6 +2,9 @@
 
 Format 1 is `HEADING`, then a line `ROUND ACCOUNT STATE` for each change. Round 0 is the invitation, 1 the first
 reminder. The last line of a round and account counts.
+
+The journal lets an interrupted mailing continue without sending a message twice. A message is UNCERTAIN from just
+before its transmission until the mail server's reply makes it SENT or REFUSED.
 """
 
 import os
@@ -35,9 +38,10 @@ class Journal:
         for number, line in enumerate(lines, 2):
             if not (entry := _ENTRY.fullmatch(line)):
                 raise ConfigError(f"{path}: line {number} is damaged; remove it, which can repeat its message")
-            if int(entry[1]) == round_:
-                self.states.pop(entry[2], None)
-                self.states[entry[2]] = entry[3]
+            entry_round, account, state = entry.groups()
+            if int(entry_round) == round_:
+                self.states.pop(account, None)  # so that the account moves to the end
+                self.states[account] = state
         os.truncate(path, size)
 
     def note(self, account: str, state: str) -> None:

@@ -1,4 +1,9 @@
-"""One round of mail: who gets a message, its delivery, and what remains."""
+"""Mails voting links to the voters, for one *round*: the invitation, or one reminder.
+
+Each link is identified by its account. The `Journal` records each message's state on disk, so that a repeated command
+continues where the last one stopped. A message stays UNCERTAIN if the server's reply was lost, and is then not resent
+automatically.
+"""
 
 import re
 import time
@@ -15,7 +20,7 @@ from raclette.wallet.secret_elections.mail.messages import Letter, encode, is_ad
 from raclette.wallet.secret_elections.members import Member
 
 RECONNECT_PAUSE_S = 5
-# So many recipients in a row that are deferred without a cause indicate a quota.
+# If the server temporarily refuses this many recipients in a row without a cause, it has probably hit a sending quota.
 _DEFERRED_MAX = 3
 
 
@@ -27,7 +32,11 @@ def local_end(seconds: int) -> str:
 
 @dataclass
 class Mailing:
-    """Mail to `voters`, the unused links by account. With `is_repeat`, earlier messages exclude none of them."""
+    """One round of mail.
+
+    `voters` has the invitations that have not been used to vote, by account. `status` is the election's status. With
+    `is_repeat`, voters get the message even if an earlier run has sent it to them.
+    """
 
     voters: Mapping[str, Invitation]
     status: Mapping[str, Any]
@@ -79,11 +88,11 @@ class Mailing:
         After a transient failure, reconnect if that connection has delivered a message.
         """
         while accounts := [account for account in self.remaining() if account not in self.refusals]:
-            sent = len(self.in_state(SENT))
+            sent_before = len(self.in_state(SENT))
             try:
                 yield from self._deliver_in_one_connection(server, accounts)
             except smtp.MailError as error:
-                if not error.is_transient or len(self.in_state(SENT)) == sent:
+                if not error.is_transient or len(self.in_state(SENT)) == sent_before:
                     raise
                 time.sleep(RECONNECT_PAUSE_S)
 
@@ -91,14 +100,14 @@ class Mailing:
         deferred: list[str] = []
         with smtp.connected(server) as connection:
             for account in accounts:
-                voter, earlier = self.voters[account], self.journal.states.get(account, REFUSED)
+                voter, previous_state = self.voters[account], self.journal.states.get(account, REFUSED)
                 message = encode(self._letter_to(voter), self.sender, voter.member.email)
-                before = partial(self._note, account, UNCERTAIN)
+                mark_uncertain = partial(self._note, account, UNCERTAIN)
                 try:
-                    smtp.send(connection, self.sender.email, voter.member.email, message, before)
+                    smtp.send(connection, self.sender.email, voter.member.email, message, mark_uncertain)
                 except smtp.MessageRefused as refusal:
                     # A refused repeat must not make the journal forget the first message.
-                    self.journal.note(account, earlier)
+                    self.journal.note(account, previous_state)
                     self.noted[account] = REFUSED
                     if not isinstance(refusal, smtp.RecipientRefused):
                         raise
@@ -107,8 +116,8 @@ class Mailing:
                     if len(deferred) == _DEFERRED_MAX:
                         for one in deferred:
                             del self.refusals[one]
-                        said = f"the mail server deferred {_DEFERRED_MAX} recipients in a row: {refusal}"
-                        raise smtp.MailError(f"{said}; repeat the command later", is_transient=True) from None
+                        problem = f"the mail server deferred {_DEFERRED_MAX} recipients in a row: {refusal}"
+                        raise smtp.MailError(f"{problem}; repeat the command later", is_transient=True) from None
                 else:
                     self._note(account, SENT)
                     deferred = []

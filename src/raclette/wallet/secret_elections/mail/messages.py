@@ -27,7 +27,7 @@ class Letter(NamedTuple):
     text: str
 
     def filled(self, values: Mapping[str, str]) -> "Letter":
-        """Replace the placeholders. A value stays on one line, and is not searched for placeholders."""
+        """Replace the placeholders. Control characters in a value become spaces; placeholders in it stay."""
 
         def value(found: re.Match[str]) -> str:
             return STEERING.sub(" ", values[found[0].strip("{}")])
@@ -35,7 +35,7 @@ class Letter(NamedTuple):
         return Letter(_PLACEHOLDER.sub(value, self.subject), _PLACEHOLDER.sub(value, self.text))
 
 
-# These subjects and texts are keys of the pages' catalogues.
+# These subjects and texts are also keys in the web pages' translation catalogues, so change them there too.
 _ENDING = (
     "This is your personal link:\n\n{link}\n\n"
     "Anyone who has this link can vote in your place, so do not forward this message."
@@ -50,7 +50,7 @@ REMINDER = Letter(
 
 
 def translated(letter: Letter, language: str, catalogues: Path) -> Letter:
-    """Look a letter up in the folder of the pages' catalogues. Raises ConfigError."""
+    """Translate a letter. `catalogues` is the folder with a file LANGUAGE.json for each. Raises ConfigError."""
     if language == "en":
         return letter
     files = {path.stem: path for path in visible(catalogues, "*.json")}
@@ -94,7 +94,7 @@ def encode(letter: Letter, sender: Member, recipient: str) -> bytes:
     if name.isascii():
         message["From"] = utils.formataddr((name, sender.email))
     else:  # `formataddr` makes one encoded word of any length, and RFC 2047 allows 75 characters
-        message["From"] = f"{Header(name, utf8, 76, 'From').encode()}\n <{sender.email}>"
+        message["From"] = f"{Header(name, utf8, maxlinelen=76, header_name='From').encode()}\n <{sender.email}>"
     message["To"] = recipient
     message["Date"] = utils.formatdate(localtime=True)
     message["Message-ID"] = utils.make_msgid(domain=sender.email.partition("@")[2])

@@ -1,4 +1,8 @@
-"""The links to mail, from the page's mail-merge file or the commands' folder."""
+"""Loads the voting links that are to be mailed.
+
+They come from one CSV file that the organiser's web page has saved, or from the folder of CSV files that the election
+commands write. A link's `name` and `pin` identify its election.
+"""
 
 from pathlib import Path
 
@@ -9,15 +13,17 @@ from raclette.wallet.secret_elections.links import VOTER
 
 def read_source(path: Path) -> list[Invitation]:
     """Return the voters' invitations to one election, with names as they were typed. Raises ConfigError, OSError."""
-    found = read_invitations(path / "voters-1.csv" if path.is_dir() else path)
-    if found and path.is_dir():
-        found = [one for batch in LinkFiles(path, found[0].link.name, VOTER).batches.values() for one in batch]
-    if {one.link.role for one in found} != {VOTER}:
+    invitations = read_invitations(path / "voters-1.csv" if path.is_dir() else path)
+    if invitations and path.is_dir():
+        invitations = [
+            one for batch in LinkFiles(path, invitations[0].link.name, VOTER).batches.values() for one in batch
+        ]
+    if {one.link.role for one in invitations} != {VOTER}:
         raise ConfigError(f"{path} is not a list of voters; accepted: a mail-merge file, or the folder of links")
-    if len({one.link.name for one in found}) > 1 or len({one.link.pin for one in found} - {""}) > 1:
+    if len({one.link.name for one in invitations}) > 1 or len({one.link.pin for one in invitations} - {""}) > 1:
         raise ConfigError(f"{path} has links of several elections; accepted: those of one")
-    owners = {one.link.secret: one.member for one in found}
-    for one in found:
+    owners = {one.link.secret: one.member for one in invitations}
+    for one in invitations:
         if (other := owners[one.link.secret]) != one.member:
             raise ConfigError(f"{path}: {one.member} and {other} have the same link; accepted: one row for each link")
-    return [one.as_typed() for one in found]
+    return [one.as_typed() for one in invitations]
