@@ -74,5 +74,5 @@ def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_i
 @pytest.mark.slow
 def test_coins_ledger_refuses_zero_amounts_and_messages(shell: Shell, till: World) -> None:
     assert "the amount is 0; expected at least 1 wei" in shell.refusal(5, "send", "bob", "0")
-    assert "carries no messages: send without" in shell.refusal(5, "send", "bob", "1", "--message", "hi")
+    assert "carries no messages: omit the message" in shell.refusal(5, "send", "bob", "1", "--message", "hi")
     assert "raclette balance shows received payments" in shell.refusal(5, "inbox")

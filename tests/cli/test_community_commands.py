@@ -49,7 +49,7 @@ def test_receipt_proves_a_stamp_offline(ledger: str, shell: Shell, tmp_path: Pat
     assert "has pinned no chain" in shell.refusal(1, *check, first["receipt"], **elsewhere)
     assert done(shell, *check, first["receipt"], "--fingerprint", net.fingerprint, **elsewhere)["stamps"] is None
     assert "another file" in shell.refusal(1, *check, f"{empty}.receipt.json")
-    assert "is no stamp" in shell.refusal(1, *check, str(tmp_path / "other.json"))
+    assert "is not a stamp" in shell.refusal(1, *check, str(tmp_path / "other.json"))
     document = json.loads(Path(first["receipt"]).read_text())
     Path(first["receipt"]).write_text(json.dumps(document | {"certificate": flipped(document["certificate"])}))
     assert "is not valid" in shell.refusal(1, *check, first["receipt"])

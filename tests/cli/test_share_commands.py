@@ -149,7 +149,7 @@ def test_link_to_public_file_stores_nothing(shell: Shell, node: World, scan: Pat
     assert (here / "scan.dcm").read_bytes() == CONTENT
     for wrong in ("ftp://example.org/x", "http://ann:secret@example.org/x", "scan.dcm", "http://"):
         said = shell.refusal(2, "share", str(copy), "--link", wrong)
-        assert "accepted: an http or https address" in said
+        assert "is not valid; use an http or https address" in said
         assert "secret" not in said
 
 
@@ -168,7 +168,7 @@ def test_untrusted_link_reaches_private_address_only_if_allowed(
     digest, size, _ = folder.add([CONTENT])
     for other in serve(RpcConfig(port=0, files=folder)):
         entry = add_record(node, SharedFile(digest, size, f"{other.url}/files/{digest}", "scan.dcm"))
-        assert "127.0.0.1, a private address; --private allows those" in shell.refusal(1, "get", entry)
+        assert "127.0.0.1, a private address; add --private to allow it" in shell.refusal(1, "get", entry)
         assert list(here.iterdir()) == []
         assert shell("get", entry, "--private").code == 0
         assert (here / "scan.dcm").read_bytes() == CONTENT
@@ -216,7 +216,7 @@ def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, peopl
     assert "has published no public key" in shell.refusal(5, "share", str(tmp_path / "scan"), "--for", stranger)
     assert "accepted: at most 49" in shell.refusal(2, "share", str(tmp_path / "scan"), "--for", "bob," * 50)
     assert "there is no transaction" in shell.refusal(5, "get", "0x" + "00" * 32)
-    assert "is not an entry; accepted: the hash" in shell.refusal(2, "get", "scan")
+    assert "is not an entry; give the hash" in shell.refusal(2, "get", "scan")
     for nobody in ("", " ", ","):  # an unset variable must not make a file public
         said = shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
         assert said.startswith("--for is empty")

@@ -187,7 +187,9 @@ def test_a_folder_that_cannot_be_written_is_one_line(shell: Shell, tmp_path: Pat
     (tmp_path / "file").write_text("")
     said = shell.refusal(2, "wallet", "new", "alice", "--wallet", str(tmp_path / "file" / "wallet"))
     assert "Not a directory" in said
-    assert "is a file; accepted: the folder" in shell.refusal(2, "wallet", "list", "--wallet", str(tmp_path / "file"))
+    assert "is a file, but a wallet is a folder" in shell.refusal(
+        2, "wallet", "list", "--wallet", str(tmp_path / "file")
+    )
 
 
 def test_empty_wallet_points_to_the_exports_of_up(shell: Shell, node) -> None:

@@ -93,7 +93,7 @@ def test_download_refuses_private_addresses_also_after_redirect(host: str) -> No
 def test_download_reaches_private_but_never_metadata_addresses_if_allowed() -> None:
     assert Web(hello).fetch("http://inside.example/", allows_private=True) == b"hello"
     for link in ("http://cloud.example/", "http://files.example/"):
-        with pytest.raises(NotFetched, match="may not have"):
+        with pytest.raises(NotFetched, match="never downloads"):
             Web(moved_to("http://cloud.example/")).fetch(link, allows_private=True)
 
 
@@ -111,10 +111,10 @@ def test_link_that_user_typed_may_be_private_but_its_redirects_may_not() -> None
 def test_download_accepts_only_plain_http_links() -> None:
     others = ["file:///etc/passwd", "ftp://files.example/", "http://ann:secret@files.example/"]
     for link in (*others, "http://", "x"):
-        with pytest.raises(NotFetched, match="accepted: an http or https address"):
+        with pytest.raises(NotFetched, match="is not valid; use an http or https address"):
             Web(hello).fetch(link)
     for link in others:
-        with pytest.raises(NotFetched, match="accepted: an http or https address"):
+        with pytest.raises(NotFetched, match="is not valid; use an http or https address"):
             Web(moved_to(link)).fetch("http://files.example/")
 
 

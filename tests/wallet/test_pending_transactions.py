@@ -176,7 +176,7 @@ def test_send_says_that_the_node_stopped_after_it_took_the_payment(
 
     monkeypatch.setattr(pending_transactions, "_diagnose_delay", gone)
     sent = shell("send", "bob", "3", "--json")
-    assert (sent.code, sent.json["waits"]) == (WAITS, f"{halted.url} has taken it, and does not answer any more")
+    assert (sent.code, sent.json["waits"]) == (WAITS, f"{halted.url} accepted the transaction, but no longer answers")
 
 
 class Answers:
@@ -192,7 +192,7 @@ class Answers:
 
 def test_reason_names_a_fee_below_that_of_blocks() -> None:
     reason = asyncio.run(pending_transactions._diagnose_delay(Answers(), "0x00"))  # type: ignore[arg-type]
-    assert reason == "its fee is 3 wei per gas, and blocks take 7 now"
+    assert reason == "its fee is 3 wei per gas, but blocks now require at least 7"
 
 
 PAYMENT = b"\x02\xc0"

@@ -152,7 +152,7 @@ def test_receipt_check_refuses_each_changed_field_and_bad_files(tmp_path, shell,
     assert "truncated" in refusal(text[: len(text) // 2])
     assert "truncated" in refusal("")
     assert "too many JSON values" in refusal("[" + "[]," * 100_000 + "[]]")
-    assert "no file of" in refusal(net.genesis.read_text())
+    assert "not a file from" in refusal(net.genesis.read_text())
     monkeypatch.setattr(receipts, "RECEIPT_BYTES_MAX", len(text) - 1)
     assert "larger than" in refusal(text)
 
@@ -192,7 +192,7 @@ def test_commands_refuse_a_lie_at_each_link(tmp_path, shell, monkeypatch):
             ("raclette_terms", proof("genesisHeader", lambda one: flipped(one, 10)), 1, "not that of --fingerprint"),
             ("raclette_genesis", having(data="0x" + false_genesis.hex()), 1, "commits to another"),
             ("raclette_genesis", having(data="0x"), 1, "0 bytes from byte 0"),
-            ("raclette_genesis", having(size=1 << 40), 5, "a wallet fetches"),
+            ("raclette_genesis", having(size=1 << 40), 5, "over the limit of"),
             ("raclette_borders", borders(lambda one: flipped(one, -10)), 1, "bad-signature"),
             ("raclette_borders", borders(lambda one: changed_border(one, certificate=b"")), 5, "with a reset"),
             ("raclette_borders", having(borders=[]), 1, "no border leads"),

@@ -39,7 +39,10 @@ async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], b
             stall = await stall_of(client) if now() >= next_stall_check else None
             next_stall_check += LOOK_S if now() >= next_stall_check else 0
             if stall or now() > deadline:
-                message = f"an earlier payment of this account waits for a block, and its change with it: {shortfall}"
+                message = (
+                    "an earlier payment of this account waits for a block, "
+                    f"so its change cannot be spent yet: {shortfall}"
+                )
                 raise Refused("change-waits", f"{message}; {stall}" if stall else message) from None
         await asyncio.sleep(POLL_S)
 

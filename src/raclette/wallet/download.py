@@ -64,7 +64,7 @@ def parse_link(text: str) -> "httpx.URL":
     if url.scheme not in _PORTS or not url.host or url.userinfo or len(str(url)) > LINK_MAX:
         accepted = f"an http or https address of at most {LINK_MAX:,} characters, without user name and password"
         shown = "with an @" if "@" in text else repr(text[:80])  # a password is not repeated
-        raise ConfigError(f"link {shown}; accepted: {accepted}")
+        raise ConfigError(f"the link {shown} is not valid; use {accepted}")
     return url
 
 
@@ -124,9 +124,9 @@ class Downloader:
         for address in () if is_trusted else addresses:
             kind = kind_of(address)
             if kind == "private" and not self._allows_private:
-                raise NotFetched(f"{host} is {address}, a private address; --private allows those")
+                raise NotFetched(f"{host} is {address}, a private address; add --private to allow it")
             if kind == "forbidden":
-                raise NotFetched(f"{host} is {address}, an address that links on a chain may not have")
+                raise NotFetched(f"{host} is {address}, a special address from which Raclette never downloads")
         return addresses
 
     async def _download(self, url: "httpx.URL", addresses: Sequence[str], write: Callable[[bytes], None]) -> str | None:

@@ -88,7 +88,9 @@ class Wallet:
     def look(self) -> tuple[list[Account], list[str]]:
         """Return all accounts by name, and an error message for each unusable file that looks like a keystore."""
         if self.folder.is_file():
-            raise ConfigError(f"{self.folder} is a file; accepted: the folder that holds it, or a new one")
+            raise ConfigError(
+                f"{self.folder} is a file, but a wallet is a folder; give the file's folder, or a new one"
+            )
         accounts: list[Account] = []
         problems: list[str] = []
         for path in keystores_in(self.folder) if self.folder.is_dir() else ():
@@ -103,7 +105,7 @@ class Wallet:
         found = self._lookup(name)
         if found is None:
             names = [account.name for account in self.accounts()]
-            known = f"there are: {', '.join(names)}" if names else "there is none: `raclette wallet new NAME` makes one"
+            known = f"there are: {', '.join(names)}" if names else "create one with `raclette wallet new NAME`"
             raise UnknownAccount(f"no account {name!r} in {self.folder}; {did_you_mean(name, names)}{known}")
         return found
 

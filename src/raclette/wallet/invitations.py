@@ -48,7 +48,7 @@ def parse_link(text: str) -> Ticket:
         with suppress(Misuse):
             page, secret = found.groups()
             return Ticket(AccountKey(bytes.fromhex(secret)), page)
-    raise ConfigError("this is no invitation; accepted: the whole link, as https://HOST/#/join/ and 64 hex digits")
+    raise ConfigError("this is not an invitation; give the whole link: https://HOST/#/join/ and 64 hex digits")
 
 
 async def folder_of(client: RpcClient, wallet: Path) -> Path:

@@ -49,7 +49,7 @@ def read_salts(folder: Path, key: AccountKey, chain_id: int, election: bytes, co
     if path.exists():
         text = read_text(path).strip()
         if not re.fullmatch(f"[0-9a-f]{{{2 * SEED_BYTES}}}", text):
-            raise ConfigError(f"{path}: damaged; accepted: {SEED_BYTES} bytes as hexadecimal text")
+            raise ConfigError(f"{path}: damaged; it must have {2 * SEED_BYTES} hex digits. Restore it from a backup")
         yield make_salt(key, chain_id, election, bytes.fromhex(text))
     yield make_salt(key, chain_id, election, b"")
 

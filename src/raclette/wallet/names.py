@@ -53,7 +53,7 @@ def by_precedence(name: str, meanings: Sequence[Meaning]) -> Meaning:
     """Choose among a name's accounts without asking. Raises ConfigError if only peers claim the name."""
     if (first := preferred(meanings)) is None:
         claims = ", ".join(map(describe, meanings))
-        raise ConfigError(f"several peers claim the name {name!r}: {claims}; accepted: one of these addresses")
+        raise ConfigError(f"several peers claim the name {name!r}: {claims}; use one of these addresses instead")
     return first
 
 

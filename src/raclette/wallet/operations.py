@@ -130,7 +130,7 @@ async def send(
     key = UniqueSigner(key)  # randomised signatures give two equal payments different hashes
     if OUTPUTS in capabilities:
         if message:
-            problem = f"the ledger of this chain is {await ledger_of(client)}; it carries no messages: send without"
+            problem = f"the ledger of this chain is {await ledger_of(client)}; it carries no messages: omit the message"
             raise Refused("no-messages", problem)
         is_duplicate = None if again else equal_spend(chain, to.address, wei)
         return await _spend_coins(
@@ -155,7 +155,7 @@ def _memo_encryptor(key: AccountKey, to: Recipient, chain: int, message: str) ->
     if not message:
         return lambda nonce: b""
     if receiver_key is None:
-        raise Refused("no-public-key", f"{to.name} has published no public key: a memo cannot be sealed to them")
+        raise Refused("no-public-key", f"{to.name} has published no public key: a message cannot be encrypted for them")
     return lambda nonce: seal(message.encode(), key=key, receiver_key=receiver_key, chain_id=chain, nonce=nonce)
 
 
@@ -204,7 +204,7 @@ async def is_registered(client: RpcClient, address: bytes, name: str) -> bool:
 
 def _already_named_error(name: str) -> Refused:
     message = (
-        f"this account is called {name} already on the chain, whatever the wallet calls it, and a name is for ever; "
+        f"this account is called {name} already on the chain, and a registered name cannot be changed; "
         "`raclette wallet new` makes another account"
     )
     return Refused("has-a-name", message)

@@ -88,7 +88,7 @@ class AlreadyPending(RacletteError):
     """An equal transaction of the same account waits for a block."""
 
     def __init__(self, transaction_hash: str) -> None:
-        super().__init__(f"the same was sent before and waits for a block: {transaction_hash}")
+        super().__init__(f"the same transaction was sent before and waits for a block: {transaction_hash}")
         self.hash = transaction_hash
 
 
@@ -114,10 +114,10 @@ async def included(
                 if reason := await _diagnose_delay(client, transaction_hash, raw):
                     raise NotIncluded(reason)
         except Unreachable:
-            message = f"{client.url} has taken it, and does not answer any more"
+            message = f"{client.url} accepted the transaction, but no longer answers"
             raise NotIncluded(message, is_unanswered=True) from None
         except RpcError as error:
-            message = f"{client.url} has taken it, and does not say what became of it: {error}"
+            message = f"{client.url} accepted the transaction, but does not report its status: {error}"
             raise NotIncluded(message, is_unanswered=True) from None
         if now() - start > INCLUSION_TIMEOUT_S:
             raise NotIncluded(f"no block has contained it for {INCLUSION_TIMEOUT_S:.0f} s")
@@ -153,7 +153,7 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
     base_fee = await base_fee_of(client)
     offered = transaction.get("maxFeePerGas") or transaction["gasPrice"]
     if int(offered, 16) < base_fee:
-        return f"its fee is {int(offered, 16)} wei per gas, and blocks take {base_fee} now"
+        return f"its fee is {int(offered, 16)} wei per gas, but blocks now require at least {base_fee}"
     return await gap_before(client, transaction)
 
 

@@ -146,7 +146,9 @@ class ProvenClient(RpcClient):
         except OSError as error:
             self.warn(f"the chain and its last term are not remembered: {self._pins.folder}: {error.strerror}")
         if is_first_use:
-            self.warn(f"first use: the node names chain 0x{pin.fingerprint.hex()}; compare that with an operator's")
+            self.warn(
+                f"first use: the node names chain 0x{pin.fingerprint.hex()}; ask an operator to confirm this hash"
+            )
 
     async def _wait_for_terms(self, seconds: float) -> Any:
         """Return `raclette_terms` once it certifies the head of the first answer, or after `seconds`."""
@@ -180,13 +182,15 @@ class ProvenClient(RpcClient):
             except RpcError as error:
                 if _reason_of(error) != "no-genesis":
                     raise
-                raise Refused("no-genesis", f"{error}; accepted: `raclette wallet pin --genesis FILE`") from None
+                raise Refused(
+                    "no-genesis", f"{error}; get the file and run `raclette wallet pin --genesis FILE`"
+                ) from None
             except Unreachable as error:
                 raise Unreachable(f"{error}; `raclette wallet pin --genesis FILE` avoids this download") from None
             with _checking_answer("raclette_genesis"):
                 if answer["size"] > GENESIS_BYTES_MAX:
-                    large = f"the genesis file has {answer['size']:,} bytes, a wallet fetches {GENESIS_BYTES_MAX:,}"
-                    raise Refused("no-genesis", f"{large}; accepted: `raclette wallet pin --genesis FILE`")
+                    large = f"the genesis file has {answer['size']:,} bytes, over the limit of {GENESIS_BYTES_MAX:,}"
+                    raise Refused("no-genesis", f"{large}; get the file and run `raclette wallet pin --genesis FILE`")
                 parts.append(read_hex(answer["data"]))
                 if len(parts[-1]) != min(GENESIS_PART_BYTES, answer["size"] - offset):
                     raise DecodeError("genesis", f"{len(parts[-1])} bytes from byte {offset} on")

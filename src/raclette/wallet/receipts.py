@@ -63,7 +63,7 @@ def read_receipt(file: Path) -> Any:
         check_density(data)
         return parse_json(decode(data), _without_duplicates)
     except TextError as error:
-        raise FalseReceipt(f"{file} is truncated or no receipt: {error.said}") from None
+        raise FalseReceipt(f"{file} is truncated or is not a receipt: {error.said}") from None
     except DecodeError as error:
         raise FalseReceipt(f"{file} has {error.detail}") from None
 
@@ -133,7 +133,7 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
 
 def _check_form(document: Any) -> None:
     if not isinstance(document, dict) or document.get("kind") != RECEIPT_KIND:
-        raise FalseReceipt(f'it is no file of `raclette chain receipt`, whose "kind" is "{RECEIPT_KIND}"')
+        raise FalseReceipt(f'it is not a file from `raclette chain receipt`: its "kind" must be "{RECEIPT_KIND}"')
     if type(version := document.get("format")) is not int or version != RECEIPT_FORMAT:
         raise FalseReceipt(f"it has format {version!r:.20}, and this release reads format {RECEIPT_FORMAT}")
     if wrong_keys := _FIELDS ^ document.keys():
@@ -142,11 +142,11 @@ def _check_form(document: Any) -> None:
         )
     for name in ("borders", "headers", "transactionProof", "receiptProof"):
         if not isinstance(document[name], list):
-            raise FalseReceipt(f"{name} is no list")
+            raise FalseReceipt(f"{name} is not a list")
     if not isinstance(document["genesis"], str | None):
         raise FalseReceipt("genesis is neither text nor null")
     if type(index := document["index"]) is not int or not 0 <= index < 1 << 32:
-        raise FalseReceipt("index is no position in a block")
+        raise FalseReceipt("index is not a position in a block")
 
 
 @contextmanager

@@ -170,7 +170,8 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
                     advice += f", or delete {record.path} if you know the outcome"
                 resend_option = "--again" if record.name is None else "another --id"
                 message = (
-                    f"the same was sent before as {sent['hash']}, which this node lacks and refuses for now ({why}); "
+                    f"the same transaction was sent before as {sent['hash']}, "
+                    f"which this node lacks and refuses for now ({why}); "
                     f"{advice}; {resend_option} sends a second one"
                 )
                 raise Refused("outcome-unknown", message) from None

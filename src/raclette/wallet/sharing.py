@@ -76,9 +76,7 @@ async def reader_key(names: Names, name: str) -> bytes:
         return bytes.fromhex(key[1])
     reader = await names.resolve(name)
     if reader.public_key is None:
-        message = (
-            f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
-        )
+        message = f"{name} has published no public key; ask them for it (`raclette wallet list --json` shows it)"
         raise Refused("no-public-key", message)
     return reader.public_key
 
@@ -118,7 +116,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     digits = _HASH.fullmatch(text)
     if digits is None:
         raise ConfigError(
-            f"{entry!r} is not an entry; accepted: the hash (64 hex digits) that `raclette file share` printed"
+            f"{entry!r} is not an entry; give the hash (64 hex digits) that `raclette file share` printed"
         )
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:

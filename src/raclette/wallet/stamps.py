@@ -135,7 +135,7 @@ def stamp_in(proven: ProvenTransaction, digest: bytes) -> dict[str, Any] | None:
     elif isinstance(detail, Entry) and detail.data.startswith(b'{"stamp":'):
         is_same = detail.data == entry_of(digest)
     else:
-        raise FalseReceipt(f"its transaction 0x{transaction.hash.hex()} is no stamp")
+        raise FalseReceipt(f"its transaction 0x{transaction.hash.hex()} is not a stamp")
     if not proven.receipt.succeeded:
         raise FalseReceipt(f"its transaction 0x{transaction.hash.hex()} has failed")
     author, header = checksum_address(transaction.sender), proven.header

@@ -37,14 +37,14 @@ def _voters(table: Table) -> Iterator[tuple[int, str, str]]:
     for row, cell in cells:
         addresses = _ADDRESS.findall(cell)
         if len(addresses) > 1:
-            raise TextError(f"{len(addresses)} addresses in one cell; accepted: one voter a row", row.line)
+            raise TextError(f"{len(addresses)} addresses in one cell; put each voter in a separate row", row.line)
         if addresses:
             with at_line(row.line):
                 voter = checksum_address(parse_address(addresses[0]))
         elif needs_address:
             raise TextError(f"{quoted(cell)} is no address; accepted: 0x and 40 digits, as in the other rows", row.line)
         elif re.search(r"[\s,;@#]", cell):
-            raise TextError(f"{quoted(cell)} is no account; accepted: an address, or a name of one word", row.line)
+            raise TextError(f"{quoted(cell)} is not an account; write an address, or a name of one word", row.line)
         else:
             voter = cell
         yield row.line, voter, voter

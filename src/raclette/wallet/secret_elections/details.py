@@ -48,7 +48,7 @@ def _read_former(files: LinkFiles) -> list[tuple[str, str, str]]:
             return [(str(account), str(name), str(email)) for account, name, email in stored["former"]]
     except (KeyError, TypeError, ValueError):
         pass
-    raise ConfigError(f"{path} is damaged or from a later version; accepted: format {FORMAT}")
+    raise ConfigError(f"{path} is damaged or from a later version; this version reads only format {FORMAT}")
 
 
 def save_corrections(files: LinkFiles, corrections: Sequence[Correction], title: str) -> None:
@@ -79,13 +79,13 @@ def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], 
             members.append(row)
             continue
         if matched_rows.setdefault(saved, row) is not row:
-            raise ConfigError(f"{matched_rows[saved]} and {row} are the same voter; accepted: one row for each link")
+            raise ConfigError(f"{matched_rows[saved]} and {row} are the same voter; remove one of the two rows")
         latest = row._replace(name=saved.member.name, email=saved.member.email)
         # A row that has the same voter's former details is merely outdated, and corrects nothing.
         if by_link and (by_name != by_link or row.identity in people):
             latest = row._replace(name=row.name or latest.name, email=row.email or latest.email)
             if people.get(latest.identity, [saved])[-1] != saved:
-                raise ConfigError(f"{row} has the link of {saved.member}; accepted: each voter with their own link")
+                raise ConfigError(f"{row} has the link of {saved.member}; put each link in its own voter's row")
             corrections.append(Correction(saved, latest))
         members.append(latest)
     return members, [one for one in corrections if one.is_change]

@@ -40,7 +40,7 @@ def pin_in(text: str) -> str:
     """Return the value of the last `pin=` in a query or a trustee's file; empty without one. Raises Misuse."""
     pin: str = ["", *re.findall(r"[?&]pin=([\w-]*)", text)][-1]
     if pin and not _PIN.fullmatch(pin):
-        raise Misuse(f"the link's pin {pin!r:.70} is damaged; accepted: the whole link, as it was sent")
+        raise Misuse(f"the link's pin {pin!r:.70} is damaged; copy the whole link exactly as it was sent")
     return pin
 
 
@@ -80,7 +80,7 @@ def parse_link(text: str) -> tuple[str, Link]:
     """Return the node's address and the invitation. Raises Misuse, which does not quote the secret."""
     found = _LINK.fullmatch(text.strip().strip("<>(\"'").replace("%23", "#"))
     if found is None:
-        raise Misuse(f"this is no invitation; accepted: the whole link, as https://HOST/elections/NAME/{VOTER}#SECRET")
+        raise Misuse(f"this is not an invitation; give the whole link: https://HOST/elections/NAME/{VOTER}#SECRET")
     node, name, role, query, fragment = found.groups()
     secret = read_secret(fragment, "the part of the link after #")
     return node, Link(name, role, secret, pin_in(query or ""))

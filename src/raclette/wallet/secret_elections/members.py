@@ -50,5 +50,5 @@ def members_of(text: str) -> list[Member]:
     parts = [part for part in text.split(",") if part.strip()]
     if len(parts) > 1 and " " in text.strip() and not all("@" in part for part in parts):
         accepted = "--voter for each person, without a comma in the name, or --voters FILE"
-        raise ConfigError(f"--voter {text!r} could be one person or several; accepted: {accepted}")
+        raise ConfigError(f"--voter {text!r} could be one person or several; use {accepted}")
     return [*map(member_of, parts)]

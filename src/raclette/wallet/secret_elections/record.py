@@ -90,7 +90,7 @@ def check_record(
         fields = json.loads(data)
         fields.pop("sha256", None)
         if _encode_with_checksum(fields) != data or fields["kind"] != KIND:
-            raise mismatch("its checksum is wrong: the file was changed, or is no record of `raclette election export`")
+            raise mismatch("its checksum is wrong: the file was changed, or is not from `raclette election export`")
     if fields.get("format") != FORMAT:
         raise ConfigError(
             f"the record has format {fields.get('format')!r:.20}; this release reads {FORMAT}: upgrade it"

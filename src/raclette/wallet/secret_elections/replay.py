@@ -46,7 +46,7 @@ class Replay:
         _, sender, detail = decode_authored(step.raw, self._chain_id)
         action = decode_action(detail.data, sender) if detail.to == POLL_ADDRESS else None
         if not isinstance(action, SecretAction) or action.name != self._name:
-            raise mismatch(f"a transaction of block {step.height} is no action of this election")
+            raise mismatch(f"a transaction of block {step.height} is not an action of this election")
         advance_time(self._state, step.time)
         perform_secret(action, sender, self._state, step.height, self._chain_id)
         self.steps.append(step)

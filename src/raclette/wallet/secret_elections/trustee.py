@@ -43,7 +43,9 @@ async def advance(session: Session, link: Link, secret: str) -> dict[str, Any]:
     refuse_cancelled(status)
     links = [one["link"] for one in status["trustees"]]
     if checksum_address(link.key.address) not in links:
-        raise Refused("no-trustee", f"this link is no trustee's in attempt {status['attempt']} of {session.name}")
+        raise Refused(
+            "no-trustee", f"this link is not a trustee's link in attempt {status['attempt']} of {session.name}"
+        )
     trustee = links.index(checksum_address(link.key.address)) + 1
     ceremony, own_key = await read_setup(session, status), account_key(secret)
     # The organiser knows the link, and could send a copy of the trustee's message with another account.

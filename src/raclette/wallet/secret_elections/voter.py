@@ -66,7 +66,7 @@ async def check_link(session: Session, link: Link, credential: str | None = None
     refuse_cancelled(status)
     if voter is None:
         raise Refused(
-            "not-enrolled", f"this link is no invitation to vote in {session.name}; check that it is complete"
+            "not-enrolled", f"this link is not an invitation to vote in {session.name}; check that it is complete"
         )
     if voter.get("removed"):
         raise Refused("link-removed", "the organiser has removed this link; if you may vote, report it to the trustees")

@@ -204,7 +204,7 @@ def _with_columns(preset: Layout, titles: Sequence[str], choices: Choices) -> La
         for word in [] if text == NONE else text.split(",") if role == NAME and text not in titles else [text]:
             column = _find_column(f"--{_OPTIONS[role]}", word.strip(), titles)
             if roles[column] in typed:
-                raise ConfigError(f"column {quoted(word)} is chosen twice; accepted: one role for each column")
+                raise ConfigError(f"column {quoted(word)} is chosen twice; use it only for names, emails or weights")
             roles[column] = role
     return preset._replace(roles=tuple(roles))
 

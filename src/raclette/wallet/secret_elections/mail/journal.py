@@ -34,10 +34,10 @@ class Journal:
         size = data.rfind(b"\n") + 1
         heading, *lines = data[:size].decode(errors="replace").splitlines() or [""]
         if heading != HEADING:
-            raise ConfigError(f"{path} is damaged or from a later version; accepted: the first line {HEADING!r}")
+            raise ConfigError(f"{path} is damaged or from a later version; its first line must be {HEADING!r}")
         for number, line in enumerate(lines, 2):
             if not (entry := _ENTRY.fullmatch(line)):
-                raise ConfigError(f"{path}: line {number} is damaged; remove it, which can repeat its message")
+                raise ConfigError(f"{path}: line {number} is damaged; remove it (one mail may then be sent twice)")
             entry_round, account, state = entry.groups()
             if int(entry_round) == round_:
                 self.states.pop(account, None)  # so that the account moves to the end

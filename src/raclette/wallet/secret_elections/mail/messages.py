@@ -66,7 +66,7 @@ def read_letter(path: Path) -> Letter:
     """Read a subject, an empty line and a text. Raises ConfigError, OSError."""
     found = re.fullmatch(r"( *\S[^\n]*)\n[ \t]*\n(.*)", read_text(path), re.DOTALL)
     if found is None:
-        raise ConfigError(f"{path} is no message; accepted: a line with the subject, an empty line, then the text")
+        raise ConfigError(f"{path} is not a valid message; write a line with the subject, an empty line, then the text")
     for placeholder in _PLACEHOLDER.findall(found[0]):
         if placeholder not in PLACEHOLDERS:
             raise ConfigError(f"{path}: unknown placeholder {placeholder}; accepted: {', '.join(PLACEHOLDERS)}")

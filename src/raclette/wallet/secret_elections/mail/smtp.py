@@ -104,7 +104,7 @@ def connected(server: Server) -> Iterator[smtplib.SMTP]:
             connection.ehlo_or_helo_if_needed()
             if not server.has_implicit_tls:
                 if not connection.has_extn("starttls"):
-                    raise MailError(f"{server} offers no TLS; accepted: a port with TLS, usually 587 or 465")
+                    raise MailError(f"{server} offers no TLS; use a port with TLS, usually 587 or 465")
                 connection.starttls(context=tls_context)
                 connection.ehlo_or_helo_if_needed()
             if server.user:

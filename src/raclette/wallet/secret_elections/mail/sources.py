@@ -19,11 +19,11 @@ def read_source(path: Path) -> list[Invitation]:
             one for batch in LinkFiles(path, invitations[0].link.name, VOTER).batches.values() for one in batch
         ]
     if {one.link.role for one in invitations} != {VOTER}:
-        raise ConfigError(f"{path} is not a list of voters; accepted: a mail-merge file, or the folder of links")
+        raise ConfigError(f"{path} is not a list of voters; give a mail-merge file, or the folder of links")
     if len({one.link.name for one in invitations}) > 1 or len({one.link.pin for one in invitations} - {""}) > 1:
-        raise ConfigError(f"{path} has links of several elections; accepted: those of one")
+        raise ConfigError(f"{path} has links of several elections; keep only the links of one election")
     owners = {one.link.secret: one.member for one in invitations}
     for one in invitations:
         if (other := owners[one.link.secret]) != one.member:
-            raise ConfigError(f"{path}: {one.member} and {other} have the same link; accepted: one row for each link")
+            raise ConfigError(f"{path}: {one.member} and {other} have the same link; each voter needs a separate link")
     return [one.as_typed() for one in invitations]
