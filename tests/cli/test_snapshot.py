@@ -610,7 +610,7 @@ def test_start_deletes_a_new_database_whose_voting_record_it_outdates(shell: She
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("step", ["_fetch", "_begin_chain", "_write", "_synced"])
+@pytest.mark.parametrize("step", ["_fetch", "_init_database", "_write_config", "_sync_node"])
 def test_first_join_can_be_repeated_after_a_kill(shell: Shell, source: Source, step: str) -> None:
     with served(source, Fixed(source.file())) as address:
         killed(shell, address, "raclette.deploy.join_folder", step, 1)

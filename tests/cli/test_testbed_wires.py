@@ -375,11 +375,11 @@ def test_few_connections_log_in_to_a_host_at_once(monkeypatch: pytest.MonkeyPatc
         await asyncio.sleep(0)
         now[host.ssh] -= 1
 
-    monkeypatch.setattr(remote, "_tell", connect)
+    monkeypatch.setattr(remote, "_run_ssh", connect)
 
     async def story() -> None:
         hosts = [Host(ssh=f"me@10.0.0.{number % 2}") for number in range(60)]
-        await asyncio.gather(*(remote.tell(host, "true") for host in hosts))
+        await asyncio.gather(*(remote.run_remotely(host, "true") for host in hosts))
 
     asyncio.run(story())
     assert most == {"me@10.0.0.0": remote.LOGINS_AT_ONCE, "me@10.0.0.1": remote.LOGINS_AT_ONCE}

@@ -9,7 +9,7 @@ from raclette.store import extensions
 from raclette.store.files import make_folder, visible, write_file
 
 
-def own_code(protocol: str, ledger: str) -> list[Path]:
+def extension_paths(protocol: str, ledger: str) -> list[Path]:
     """Return the paths of the user's protocol and ledger modules, and of the imported modules in the same folders.
 
     Built-in and installed extensions are left out.

@@ -97,7 +97,7 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
     return genesis
 
 
-def check_kept(founding: Founding, stored: Genesis, folder: object) -> None:
+def check_same_currency(founding: Founding, stored: Genesis, folder: object) -> None:
     """Raise ConfigError unless the stored genesis in `folder` has the settings and the ceiling of `founding`."""
     ledger = ledger_of(stored)
     actual = stored.ledger_parameters.get(TREASURY), ledger.supply(ledger.genesis(stored.alloc).items())

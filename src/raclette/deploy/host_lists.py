@@ -57,7 +57,7 @@ def hosts_in(text: str) -> Reading[ListedHost]:
             message = f"this is {name}; accepted: one host a line, a table, or an Ansible inventory in INI format"
             raise TextError(message, text.count("\n", 0, match.start()) + 1)
     if is_ansible(text):
-        hosts, notes = parse_inventory(text, expanded)
+        hosts, notes = parse_inventory(text, expand_range)
         entries = (entry for host in hosts for entry in _entries(host.line, host.address, host.user, host.ssh_port))
         return collect("host", entries, lambda: notes)
     column = ItemColumn("host", (*_IP_COLUMNS, *_NAME_COLUMNS), ("hosts",), _is_address)
@@ -98,7 +98,7 @@ def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
         raise TextError(f"{quoted(host)} also has the user {quoted(user)}; accepted: one user", line)
     login = f"{user}@{host}" if user and "@" not in host else host
     with at_line(line):
-        words = list(expanded(login))
+        words = list(expand_range(login))
     if re.search(r"[\s,;{}#]", words[0]):
         raise TextError(f"{quoted(login)} is not one host; accepted: an address or user@address", line)
     return [(line, word.rpartition("@")[2].lower(), ListedHost(word, int(ssh_port or 0))) for word in words]
@@ -135,7 +135,7 @@ def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
         return None
 
 
-def expanded(word: str) -> Iterator[str]:
+def expand_range(word: str) -> Iterator[str]:
     """Expand a range such as 10.0.0.1-4; yield other words unchanged. Raises ConfigError for an invalid range."""
     match = next(filter(None, (pattern.fullmatch(word) for pattern in _RANGES)), None)
     if match is None:
@@ -146,10 +146,10 @@ def expanded(word: str) -> Iterator[str]:
         raise ConfigError(f"{word!r}: accepted: a range from the lower to the higher number, as 10.0.0.1-4")
     width = len(match["low"]) if match["low"].startswith("0") else 0
     for number in range(low, high + 1):
-        yield from expanded(f"{match['before']}{number:0{width}}{match['after']}")
+        yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}")
 
 
-def is_wrong_address(host: str) -> bool:
+def is_malformed_ip(host: str) -> bool:
     """Return whether this is a malformed IP address; no host name ends in a numeric label (RFC 3696)."""
     is_range = any(form.fullmatch(host) for form in _RANGES)
     return (

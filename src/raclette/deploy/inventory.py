@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
-from raclette.deploy.host_lists import has_inventory, is_wrong_address
+from raclette.deploy.host_lists import has_inventory, is_malformed_ip
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
@@ -115,7 +115,7 @@ def _plain_host(text: str) -> str:
     """Validate a host and strip IPv6 brackets. Raises ValueError."""
     plain = text.strip("[]")
     try:
-        if is_wrong_address(plain):
+        if is_malformed_ip(plain):
             raise ValueError
         if ":" in plain:
             IPv6Address(plain)

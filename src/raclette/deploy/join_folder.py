@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from raclette.chain.genesis import Genesis
-from raclette.deploy.extension_files import copy_into, own_code
+from raclette.deploy.extension_files import copy_into, extension_paths
 from raclette.deploy.joined_nodes import CONFIG, DATA, GENESIS, JOINED, default_folder, reserved_ports
 from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, write_service
@@ -147,7 +147,7 @@ def join_network(
         _restore_pin(joined, wallet, user)
         for warning in _address_warnings(joined, source):
             user.say(f"warning: {warning}")
-        return _synced(joined, source, sync, user)
+        return _sync_node(joined, source, sync, user)
     # Otherwise, build a new node in a draft folder.
     if source.first.first > 1 and not sync.full_history:
         refuse_on_windows(f"joining by a snapshot, since {source_address} has pruned its blocks,")
@@ -164,7 +164,7 @@ def join_network(
             create_file(key_file, waiting_key.read_bytes(), 0o600)
         node_id = Ed25519Signer(load_or_create_key(key_file)).public_key
         _fetch(source, draft / GENESIS, user)
-        rules = _begin_chain(draft, source_address, chain, user).genesis
+        rules = _init_database(draft, source_address, chain, user).genesis
         user.say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
         user.say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
         if trusted is not None:
@@ -173,7 +173,7 @@ def join_network(
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        _write(
+        _write_config(
             draft, rules, source, name, owner, reserved_ports(wallet.folder, target, successor), trusted, mines=mines
         )
         load_config(NodeConfigFile, draft / CONFIG)
@@ -191,10 +191,10 @@ def join_network(
             user.say(_taken_address_warning(url, chain.genesis_hash))
     except (ConfigError, OSError) as error:
         user.say(f"warning: the wallet has not pinned this chain: {error}")
-    return _synced(joined, source, sync, user)
+    return _sync_node(joined, source, sync, user)
 
 
-def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
+def _sync_node(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
     """Run `sync_state` with all known peers, and return `joined` with the result."""
     listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
     named = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
@@ -411,7 +411,7 @@ def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
         sync_file(opened.fileno())
 
 
-def _begin_chain(draft: Path, source_address: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
+def _init_database(draft: Path, source_address: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
     """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
     file = draft / GENESIS
     try:
@@ -430,7 +430,7 @@ def _begin_chain(draft: Path, source_address: str, chain: ChainIdentity, user: D
     return origin
 
 
-def _write(
+def _write_config(
     draft: Path,
     rules: Genesis,
     source: GenesisSource,
@@ -476,7 +476,7 @@ def _write(
             **({} if payer is None else {"faucet": {"key_file": FAUCET_KEY}}),
         },
     )
-    for path in own_code(rules.protocol, rules.ledger):
+    for path in extension_paths(rules.protocol, rules.ledger):
         copy_into(draft, path)
 
 

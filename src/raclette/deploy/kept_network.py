@@ -18,7 +18,7 @@ from typing import Any
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.limits import HISTORY_ALL
 from raclette.chain.presets import SAMPLE_BALANCE
-from raclette.deploy.founding import check_kept
+from raclette.deploy.founding import check_same_currency
 from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_blocks
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
@@ -309,7 +309,7 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
             f"{plan.folder} has a network of chain id {stored.chain_id}; repeat or omit it, or name another --folder"
         )
     if plan.founding is not None:
-        check_kept(plan.founding, stored, plan.folder)
+        check_same_currency(plan.founding, stored, plan.folder)
     # Genesis may have gained ISSUE and ORGANISE automatically, so they do not count as a difference.
     restricted, wanted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from raclette.deploy.extension_files import own_code
+from raclette.deploy.extension_files import extension_paths
 from raclette.deploy.inventory import (
     Host,
     Inventory,
@@ -51,13 +51,13 @@ def login_limiter(host: Host) -> asyncio.Semaphore:
     return limiters.setdefault(host.ssh, asyncio.Semaphore(LOGINS_AT_ONCE))
 
 
-async def tell(host: Host, command: str, content: bytes = b"") -> None:
+async def run_remotely(host: Host, command: str, content: bytes = b"") -> None:
     """Run a shell command on the host, with `content` as input. Raises ProcessFailed with its last line of output."""
     async with login_limiter(host):
-        await _tell(host, command, content)
+        await _run_ssh(host, command, content)
 
 
-async def _tell(host: Host, command: str, content: bytes) -> None:
+async def _run_ssh(host: Host, command: str, content: bytes) -> None:
     process = await asyncio.create_subprocess_exec(
         *SSH, *host.ssh_words, command,
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
@@ -163,7 +163,7 @@ class RemoteNode(LocalNode):
             for path in (self.folder / "node.key", self.folder / "node.toml", self.folder.parent / "genesis.json"):
                 archive.add(path, path.name)
             genesis = read_genesis(self.folder.parent / "genesis.json")
-            for path in own_code(genesis.protocol, genesis.ledger):
+            for path in extension_paths(genesis.protocol, genesis.ledger):
                 archive.add(path, path.name)
         remove_old = "" if self._keep else f"rm -rf {home} && "
         claim = claim_remotely(self._host.folder)
@@ -173,8 +173,8 @@ class RemoteNode(LocalNode):
         self._copied = True
 
     async def _run_on_host(self, command: str, content: bytes = b"") -> None:
-        """Run a shell command on this node's host, as `tell` does."""
-        await tell(self._host, command, content)
+        """Run a shell command on this node's host, as `run_remotely` does."""
+        await run_remotely(self._host, command, content)
 
     async def _send_signal(self, signal_name: str) -> None:
         if self.running:
@@ -276,4 +276,4 @@ async def open_hosts(inventory: Path, nodes: int, *, keep: bool = False) -> Host
 async def _look_for_raclette(host: Host) -> None:
     program = remote_program(host.raclette)
     missing = f"echo no program {program}: install Raclette there, or say in the inventory where it is"
-    await tell(host, f"{_PATH}; command -v {program} > /dev/null || {{ {missing}; exit 1; }}")
+    await run_remotely(host, f"{_PATH}; command -v {program} > /dev/null || {{ {missing}; exit 1; }}")

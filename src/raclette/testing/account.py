@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from raclette.ledgers.evm.contract import AccountRecord
 from raclette.ledgers.evm.records import read_account, read_code, read_slot
 from raclette.primitives.keys import checksum_address, parse_address
-from raclette.testing.values import to_data, whole
+from raclette.testing.values import checked_int, to_data
 
 if TYPE_CHECKING:
     from raclette.testing.chain import Chain
@@ -43,7 +43,7 @@ class Account(str):
 
     @balance.setter
     def balance(self, wei: int) -> None:
-        self._chain.edit(self, balance=whole("balance", wei))
+        self._chain.edit(self, balance=checked_int("balance", wei))
 
     @property
     def nonce(self) -> int:
@@ -66,7 +66,7 @@ class Account(str):
 
     def slot(self, number: int) -> int:
         """Return a word of the contract's storage."""
-        slot = whole("slot", number)
+        slot = checked_int("slot", number)
         return self._chain.look(lambda state: read_slot(state, bytes(self), slot))
 
     def set_slot(self, number: int, word: int) -> None:

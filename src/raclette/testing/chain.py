@@ -26,10 +26,10 @@ from raclette.primitives.errors import ConfigError, Misuse
 from raclette.rpc.read_only_calls import words_of
 from raclette.testing.account import Account
 from raclette.testing.artifacts import artifact_of
-from raclette.testing.contract import Contract, Event, Receipt, Reverted, encoded
+from raclette.testing.contract import Contract, Event, Receipt, Reverted, encode_arguments
 from raclette.testing.examples import ExampleIsolation
 from raclette.testing.in_process_chain import InProcessChain, Mark, Outcome
-from raclette.testing.values import account_changes, optional_whole, received, to_bytes, to_data, whole
+from raclette.testing.values import account_changes, address_bytes, checked_int, from_abi, optional_checked_int, to_data
 
 if TYPE_CHECKING:
     from web3 import AsyncWeb3, Web3
@@ -61,15 +61,15 @@ class Chain:
     ) -> None:
         """Fund `accounts` with `ether` each; fork the node at URL `fork` after `block`. Raises ConfigError."""
         plan = Plan(
-            optional_whole("chain_id", chain_id),
-            whole("accounts", accounts),
-            whole("ether", ether),
+            optional_checked_int("chain_id", chain_id),
+            checked_int("accounts", accounts),
+            checked_int("ether", ether),
             hardfork=hardfork,
-            timestamp=optional_whole("timestamp", timestamp),
-            gas_limit=optional_whole("gas_limit", gas_limit),
+            timestamp=optional_checked_int("timestamp", timestamp),
+            gas_limit=optional_checked_int("gas_limit", gas_limit),
         )
         if not (isinstance(block, str) and block.strip()):
-            block = optional_whole("block", block)
+            block = optional_checked_int("block", block)
         self.silent = InProcessChain(StartOptions(plan, url=fork, block=block))
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
         self.accounts = [self.account(address) for address in self.keys]
@@ -109,7 +109,7 @@ class Chain:
         or bundled with Raclette, or an object with `abi` and `bytecode`. `sent` may have `sender`, `value` and `gas`.
         """
         compiled = _find_contract(what)
-        data = compiled.code + encoded(compiled.interface.constructor, values)
+        data = compiled.code + encode_arguments(compiled.interface.constructor, values)
         created = self._transact(None, data, compiled.interface, **sent).result.created
         return self._known(created or b"", compiled.interface)
 
@@ -117,7 +117,7 @@ class Chain:
         """Return a proxy of an existing contract. `what` is as for `deploy`, or a bare ABI."""
         abi = what.get("abi") if isinstance(what, Mapping) else what
         interface = Interface(abi) if isinstance(abi, list) else _find_contract(what, interface_in).interface
-        return self._known(to_bytes(address), interface)
+        return self._known(address_bytes(address), interface)
 
     def _known(self, address: bytes, interface: Interface) -> Contract:
         """Record the contract's ABI, for decoding its events and errors, and return its proxy."""
@@ -126,7 +126,7 @@ class Chain:
 
     def account(self, address: object) -> Account:
         """Return the account at any address."""
-        return Account(self, to_bytes(address))
+        return Account(self, address_bytes(address))
 
     # Transactions and calls
 
@@ -141,7 +141,7 @@ class Chain:
         read: Callable[[bytes], Any] = lambda output: output,
     ) -> Receipt:
         """Send a transaction with raw data. Raises Reverted, and Refused if no block can contain it."""
-        address = to_bytes(to)
+        address = address_bytes(to)
         interface = self._interfaces.get(address)
         # `read` decodes the output for `Receipt.returned`.
         transaction_hash, block, result = self._transact(address, data, interface, sender=sender, value=value, gas=gas)
@@ -159,20 +159,20 @@ class Chain:
         gas: int | None = None,
     ) -> Outcome:
         fields = self._fields(to, data, sender, value)
-        outcome = self.silent.send(fields if gas is None else fields | {"gas": whole("gas", gas)})
+        outcome = self.silent.send(fields if gas is None else fields | {"gas": checked_int("gas", gas)})
         self._require(outcome.result, interface)
         return outcome
 
     def call(self, to: object, data: bytes = b"", *, sender: object = None, value: int = 0) -> bytes:
         """Return the output of a read-only call with raw data. Raises Reverted."""
-        address = to_bytes(to)
+        address = address_bytes(to)
         result = self.silent.call(self._fields(address, data, sender, value))
         self._require(result, self._interfaces.get(address))
         return result.output
 
     def _fields(self, to: bytes | None, data: bytes, sender: object, value: int) -> dict[str, Any]:
-        who = to_bytes(self.accounts[0] if sender is None else sender)
-        fields = {"from": who, "input": to_data("data", data), "value": whole("value", value)}
+        who = address_bytes(self.accounts[0] if sender is None else sender)
+        fields = {"from": who, "input": to_data("data", data), "value": checked_int("value", value)}
         return fields if to is None else fields | {"to": to}
 
     def _require(self, result: Result, interface: Interface | None) -> None:
@@ -195,7 +195,7 @@ class Chain:
             return Event(contract, "", {"topics": log.topics, "data": log.data})
         parts = zip(decoded.entry.inputs, decoded.values, strict=True)
         values = {
-            part.name or str(index): received(part.type, value, self.account)
+            part.name or str(index): from_abi(part.type, value, self.account)
             for index, (part, value) in enumerate(parts)
         }
         return Event(contract, decoded.entry.name, values)
@@ -214,7 +214,7 @@ class Chain:
 
     @time.setter
     def time(self, seconds: int) -> None:
-        seconds = whole("time", seconds)
+        seconds = checked_int("time", seconds)
         if seconds <= self.time:
             raise Misuse(f"it is {self.time} already, and time does not go back; `undoing` does")
         self.silent.before_use()
@@ -223,7 +223,7 @@ class Chain:
 
     def mine(self, blocks: int = 1) -> None:
         """Mine `blocks` blocks."""
-        self.silent.run(self.silent.backend.mine_many(whole("blocks", blocks)))
+        self.silent.run(self.silent.backend.mine_many(checked_int("blocks", blocks)))
 
     @contextmanager
     def undoing(self) -> Iterator[None]:
@@ -246,7 +246,7 @@ class Chain:
 
     def edit(self, account: object, **changes: Any) -> None:
         """Change an account as `DevChain.edit` does. Raises Misuse, and then changes nothing."""
-        address, checked = to_bytes(account), account_changes(changes)
+        address, checked = address_bytes(account), account_changes(changes)
         self.silent.complete(lambda: self._dev.edit(address, **checked))
 
     # For other libraries

@@ -12,7 +12,7 @@ from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.primitives.errors import DecodeError, Misuse, RacletteError
 from raclette.primitives.spelling import did_you_mean
 from raclette.testing.account import Account
-from raclette.testing.values import given, received
+from raclette.testing.values import from_abi, to_abi
 
 if TYPE_CHECKING:
     from raclette.testing.chain import Chain
@@ -135,14 +135,14 @@ class Function:
     @staticmethod
     def _call_data(entry: Entry, values: tuple[Any, ...]) -> bytes:
         """Return the call data: the function's selector of four bytes, and the encoded arguments."""
-        return entry.hash[:4] + encoded(entry, values)
+        return entry.hash[:4] + encode_arguments(entry, values)
 
     def _decode_output(self, entry: Entry, output: bytes) -> Any:
         """Decode a function's output: None for no value, the value itself for one, and a tuple for several."""
         abi_types = [part.type for part in entry.outputs]
         try:
             results = [
-                received(abi_type, value, self._chain.account)
+                from_abi(abi_type, value, self._chain.account)
                 for abi_type, value in zip(abi_types, decode(abi_types, output), strict=True)
             ]
         except DecodeError as error:
@@ -152,9 +152,9 @@ class Function:
         return results[0] if len(results) == 1 else tuple(results) or None
 
 
-def encoded(entry: Entry, values: tuple[Any, ...]) -> bytes:
+def encode_arguments(entry: Entry, values: tuple[Any, ...]) -> bytes:
     """ABI-encode a call's arguments. Raises Misuse."""
     abi_types = [part.type for part in entry.inputs]
     if len(abi_types) != len(values):
         raise Misuse(f"{entry.signature} takes {len(abi_types)} values, not {len(values)}")
-    return encode(abi_types, [given(abi_type, value) for abi_type, value in zip(abi_types, values, strict=True)])
+    return encode(abi_types, [to_abi(abi_type, value) for abi_type, value in zip(abi_types, values, strict=True)])

@@ -20,7 +20,7 @@ from raclette.rpc.errors import EXECUTION_REVERTED, RpcError
 from raclette.rpc.parameter_types import read_block
 from raclette.testing import shapes
 from raclette.testing.chain import Chain
-from raclette.testing.values import optional_whole, to_bytes, whole
+from raclette.testing.values import address_bytes, checked_int, optional_checked_int
 
 # The value that web3.py reports for every eth-tester backend.
 CHAIN_ID = 131_277_322_940_537
@@ -101,7 +101,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     ) -> dict[bytes, dict[str, Any]]:
         """Return `genesis_state` for the constructor, with identical accounts."""
         account = {"balance": BALANCE, "storage": {}, "code": b"", "nonce": 0, **(overrides or {})}
-        count = optional_whole("accounts", num_accounts) or ACCOUNTS
+        count = optional_checked_int("accounts", num_accounts) or ACCOUNTS
         return {key.address: dict(account) for key in _make_keys(count, mnemonic, hd_path)}
 
     # Snapshots, time, blocks
@@ -121,12 +121,12 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def time_travel(self, to_timestamp: int) -> None:
         """Mine a block one second before `to_timestamp`."""
-        self.chain.time = whole("time", to_timestamp) - 1
+        self.chain.time = checked_int("time", to_timestamp) - 1
 
     def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = ZERO_ADDRESS) -> tuple[bytes, ...]:
         """Mine blocks and return their hashes."""
-        num_blocks = whole("blocks", num_blocks)
-        self._dev.coinbase = to_bytes(coinbase)
+        num_blocks = checked_int("blocks", num_blocks)
+        self._dev.coinbase = address_bytes(coinbase)
         first = self.chain.height + 1
         self.chain.mine(num_blocks)
         headers = map(self._dev.chain.canonical, range(first, first + num_blocks))
@@ -151,7 +151,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return bytes.fromhex(self._request("eth_getCode", _to_hex(account), _block_parameter(block_number))[2:])
 
     def get_storage(self, account: bytes, slot: int, block_number: int | str = "latest") -> int:
-        position = hex(whole("slot", slot))
+        position = hex(checked_int("slot", slot))
         return int(self._request("eth_getStorageAt", _to_hex(account), position, _block_parameter(block_number)), 16)
 
     def get_base_fee(self, block_number: int | str = "latest") -> int:

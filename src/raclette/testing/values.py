@@ -39,7 +39,7 @@ _RANGES = {
 _FLOAT_EXACT_MAX = 2**53
 
 
-def whole(name: str, value: Any) -> int:
+def checked_int(name: str, value: Any) -> int:
     """Return `value` as an int. Raises ConfigError unless it is a whole number within `_RANGES[name]`."""
     minimum, maximum = _RANGES[name]
     number = _exact_integer(value)
@@ -51,9 +51,9 @@ def whole(name: str, value: Any) -> int:
     return number
 
 
-def optional_whole(name: str, value: Any) -> int | None:
-    """Return None for None, else as `whole`."""
-    return None if value is None else whole(name, value)
+def optional_checked_int(name: str, value: Any) -> int | None:
+    """Return None for None, else as `checked_int`."""
+    return None if value is None else checked_int(name, value)
 
 
 def _exact_integer(value: Any) -> int | None:
@@ -92,17 +92,17 @@ def account_changes(changes: Mapping[str, Any]) -> dict[str, Any]:
         if value is None:
             continue
         if name in ("balance", "nonce"):
-            checked[name] = whole(name, value)
+            checked[name] = checked_int(name, value)
         elif name == "code":
             checked[name] = to_data(name, value)
         elif name == "storage" and isinstance(value, Mapping):
-            checked[name] = {whole("slot", slot): whole("word", word) for slot, word in value.items()}
+            checked[name] = {checked_int("slot", slot): checked_int("word", word) for slot, word in value.items()}
         else:
             raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as words by slot")
     return checked
 
 
-def to_bytes(value: Any) -> bytes:
+def address_bytes(value: Any) -> bytes:
     """Return an address as bytes. Raises Misuse."""
     if hasattr(value, "__bytes__"):
         address = bytes(value)
@@ -115,19 +115,19 @@ def to_bytes(value: Any) -> bytes:
         raise Misuse(f"{value!r} is not an address: {error}") from None
 
 
-def given(abi_type: str, value: Any) -> Any:
+def to_abi(abi_type: str, value: Any) -> Any:
     """Convert a test's argument to an ABI value."""
     return _map_leaves(abi_type, value, _leaf_to_abi)
 
 
-def received(abi_type: str, value: Any, account: Callable[[bytes], Any]) -> Any:
+def from_abi(abi_type: str, value: Any, account: Callable[[bytes], Any]) -> Any:
     """Convert an ABI value to a test's result; `account` wraps addresses."""
     return _map_leaves(abi_type, value, lambda leaf_type, item: account(item) if leaf_type == "address" else item)
 
 
 def _leaf_to_abi(abi_type: str, value: Any) -> Any:
     if abi_type == "address":
-        return to_bytes(value)
+        return address_bytes(value)
     if abi_type.startswith(("uint", "int")) and (number := _exact_integer(value)) is not None:
         return number
     if abi_type.startswith("bytes") and isinstance(value, str):
