@@ -287,13 +287,13 @@ def test_inventory_errors_are_reported_together(tmp_path: Path) -> None:
     for said, expected in zip(
         told,
         [
-            "control: missing; needed is the address under which the hosts reach this machine",
+            "control: missing; add the address under which the hosts reach this machine",
             'controll: unknown key; did you mean "control"?',
             "hosts.0.ssh: '-oProxyCommand=x' cannot be used; accepted: user@host",
             "hosts.1.address: '10.0.0.2:7045' cannot be used; accepted: a host name or IP address, without a port",
             "hosts.1.folder: '~bob/bed' cannot be used; accepted: an absolute path",
             "hosts.1.slots: 0 cannot be used; accepted is 1 and more",
-            "hosts.2.ssh: missing; needed is user@host",
+            "hosts.2.ssh: missing; add user@host",
         ],
         strict=True,
     ):

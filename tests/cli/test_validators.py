@@ -549,7 +549,7 @@ def test_kept_network_resumes_with_its_current_validators(tmp_path, shell):
     again = PersistentNetwork(as_kept(NetworkPlan(plan.folder), {"folder"}))
     assert (len(again.nodes), again.nodes[0].node_id, again.tolerance().nodes) == (3, signer.public_key, 2)
     assert (again.nodes[0].port, again.tracker_port) == (first.nodes[0].port, first.tracker_port)
-    assert f"validator {GHOST} of term 1 is no node of this folder: start it yourself" in again.notes
+    assert f"validator {GHOST} of term 1 is not a node of this folder: start it yourself" in again.notes
     for node in again.nodes:
         assert (node.folder / "resets" / "term-1.json").read_text() == reset.read_text()
     reset.write_text("{}")

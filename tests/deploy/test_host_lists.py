@@ -43,5 +43,5 @@ def test_ranges_are_machines_and_wrong_addresses_are_refused() -> None:
     assert [one.host for one in parse_machines("bob@10.0.0.9-11")] == ["10.0.0.9", "10.0.0.10", "10.0.0.11"]
     assert [one.host for one in parse_machines("node-1,a.example")] == ["node-1", "a.example"]
     for text in ("10.0.0.256", "10.0.0", "10.0.0.1.2", "cellar.7", "10.0.0.4-1"):
-        with pytest.raises(ConfigError, match="accepted"):
+        with pytest.raises(ConfigError, match="a range must go from" if "-" in text else "not a valid IP address"):
             parse_machines(text)

@@ -153,7 +153,7 @@ def test_new_network_with_fixed_validators_needs_hosts_beside_a_tracker(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    assert "accepted: --hosts with --tracker" in shell.refusal(2, "new", "network", "cheese", "--tracker", "10.0.0.9")
+    assert "name them with --hosts" in shell.refusal(2, "new", "network", "cheese", "--tracker", "10.0.0.9")
     assert "no machine" in shell.refusal(2, "new", "network", "cheese")
     both = ("--hosts", "10.0.0.1,10.0.0.2", "--tracker", "alice@10.0.0.9:7000")
     told = shell("new", "network", "cheese", *both).out
@@ -343,7 +343,7 @@ def test_join_refuses_an_unusable_folder_before_the_download(
     monkeypatch.chdir(tmp_path)
     monkeypatch.delattr(join_folder, "_fetch")
     with served(make_genesis(tmp_path / "cheese")) as address:
-        assert "accepted for a service" in shell.refusal(2, "join", address, "--folder", "new/a$b")
+        assert "service needs a path without" in shell.refusal(2, "join", address, "--folder", "new/a$b")
         assert "cannot be created" in shell.refusal(2, "join", address, "--folder", "cheese/genesis.json/node")
     assert [path.name for path in tmp_path.iterdir()] == ["cheese"]
 

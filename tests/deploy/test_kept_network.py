@@ -34,7 +34,9 @@ def test_resumed_network_keeps_settings_that_are_not_given(tmp_path: Path) -> No
     again = as_kept(NetworkPlan(tmp_path, nodes=4, protocol="pbft", faucet=FAUCET_COINS), {"folder", "seconds"})
     assert (again.nodes, again.protocol, again.ledger, again.accounts, again.faucet) == (3, "simplex", "coins", 10, 0)
     assert PersistentNetwork(again).genesis == first.genesis
-    with pytest.raises(ConfigError, match="has another network: simplex, coins, 10 accounts, 3 nodes; repeat or omit"):
+    with pytest.raises(
+        ConfigError, match="has another network: simplex, coins, 10 accounts, 3 nodes; omit the options"
+    ):
         PersistentNetwork(as_kept(NetworkPlan(tmp_path, nodes=7), {"nodes"}))
     with pytest.raises(ConfigError, match="has another network"):
         PersistentNetwork(as_kept(NetworkPlan(tmp_path, accounts=10), {"accounts"}))
@@ -43,7 +45,7 @@ def test_resumed_network_keeps_settings_that_are_not_given(tmp_path: Path) -> No
 def test_a_network_keeps_the_chain_id_that_it_was_given(tmp_path: Path) -> None:
     PersistentNetwork(plan(tmp_path, chain_id=4711))
     assert PersistentNetwork(as_kept(plan(tmp_path), {"folder"})).genesis.chain_id == 4711
-    with pytest.raises(ConfigError, match="has a network of chain id 4711; repeat or omit it"):
+    with pytest.raises(ConfigError, match="has a network of chain id 4711; use that id, omit --chain-id"):
         PersistentNetwork(as_kept(plan(tmp_path, chain_id=12), {"folder", "chain_id"}))
 
 
@@ -74,7 +76,7 @@ def test_lost_keys_of_the_first_committee_do_not_end_a_hybrid_network(tmp_path: 
     PersistentNetwork(plan(tmp_path, 2, protocol="hybrid"))
     (tmp_path / "node-1" / "node.key").unlink()
     assert PersistentNetwork(plan(tmp_path, 2, protocol="hybrid")).notes == [
-        "node-1 has a new key: there was none; the chain may halt until miners elect the next committee"
+        "node-1 had no key file, so it has a new key; the chain may halt until miners elect the next committee"
     ]
 
 
@@ -137,7 +139,7 @@ def test_a_running_network_is_left_alone(shell: Shell, tmp_path: Path) -> None:
 
 
 def test_network_folder_can_be_claimed_only_once(tmp_path: Path) -> None:
-    with claimed(tmp_path), pytest.raises(StoreRefused, match="another `raclette up` has it"), claimed(tmp_path):
+    with claimed(tmp_path), pytest.raises(StoreRefused, match="another `raclette up` is using"), claimed(tmp_path):
         pass
     with claimed(tmp_path):
         pass  # free again

@@ -186,7 +186,8 @@ def test_start_says_that_a_machine_has_no_systemd(tmp_path: Path, shell: Shell) 
 def test_new_network_overwrites_nothing_and_leaves_nothing_on_error(tmp_path: Path, shell: Shell) -> None:
     words = ("new", "network", str(tmp_path / "cheese"), "--hosts")
     assert "named twice" in shell.refusal(2, *words, "10.0.0.1,10.0.0.1")
-    assert shell(*words, "10.0.0.1:x,a_b:99999,10.0.0.2,4").err.count("accepted") == 3
+    errors = shell(*words, "10.0.0.1:x,a_b:99999,10.0.0.2,4").err
+    assert (errors.count("accepted"), errors.count("give the address")) == (2, 1)
     assert "accepted are nakamoto" in shell.refusal(2, *words, "10.0.0.1", "--protocol", "pfbt")
     assert "accepted are bank" in shell.refusal(2, *words, "10.0.0.1", "--ledger", "bnak")
     for wrong in ("windw=3", "view_timeout_ms=soon", "ledger.rule=x"):

@@ -92,7 +92,7 @@ def test_geth_dump_is_read_whole_and_matches_its_root(text):
         (json.dumps(geth_dump())[:-40], "JSON"),
         (LINES + LINES.splitlines()[1], "line 5: .* is repeated"),
         (LINES + LINES.splitlines()[1].replace(OWNER, "0x" + "A" * 40), "duplicate address"),
-        (LINES + LINES, "line 5: is no account"),
+        (LINES + LINES, "line 5: is not an account"),
         (LINES.replace(f'"address": "{OWNER}", ', ""), "line 2: .*no address: .*preimages"),
         (json.dumps(geth_dump()).replace(f'"{OWNER}":', '"pre(0x12)":'), "did not know this address: .*preimages"),
         (json.dumps(geth_dump() | {"next": "0x12"}), "partial"),
@@ -102,11 +102,11 @@ def test_geth_dump_is_read_whole_and_matches_its_root(text):
         (changed(CONTRACT, code=None, nonce=1), f"code of {CONTRACT} differs"),
         (changed(CONTRACT, storage={"0x0": "10", "0x00": "11"}), "two spellings"),
         (changed(CONTRACT, storage={"0x0": "10", "0": "11"}), "is repeated"),
-        (changed(CONTRACT, storage=[1]), "is no object"),
+        (changed(CONTRACT, storage=[1]), "is not a JSON object"),
         (changed(CONTRACT, code=5), "code"),
         (ANVIL["edited"], "call anvil_mine"),
         (ANVIL["forked"], "a fork has only"),
-        (ANVIL["mined"][:-40], "no saved state"),
+        (ANVIL["mined"][:-40], "not a saved state"),
         (ANVIL["mined"][:-41], "not hexadecimal"),
         ('{"accounts": {}, "best_block_number": 1, "blocks": [1]}', "malformed"),
         ('{"format": 2, "accounts": {}}', "only its changes"),
@@ -156,7 +156,7 @@ def test_state_without_a_root_says_that_it_is_unverified():
 
 def test_balance_beyond_the_supply_needs_a_cap_that_applies_after_the_verification():
     text = in_lines(geth_dump(2**249))
-    with pytest.raises(ConfigError, match=f"most of all {OWNER}.*--alloc-cap"):
+    with pytest.raises(ConfigError, match=f"the richest is {OWNER}.*--alloc-cap"):
         accounts_listed(text)
     found = accounts_listed(text, 100)
     assert [entry["balance"] for _, entry in found.items] == ["100", "5", "0"]

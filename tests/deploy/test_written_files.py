@@ -39,7 +39,7 @@ def test_login_is_quoted_for_the_shell():
 
 @pytest.mark.parametrize("path", ['/x"\nExecStartPre=/bin/id', '/x" y', "/x\\", "/$HOME/x", "/x\u2028"])
 def test_unit_refuses_paths_that_it_cannot_hold(tmp_path, path):
-    with pytest.raises(ConfigError, match="accepted for a service"):
+    with pytest.raises(ConfigError, match="service needs a path without"):
         write_service(tmp_path, "net-1", path)
 
 

@@ -339,7 +339,7 @@ def test_dumped_state_can_be_loaded_after_a_reset(world):
     assert world.ask("anvil_loadState", packed) is True
     assert world.number("eth_call", {"to": address, "data": "0x" + token.call("totalSupply").hex()}) == 7
     assert world.number("eth_getTransactionCount", world.accounts[0]) == 2
-    assert "this is no saved state" in world.ask("anvil_loadState", "0x1f8b00")
+    assert "this is not a saved state" in world.ask("anvil_loadState", "0x1f8b00")
     assert "has format 3" in world.ask("anvil_loadState", "0x" + b'{"format": 3, "accounts": {}}'.hex())
 
 

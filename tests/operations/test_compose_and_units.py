@@ -49,7 +49,10 @@ def test_compose_builds_this_code_without_keys_and_links_the_services(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "cause"),
-    [(("--hosts", "127.0.0.1"), "another address in each container"), (("--tracker", "10.0.0.9"), "without --tracker")],
+    [
+        (("--hosts", "127.0.0.1"), "would point each container to itself"),
+        (("--tracker", "10.0.0.9"), "without --tracker"),
+    ],
 )
 def test_compose_refuses_before_it_writes(tmp_path, options, cause):
     assert cause in Shell(tmp_path).refusal(2, "new", "network", str(tmp_path / "cheese"), "--compose", *options)

@@ -55,7 +55,10 @@ def test_members_join_pay_and_recover_behind_caddy(tmp_path):
         ("--currency T --coins 5", "--ceiling"),
         ("--currency T --contracts", "contracts"),
         ("--currency T --alloc old.json", "--currency with --alloc"),
-        (f"--currency T --alloc old.json --admin 0x{'22' * 20}", "`raclette db alloc` without this entry"),
+        (
+            f"--currency T --alloc old.json --admin 0x{'22' * 20}",
+            "remove this entry from the output of `raclette db alloc`",
+        ),
     ],
 )
 def test_new_network_refuses_a_wrong_founding(tmp_path, options, message):

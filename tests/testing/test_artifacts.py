@@ -45,7 +45,10 @@ def test_name_finds_the_projects_contract(chain, project, monkeypatch, files, va
 @pytest.mark.parametrize(
     ("files", "said"),
     [
-        ({f"out/Vault.sol/Vault.0.8.{minor}.json": COMPILED for minor in (20, 28)}, "several Vault: .*20.*28"),
+        (
+            {f"out/Vault.sol/Vault.0.8.{minor}.json": COMPILED for minor in (20, 28)},
+            "several compiled files of Vault: .*20.*28",
+        ),
         ({"foundry.toml": "", "src/Bank.sol": SOURCE}, "Vault of src/Bank.sol is not compiled in out"),
         ({"contracts/Vault.sol": SOURCE}, "is not compiled"),
         ({"contracts/Vault.vy": ""}, "is not compiled"),

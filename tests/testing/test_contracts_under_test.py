@@ -43,11 +43,13 @@ def test_a_contract_is_found_by_its_name_where_foundry_or_hardhat_has_compiled_i
     brie = chain.deploy("Brie", "Brie", "BRI")
     assert chain.at(brie.address, compiled["abi"]).name() == "Brie"
     (tmp_path / "out/Other.sol/Brie.json").write_text(json.dumps(compiled))
-    with pytest.raises(ConfigError, match=r"several Brie: out/Brie.sol/Brie.json, out/Other.sol/Brie.json"):
+    with pytest.raises(
+        ConfigError, match=r"several compiled files of Brie: out/Brie.sol/Brie.json, out/Other.sol/Brie.json"
+    ):
         chain.deploy("Brie", "Brie", "BRI")
     with pytest.raises(ConfigError, match='did you mean "Token"'):
         chain.deploy("Tokn")
-    with pytest.raises(ConfigError, match="accepted: one, with its `abi` and `bytecode`"):
+    with pytest.raises(ConfigError, match="pass exactly one, with its `abi` and `bytecode`"):
         chain.deploy({"abi": compiled["abi"]})
 
 

@@ -73,7 +73,7 @@ def parse_inventory(text: str, expand: Callable[[str], Iterable[str]]) -> tuple[
         with at_line(host.line):
             merged = _inherited_variables(host.groups, parents, variables) | host.variables
             if merged.get("ansible_connection") == "local" and len(hosts) > 1:
-                raise TextError(f"{quoted(name)} is Ansible's own machine; accepted: only hosts that run a node")
+                raise TextError(f"{quoted(name)} is Ansible's own machine; list only the hosts that should run a node")
         unread |= merged.keys() - _USED_VARIABLES
         address, user, port = (merged.get(key, "") for key in _USED_VARIABLES)
         resolved.append(InventoryHost(host.line, address or name, user, port))
@@ -92,7 +92,7 @@ def _parse_group_variable(line: str) -> dict[str, str]:
     try:
         parser.read_string(f"[vars]\n{line}")
     except configparser.Error:
-        raise TextError(f"{quoted(line)} is no variable; accepted: NAME=VALUE") from None
+        raise TextError(f"{quoted(line)} does not set a variable; write NAME=VALUE") from None
     return {_current_name(name): value.strip("\"'") for name, value in parser["vars"].items()}
 
 
@@ -102,10 +102,10 @@ def _parse_host_line(line: str) -> tuple[str, dict[str, str]]:
     words = shlex.split(re.sub(r"\s*=\s*(?=[^\s=]+(?:\s|$))", "=", line), comments=True)
     name, *pairs = words[: next((index for index, word in enumerate(words) if word.startswith(";")), None)]
     if "=" in name or any("=" not in pair for pair in pairs):
-        raise TextError(f"{quoted(line)}; accepted: one host a line, then NAME=VALUE pairs")
+        raise TextError(f"{quoted(line)} is not a valid host line; write one host, followed by NAME=VALUE pairs")
     if with_port := _WITH_PORT.fullmatch(name):  # the SSH port in Ansible, but the peer port in a plain host list
-        accepted = f"ansible_port={with_port[1]} for SSH, or a list or table for a peer port"
-        raise TextError(f"the port of {quoted(name)} is ambiguous; accepted: {accepted}")
+        advice = f"write ansible_port={with_port[1]} for SSH; for a peer port, use a plain list or a table of hosts"
+        raise TextError(f"the port of {quoted(name)} is ambiguous; {advice}")
     return name, {_current_name(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
 
 
@@ -113,7 +113,7 @@ def _add_to_group(host: _Host, name: str, group: str, variables: dict[str, str])
     """Record a line that lists `host` in `group`. Raises TextError if it contradicts an earlier line."""
     for key in _USED_VARIABLES:
         if key in variables and host.variables.get(key, variables[key]) != variables[key]:
-            raise TextError(f"{quoted(name)} has another {key} in an earlier line; accepted: one value")
+            raise TextError(f"{quoted(name)} has another {key} in an earlier line; keep only one of the two values")
     host.groups.add(group)
     host.variables |= variables
 
@@ -126,7 +126,7 @@ def _inherited_variables(
 
     def depth(group: str, descendants: tuple[str, ...]) -> int:
         if group in descendants or len(descendants) > 100:
-            raise TextError(f"the group {quoted(group)} contains itself; accepted: a hierarchy of groups")
+            raise TextError(f"the group {quoted(group)} contains itself; remove the cycle in the :children sections")
         if group not in depths:
             depths[group] = 1 + max((depth(parent, (*descendants, group)) for parent in parents[group]), default=0)
         return depths[group]

@@ -47,7 +47,7 @@ def accounts_listed(text: str, cap: int | None = None, currency: Currency | None
         except (ConfigError, ValueError) as error:
             raise TextError(str(error)) from None
     if cap is not None:
-        raise TextError("is a table; accepted with --alloc-cap: JSON")
+        raise TextError("is a table, but --alloc-cap works only with JSON; remove --alloc-cap")
     table = parse_table(text, lambda names: any(name in _ADDRESS_HEADERS for name in names), is_like_address)
     show = partial(_describe_account, currency=currency)
     reading = collect("account", _from_table(table, currency), table.remarks, show, may_repeat=False)

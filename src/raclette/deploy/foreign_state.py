@@ -46,7 +46,7 @@ def _gunzip(packed: bytes) -> bytes:
         with gzip.open(io.BytesIO(packed)) as file:
             text = file.read(BYTES_MAX + 1)
     except (OSError, EOFError, zlib.error) as error:
-        raise ConfigError(f"this is no saved state: {error}") from None
+        raise ConfigError(f"this is not a saved state: {error}") from None
     if len(text) > BYTES_MAX:
         raise ConfigError(f"this state is larger than {BYTES_MAX} bytes")
     return text
@@ -62,7 +62,7 @@ def hex_in(text: str) -> str | None:
         if isinstance(result, dict):  # `debug_dumpBlock` returns plain JSON
             return None
         if not isinstance(result, str) or not _HEX_STRING.fullmatch(result):
-            raise ConfigError("this is a node's answer without a state")
+            raise ConfigError("this JSON-RPC response contains no state; save the result of anvil_dumpState")
         return result[2:]
     return None
 
@@ -90,18 +90,18 @@ def _parse_geth_dump(text: str) -> dict[str, Any]:
         if isinstance(entry, dict) and entry.keys() == {"root"} and root is None:
             root = entry["root"]
         elif not isinstance(entry, dict) or "balance" not in entry:
-            raise TextError("is no account; accepted: the root once, and one account a line", number)
+            raise TextError("is not an account; a dump has one line with the root, and one line per account", number)
         elif not isinstance(address := entry.get("address", _ZERO if entry.get("key") == _ZERO_KEY else None), str):
             raise TextError(f"an account has no address: {PREIMAGES}", number)
         elif accounts.setdefault(address, entry) is not entry:
-            raise TextError(f"the account {quoted(address)} is repeated; accepted: each account once", number)
+            raise TextError(f"the account {quoted(address)} is repeated; list each account only once", number)
     return {"root": root or "", "accounts": accounts}
 
 
 def _without_repeated_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        raise TextError(f"the key {quoted(repeated_key(pairs))} is repeated; accepted: each key once")
+        raise TextError(f"the key {quoted(repeated_key(pairs))} is repeated; remove the duplicate")
     return found
 
 

@@ -40,7 +40,7 @@ class Founding(NamedTuple):
         if find_protocol(protocol).seals or find_protocol(protocol).enrolls:  # proof of work, or of stake
             raise ConfigError(
                 f"--currency: {protocol} pays miners or weighs votes by money, which treasurers would control; "
-                f"accepted: a protocol with a list of validators, such as {DEFAULT_PROTOCOL}"
+                f"choose a protocol with a list of validators, such as {DEFAULT_PROTOCOL}"
             )
 
     def protocol_parameters(self, chosen: Mapping[str, Any]) -> dict[str, Any]:
@@ -72,14 +72,15 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
         return genesis
     if RESERVE in owners_of(genesis.alloc):
         raise ConfigError(
-            f"the first accounts include the reserve, {checksum_address(RESERVE)}; accepted: the output of "
-            "`raclette db alloc` without this entry. Each of its accounts becomes a member, also a suspended one"
+            f"the first accounts include the reserve, {checksum_address(RESERVE)}; remove this entry from the "
+            "output of `raclette db alloc`. Every other account becomes a member, even if it was suspended"
         )
     ledger, format_money = ledger_of(genesis), founding.settings.currency.show
     allocated = ledger.supply(ledger.genesis(genesis.alloc).items())
     if allocated > founding.ceiling:
         raise ConfigError(
-            f"--ceiling is {format_money(founding.ceiling)}; accepted: at least the first accounts' {format_money(allocated)}"
+            f"--ceiling is {format_money(founding.ceiling)}; raise it to at least the total of the first "
+            f"accounts, {format_money(allocated)}"
         )
     permissions = {**genesis.ledger_parameters[PERMISSIONS], ISSUE: []}
     if ORGANISE in permissions:  # no first holders, since a holder cannot be recovered (TRE-16)
@@ -103,6 +104,6 @@ def check_same_currency(founding: Founding, stored: Genesis, folder: object) -> 
     actual = stored.ledger_parameters.get(TREASURY), ledger.supply(ledger.genesis(stored.alloc).items())
     if actual != (founding.settings.section(), founding.ceiling):
         raise ConfigError(
-            f"{folder} has a network with other money, which genesis fixes; omit --currency and its options, or name "
-            "another --folder"
+            f"{folder} has a network with other currency settings, which cannot change; omit --currency and its "
+            "options, or name another --folder"
         )

@@ -93,9 +93,9 @@ def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
 def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
     """Return the machines of one row: several for a range."""
     if ssh_port and not (re.fullmatch(r"[0-9]{1,5}", ssh_port) and 0 < int(ssh_port) < 2**16):
-        raise TextError(f"{quoted(ssh_port)} is no SSH port; accepted: 1 to 65535", line)
+        raise TextError(f"{quoted(ssh_port)} is not an SSH port; accepted: 1 to 65535", line)
     if user and "@" in host and not host.startswith(f"{user}@"):
-        raise TextError(f"{quoted(host)} also has the user {quoted(user)}; accepted: one user", line)
+        raise TextError(f"{quoted(host)} also has the user {quoted(user)}; name only one user per host", line)
     login = f"{user}@{host}" if user and "@" not in host else host
     with at_line(line):
         words = list(expand_range(login))
@@ -125,7 +125,7 @@ def _drop_system_entries(table: Table) -> None:
         for name in " ".join(row.cells[1:]).split() if row.line not in dropped else ():
             first, version = seen.setdefault(name, (row, address.version))
             if version != address.version:
-                raise TextError(f"{quoted(name)} has an address in line {first.line}; accepted: one a host", row.line)
+                raise TextError(f"{quoted(name)} has an address in line {first.line} too; keep one per host", row.line)
 
 
 def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
@@ -143,7 +143,10 @@ def expand_range(word: str) -> Iterator[str]:
         return
     low, high = int(match["low"]), int(match["high"])
     if not low <= high < low + _RANGE_MAX:
-        raise ConfigError(f"{word!r}: accepted: a range from the lower to the higher number, as 10.0.0.1-4")
+        raise ConfigError(
+            f"{word!r}: a range must go from the lower to the higher number, as in 10.0.0.1-4, "
+            f"and have at most {_RANGE_MAX:,} hosts"
+        )
     width = len(match["low"]) if match["low"].startswith("0") else 0
     for number in range(low, high + 1):
         yield from expand_range(f"{match['before']}{number:0{width}}{match['after']}")

@@ -133,7 +133,9 @@ def read_inventory(path: Path) -> Inventory:
         raise ConfigError(f"--hosts {path}: {error.strerror}") from None
     except TextError as error:
         if not has_inventory(read_text(path)):
-            raise ConfigError(f"--hosts {path}: a plain list; accepted: TOML with `control` and `hosts`") from None
+            raise ConfigError(
+                f"--hosts {path}: a plain list is not enough here; write a TOML file with `control` and `hosts`"
+            ) from None
         raise ConfigError(f"--hosts {error}") from None
     except ValidationError as error:
         mistakes = [f"--hosts {path}: {_explain(one)}" for one in error.errors() if not _is_secondary(one)]
@@ -158,7 +160,7 @@ def _explain(detail: Any) -> str:
     """Describe one of pydantic's validation errors for the user."""
     where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])
     if detail["type"] == "missing":
-        return f"{where}: missing; needed is {_REQUIRED_KEYS[key]}"
+        return f"{where}: missing; add {_REQUIRED_KEYS[key]}"
     if detail["type"] == "extra_forbidden":
         known = list((Inventory if len(detail["loc"]) == 1 else Host).model_fields)
         return f"{where}: unknown key; {did_you_mean(key, known)}accepted: {', '.join(known)}"
@@ -169,7 +171,7 @@ def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
     """Assign a host and a first port to each node, round-robin within the slots. Raises ConfigError."""
     total_slots = sum(host.slots for host in hosts)
     if total_slots < nodes:
-        raise ConfigError(f"hosts: {total_slots} slots for {nodes} nodes; accepted are at least {nodes}: raise `slots`")
+        raise ConfigError(f"hosts: {total_slots} slots for {nodes} nodes are too few; add hosts, or raise `slots`")
     placements: list[tuple[Host, int]] = []
     slot = 0
     while len(placements) < nodes:

@@ -257,7 +257,7 @@ def _draft_folder(target: Path) -> Iterator[Path]:
         make_folder(draft)
         yield draft
         if not _is_vacant(target):
-            raise ConfigError(f"{target} has got other files meanwhile, and nothing is overwritten")
+            raise ConfigError(f"{target} is no longer empty, and nothing is overwritten; name another --folder")
         if target.exists():
             for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):
                 rename(path, target / path.name)
@@ -328,7 +328,9 @@ def _check_name(name: str) -> None:
     try:
         check_name(name)
     except DecodeError:
-        raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
+        raise ConfigError(
+            f"--name {name!r}: a name must have only printable characters, and at most 64 bytes"
+        ) from None
 
 
 def _check_account_choice(wallet: Wallet, name: str) -> None:

@@ -50,7 +50,7 @@ PAGE_PORT_OFFSET = 100
 RESTARTS_MAX = 4
 # What a tracker and a node print once they have all their ports, at any log level.
 _TRACKER_READY, _NODE_READY = "tracker is listening", "JSON-RPC on"
-_PAGE_MOVED = "; browsers show its accounts only at their own port"
+_PAGE_MOVED = "; accounts that a browser has stored for the old port do not appear at the new one"
 
 
 @contextmanager
@@ -63,7 +63,7 @@ def claimed(folder: Path) -> Iterator[None]:
                 f"{folder}: {database.parent.name} runs already, as {process_called(holder)}; stop it, or name "
                 "another --folder"
             )
-    with folder_locked(folder, "another `raclette up` has it; stop that, or name another --folder"):
+    with folder_locked(folder, "another `raclette up` is using this folder; stop it, or name another --folder"):
         yield
 
 
@@ -306,7 +306,8 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     )
     if plan.chain_id != stored.chain_id:
         raise ConfigError(
-            f"{plan.folder} has a network of chain id {stored.chain_id}; repeat or omit it, or name another --folder"
+            f"{plan.folder} has a network of chain id {stored.chain_id}; use that id, omit --chain-id, "
+            "or name another --folder"
         )
     if plan.founding is not None:
         check_same_currency(plan.founding, stored, plan.folder)
@@ -314,7 +315,7 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     restricted, wanted = set(stored.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
         raise ConfigError(
-            f"{plan.folder} has a network with other permissions, which genesis fixes; omit --permissions, or name "
+            f"{plan.folder} has a network with other permissions, which cannot change; omit --permissions, or name "
             "another --folder"
         )
     if plan.ledger_parameters.get(FREE_GAS) and not stored.ledger_parameters.get(FREE_GAS):
@@ -330,7 +331,7 @@ def _check_same_network(plan: NetworkPlan, stored: Genesis) -> None:
     ):
         raise ConfigError(
             f"{plan.folder} has another network: {stored.protocol}, {stored.ledger}, {len(stored_balances)} accounts, "
-            f"{nodes} nodes; repeat or omit these options, or name another --folder"
+            f"{nodes} nodes; omit the options that differ, or name another --folder"
         )
 
 
@@ -362,12 +363,12 @@ def _notes_on_lost_files(plan: NetworkPlan, stored: Genesis, term: Term | None) 
         # With both validators and proof of work (`seals`), the miners elect the validators.
         is_elected = isinstance(validators, list) and find_protocol(stored.protocol).seals
         halt = "; the chain may halt until miners elect the next committee" if is_elected else ""
-        notes = [f"{name} has a new key: there was none{halt}" for name in without_key]
+        notes = [f"{name} had no key file, so it has a new key{halt}" for name in without_key]
     if term is not None:
         keys = (plan.folder / name / "node.key" for name in names if name not in without_key)
         external_ids = {*term.record.validators} - {Ed25519Signer(load_key(key)).public_key for key in keys}
         notes += [
-            f"validator 0x{node_id.hex()} of term {term.number} is no node of this folder: start it yourself"
+            f"validator 0x{node_id.hex()} of term {term.number} is not a node of this folder: start it yourself"
             for node_id in sorted(external_ids)
         ]
     without_database = [name for name in names if not (plan.folder / name / "db").exists()]

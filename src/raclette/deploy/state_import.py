@@ -38,7 +38,9 @@ Accounts = dict[str, dict[str, Any]]
 # that the sample files of the Ethereum node Besu have.
 _IGNORED_KEYS = ("node", "comment", "privateKey", "secretKey")
 _STATE_KEYS = ("nonce", "code", "storage")
-_UNKNOWN_FORMAT = 'accepted: {ADDRESS: {"balance": …}}, a genesis, a state of geth, Anvil or Raclette, or a table'
+_UNKNOWN_FORMAT = (
+    'unknown format; accepted: {ADDRESS: {"balance": …}}, a genesis, a state of geth, Anvil or Raclette, or a table'
+)
 
 
 def imported(document: Any, cap: int | None = None) -> tuple[Accounts, list[str]]:
@@ -117,13 +119,14 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
     if "root" in document:
         if document.get("next"):
             raise ConfigError(
-                "the dump is partial: it has 'next' (debug_dumpBlock ends after 256 accounts); accepted: the output "
+                "the dump is partial: it has 'next' (debug_dumpBlock ends after 256 accounts); use the output "
                 "of `geth dump` without --limit"
             )
         return "a state dump", _parse_hash(document["root"], "the dump's root")
     if document.get("format", 1) != 1:
         raise ConfigError(
-            f"this state has format {quoted(str(document['format']))}; accepted: 1, since a fork's has only its changes"
+            f"this state has format {quoted(str(document['format']))}; only format 1 can be imported, "
+            "since the state of a fork has only its changes"
         )
     if "format" in document:
         return "a state of `raclette dev`", None
@@ -161,9 +164,9 @@ def _clean_account(address: str, entry: Mapping[str, Any], is_foreign_genesis: b
         del account["nonce"]
     storage = account.get("storage", {})
     if not isinstance(storage, dict):
-        raise ConfigError(f"the storage of {quoted(address)} is no object; accepted: {{SLOT: VALUE}}")
+        raise ConfigError(f"the storage of {quoted(address)} is not a JSON object; accepted: {{SLOT: VALUE}}")
     if len({slot.lower().removeprefix("0x").lstrip("0") for slot in storage}) < len(storage):
-        raise ConfigError(f"the storage of {quoted(address)} has one slot in two spellings; accepted: each slot once")
+        raise ConfigError(f"the storage of {quoted(address)} has one slot in two spellings; remove one of them")
     return account
 
 
@@ -194,7 +197,7 @@ def _verify_root(accounts: Accounts, root: bytes, document: Mapping[str, Any]) -
         stated = document["accounts"][address]
         code = parse_hex(entry.get("code", ""))
         if "codeHash" in stated and _parse_hash(stated["codeHash"], "codeHash") != keccak256(code):
-            raise ConfigError(f"the code of {address} differs from its codeHash; accepted: a dump without --nocode")
+            raise ConfigError(f"the code of {address} differs from its codeHash; dump again without --nocode")
         words = {int(slot, 16).to_bytes(HASH_BYTES): int(word, 16) for slot, word in entry.get("storage", {}).items()}
         storage = {slot: encode_integer(word) for slot, word in words.items() if word}
         if "root" in stated and _parse_hash(stated["root"], "root") != root_of_mapping(storage):
@@ -229,7 +232,7 @@ def _limit_balances(accounts: Accounts, cap: int | None) -> list[str]:
         accounts[address]["balance"] = str(cap)
     if sum(balances.values()) - sum(balances[address] - (cap or 0) for address in lowered) > SUPPLY_WEI_MAX:
         raise ConfigError(
-            f"the accounts hold more than 2^{SUPPLY_WEI_MAX.bit_length() - 1} wei together, most of all "
-            f"{max(balances, key=balances.__getitem__)}; accepted: with --alloc-cap COINS, which lowers larger balances"
+            f"the accounts hold more than 2^{SUPPLY_WEI_MAX.bit_length() - 1} wei together, and the richest is "
+            f"{max(balances, key=balances.__getitem__)}; add --alloc-cap COINS, which lowers larger balances"
         )
     return [f"balances lowered to --alloc-cap: {len(lowered):,} ({listing(lowered, 3)})"] if lowered else []

@@ -110,7 +110,7 @@ def sync_state(
         _check_blocks(config, source, peers, head)
         return Synced("blocks", "--full-history" if options.full_history else "the protocol has no snapshots")
     if options.file is None and lock_holder(data_dir / "db"):
-        return Synced("blocks", "the node is running; stop it first if it needs one")
+        return Synced("blocks", "the node is running; stop it first if it needs a snapshot")
     with explained(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
         remove_leftovers(data_dir)
         if options.file is not None:
@@ -179,7 +179,7 @@ def _sync_from_peers(
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
     refuse_on_windows("replacing the database by a snapshot")
     if is_needed:
-        user.say(f"{address} has pruned the blocks below {first:,}, so this node takes a snapshot")
+        user.say(f"{address} has pruned the blocks below {first:,}, so this node downloads a snapshot")
         user.say("To get the blocks from its peers instead, join with --full-history.")
     for peer in [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)][:SNAPSHOT_PEERS_MAX]:
         try:

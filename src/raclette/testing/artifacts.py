@@ -30,7 +30,7 @@ def artifact_of(name: str) -> Path | None:
         if path.suffix == ".json" and not path.name.endswith((".dbg.json", ".abi.json", ".metadata.json"))
     )
     if len(found) > 1:
-        raise ConfigError(f"there are several {name}: {', '.join(map(str, found))}; name the file")
+        raise ConfigError(f"there are several compiled files of {name}: {', '.join(map(str, found))}; name the file")
     if found:
         return found[0]
     for folder in dict.fromkeys((foundry.get("src", "contracts"), "contracts")):

@@ -216,7 +216,10 @@ class Chain:
     def time(self, seconds: int) -> None:
         seconds = checked_int("time", seconds)
         if seconds <= self.time:
-            raise Misuse(f"it is {self.time} already, and time does not go back; `undoing` does")
+            raise Misuse(
+                f"the chain's time is already {self.time}, and time does not go back; set a later time, "
+                "or use `with chain.undoing()` to return to an earlier state"
+            )
         self.silent.before_use()
         self._dev.clock.fixed = seconds  # the next block's timestamp
         self.mine()
@@ -297,7 +300,9 @@ def _find_contract(
     if isinstance(what, Mapping):
         compiled = [one for one in contracts_in(json.dumps(what), "the object") if one.code]
         if len(compiled) != 1:
-            raise ConfigError(f"the object has {len(compiled)} contracts; accepted: one, with its `abi` and `bytecode`")
+            raise ConfigError(
+                f"the object has {len(compiled)} contracts; pass exactly one, with its `abi` and `bytecode`"
+            )
         return compiled[0]
     name = str(what)
     if not name.strip():

@@ -227,7 +227,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         """Sign and submit a transaction of a known account. Raises ValidationError."""
         key = self._keys.get(transaction["from"])
         if key is None:
-            raise ValidationError(f"there is no key of {_to_hex(transaction['from'])} here: add_account")
+            raise ValidationError(f"the key of {_to_hex(transaction['from'])} is unknown; add it with add_account")
         kind, (max_fee, tip) = shapes.kind_of(transaction), self._fees_of(transaction)
         raw = sign_transaction(
             key,

@@ -98,7 +98,7 @@ def account_changes(changes: Mapping[str, Any]) -> dict[str, Any]:
         elif name == "storage" and isinstance(value, Mapping):
             checked[name] = {checked_int("slot", slot): checked_int("word", word) for slot, word in value.items()}
         else:
-            raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as words by slot")
+            raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as {{slot: word}}")
     return checked
 
 
@@ -134,7 +134,7 @@ def _leaf_to_abi(abi_type: str, value: Any) -> Any:
         try:
             return parse_hex(value)
         except ValueError as error:
-            raise Misuse(f"{value!r} is no {abi_type}: {error}") from None
+            raise Misuse(f"{value!r} is not a valid {abi_type}: {error}") from None
     return value
 
 

@@ -103,7 +103,9 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
             copies = progress
             write_copies(folder / DATA, copies)
     except (RacletteError, OSError, KeyboardInterrupt) as error:
-        problem = "it was stopped, as a hanging upload is" if isinstance(error, KeyboardInterrupt) else str(error)
+        problem = (
+            "it was stopped, perhaps because the upload hung" if isinstance(error, KeyboardInterrupt) else str(error)
+        )
         with suppress(OSError):  # the disk may be full
             write_copies(folder / DATA, copies._replace(problem=problem))
         raise

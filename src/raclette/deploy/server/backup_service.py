@@ -19,7 +19,7 @@ def write_backup_service(folder: Path, name: str) -> None:
     text = read_text(unit)
     program = re.search(r"^(ExecStart=.*) node --config ", text, re.MULTILINE)
     if program is None:
-        raise ConfigError(f"{unit}: expected: a line ExecStart that runs `raclette node --config`")
+        raise ConfigError(f"{unit}: this file needs an ExecStart line that runs `raclette node --config`")
     environment = "\n".join(re.findall(r"^(?:WorkingDirectory|Environment)=.*", text, re.MULTILINE))
     write_file(folder / "copy-settings", COPY_SETTINGS, 0o600)
     write_file(

@@ -34,7 +34,9 @@ def page_host(url: str, plan: Plan) -> str:
     """Return the host name in the option --page. Raises ConfigError."""
     match = re.fullmatch(r"https://([a-z0-9-]+(?:\.[a-z0-9-]+)+)/?", url.strip().lower())
     if match is None:
-        raise ConfigError(f"--page {url!r}: accepted: an address without port or path, as https://vote.example.org")
+        raise ConfigError(
+            f"--page {url!r}: give an HTTPS address without port or path, such as https://vote.example.org"
+        )
     if not plan.machines:
         raise ConfigError("--page needs a machine that serves it; add --hosts")
     if not traits_of(plan.ledger, plan.ledger_parameters).has_pages:
@@ -65,7 +67,7 @@ def node_name(folder: Path) -> str:
     """Return the name of the service in a folder of `write_page`. Raises ConfigError."""
     names = [unit.stem for unit in visible(folder, "*.service") if not unit.stem.endswith("-backup")]
     if len(names) != 1 or not (folder / "Caddyfile").is_file():
-        raise ConfigError(f"{folder}: expected: a folder of `new network --page`, with its Caddyfile and one service")
+        raise ConfigError(f"{folder}: not a node folder of `new network --page`, which has a Caddyfile and one service")
     return names[0]
 
 
@@ -89,7 +91,7 @@ def publish(folder: Path) -> None:
     """Run the folder's script, with all its output on standard error. Raises MachineRefuses."""
     script = str(folder.resolve() / SCRIPT)
     if subprocess.run(["sh", script], stdout=_STANDARD_ERROR, check=False).returncode:
-        raise MachineRefuses(f"{SCRIPT} has failed; mend the cause above, and run: sh {quote(script)}")
+        raise MachineRefuses(f"{SCRIPT} has failed; fix the error above, and run: sh {quote(script)}")
 
 
 def _publish_script(folder: Path, name: str) -> str:

@@ -66,7 +66,7 @@ def start_services(folder: Path, name: str) -> None:
         and _succeeds("systemctl", "--user", "--quiet", "enable", "--force", folder / timer)
         and _succeeds("systemctl", "--user", "restart", timer)
     ):
-        raise MachineRefuses(f"{name} or its timer has not started, so Caddy was not changed; mend the cause above")
+        raise MachineRefuses(f"{name} or its timer has not started, so Caddy was not changed; fix the error above")
     if not _succeeds("systemctl", "--user", "start", backup):
         _succeeds("journalctl", "--user", "-u", backup, *_JOURNAL_TAIL_OPTIONS)
         repository = folder / restic.FILE
@@ -88,7 +88,7 @@ def install_site(folder: Path, host: str, sites: Path) -> None:
     """Add the folder's block to Caddy's sites, or renew the one there, and reload Caddy. Raises MachineRefuses."""
     read = subprocess.run(["sudo", "cat", sites], stdout=subprocess.PIPE, check=False)
     if read.returncode:
-        raise MachineRefuses(f"{sites} cannot be read; mend the cause above")
+        raise MachineRefuses(f"{sites} cannot be read; fix the error above")
     wanted = _with_site(os.fsdecode(read.stdout), folder, host, sites)
     with tempfile.TemporaryDirectory() as temporary:
         new, old = Path(temporary, "new"), Path(temporary, "old")
@@ -97,7 +97,7 @@ def install_site(folder: Path, host: str, sites: Path) -> None:
         if not _succeeds("sudo", "sh", "-c", _REPLACE_SITES, "sh", sites, new, old):
             _succeeds("sudo", "journalctl", "-u", "caddy", *_JOURNAL_TAIL_OPTIONS)
             raise MachineRefuses(
-                f"{sites} is as it was. Mend the cause above, so that it can take the block of {host}. "
+                f"{sites} was not changed: the site {host} could not be added. Fix the error above and try again. "
                 "If Caddy then still refuses to reload, run: sudo systemctl restart caddy"
             )
 

@@ -99,7 +99,7 @@ def full_address(text: str) -> str:
     if re.match(r"\w+:", text := text.strip()):
         return text
     if not text or ":" in text.partition("/")[0]:
-        raise ConfigError(f"repository {text!r}: accepted: an address of restic, such as sftp:USER@HOST:FOLDER")
+        raise ConfigError(f"repository {text!r}: not a restic address; give one such as sftp:USER@HOST:FOLDER")
     return os.path.abspath(os.path.expanduser(text))
 
 

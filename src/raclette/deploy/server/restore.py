@@ -133,7 +133,10 @@ def staged(folder: Path) -> Iterator[Path]:
 def check_complete(copy: Path) -> None:
     """Raise StoreRefused unless the folder has the files of a server's backup."""
     if missing := [name for name in _REQUIRED_FILES if not (copy / name).is_file() or not (copy / name).stat().st_size]:
-        raise StoreRefused(f"the copy lacks {', '.join(missing)}: it is cut off, or no folder `backup`; use another")
+        raise StoreRefused(
+            f"the copy lacks {', '.join(missing)}: it is incomplete, or is not a node's `backup` folder; "
+            "use another copy"
+        )
 
 
 def refuse_former_node(folder: Path) -> None:
