@@ -1,4 +1,8 @@
-"""Interface between the RPC server and its host process."""
+"""Interface between the RPC server and its host process.
+
+The *host* is the program that runs the chain, such as a node or a development chain. RPC handlers reach it through
+`Backend`. A *notice* is an event that the host publishes, such as a new head or an accepted transaction.
+"""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -14,7 +18,7 @@ if TYPE_CHECKING:  # a development chain loads no protocol
 
 
 class NoticeStream(Protocol):
-    """Notices from the moment it was made, until it is closed."""
+    """A stream of the notices that the host publishes between the stream's creation and `close`."""
 
     def __aiter__(self) -> AsyncIterator[Notice]: ...
 
@@ -27,7 +31,7 @@ class Backend(Protocol):
 
     @property
     def view(self) -> NodeView:
-        """The node's read side."""
+        """Read-only access to the node's chain, mempool and status."""
 
     async def submit(self, raw: bytes) -> bytes:
         """Take a transaction into the mempool; returns its hash (32 bytes). Raises Refused."""
@@ -36,7 +40,10 @@ class Backend(Protocol):
         """Submit transactions in order, decoding them in threads; return a hash or Refused for each."""
 
     async def find_peer(self, name: str) -> dict[str, Any] | None:
-        """Look up a peer at the tracker; the result has `account` and `account_key` (0x text or None)."""
+        """Look up a peer's name at the tracker, the server that lists a network's nodes.
+
+        The result has `account` and `account_key`, each as 0x-prefixed hex or None.
+        """
 
     async def fund(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
         """Pay from the host's faucet; return `hash`, `amount` and `again`. Raises Refused."""
@@ -45,7 +52,10 @@ class Backend(Protocol):
         """Start mining a block; return its parent. Raises Refused, also for an unauthorised `client`."""
 
     async def submit_approvals(self, approvals: "Approvals") -> None:
-        """Give the node signed approvals of the next term; return once they are durable. Raises Refused."""
+        """Give the node signed approvals of the next term; return once they are durable. Raises Refused.
+
+        A term is the period of one validator set, so these approvals authorise a change of validators.
+        """
 
     def subscribe(self, *kinds: type) -> NoticeStream:
         """Return a stream of future notices of these types."""
@@ -57,4 +67,4 @@ class Backend(Protocol):
         """Return the genesis file, if the host sends it to anyone who asks."""
 
     def storage(self) -> dict[str, Any]:
-        """Return `describe_storage` of the host's store."""
+        """Return a report on the host's database as JSON data, in the format of `describe_storage`."""

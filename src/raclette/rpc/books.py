@@ -1,6 +1,11 @@
-"""The books of a period: each movement of a community's money, and each member's balances and sums.
+"""The method `raclette_books`: the bookkeeping report of a period, on the ledger `community`.
 
-Balances are counted back from the last final state, so a node needs no block or state from before the period.
+The report lists each *movement* (transfer) of the community's own money, and each member's opening balance, receipts,
+payments and closing balance. The movements come from a `Journal`, which caches those of all final blocks. Balances are
+computed backwards from the state after the journal's last block (`top`), so a node needs no block or state from before
+the period.
+
+A *recovery* moves a member's account to a new address after a lost key. Both addresses count as one member.
 """
 
 import asyncio
@@ -18,42 +23,52 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 from raclette.store.times import format_time
 
+# Movements in one response.
 PAGE = 1_000
-_BETWEEN_TURNS = 100
+# Items processed between two yields to the event loop.
+_ITEMS_PER_YIELD = 100
 T = TypeVar("T")
 
 
 class Books:
-    """One server's journal. Its requests take turns, so that none reads a block twice."""
+    """The handler of one server. Its requests share a journal and run one at a time, so no block is read twice."""
 
     def __init__(self) -> None:
         self._journal: Journal | None = None
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def page(self, context: Context, start: int, end: int, skipped: int) -> dict[str, Any]:
-        """Answer `raclette_books`. Raises RpcError."""
+        """Return one page of the report on the times from `start` to before `end` (Unix seconds). Raises RpcError.
+
+        The page omits the first `skipped` movements, and only the first page lists the members. While the journal is
+        incomplete, the result is only `progress`: [blocks read, blocks in all]. The client then asks again.
+        """
         if end <= start:
             raise invalid_parameters("invalid argument 1: the period ends before it begins")
         if context.view.genesis.base_fee:
             raise server_error("this chain burns fees, which the books do not cover")
-        async with self._turn:
-            journal = self._journal_from(context, start)
+        async with self._lock:
+            journal = self._journal_covering(context, start)
             if not await journal.read_on(context):
                 first = journal.base.number
                 return {"progress": [journal.top.number - first, context.view.finalized.number - first]}
             period = range(journal.place_of(start), journal.place_of(end))
-            shown = (journal.movements[place] for place in period[skipped : skipped + PAGE])
+            shown = (journal.movements[index] for index in period[skipped : skipped + PAGE])
             return {
                 "block": journal.top.number,
                 "closed": journal.top.timestamp >= end,
                 "count": len(period),
                 "members": None if skipped else await _members(context, journal, period),
-                "movements": [_movement_json(one, state) async for one, state in _in_turns(context, journal, shown)],
+                "movements": [
+                    _movement_json(movement, state) async for movement, state in _with_state(context, journal, shown)
+                ],
             }
 
-    def _journal_from(self, context: Context, start: int) -> Journal:
+    def _journal_covering(self, context: Context, start: int) -> Journal:
+        """Return the cached journal, or a new one if it cannot be continued. Raises RpcError if `start` is pruned."""
         view, journal = context.view, self._journal
-        # A snapshot lacks the moves of its first block, so that block counts as pruned.
+        # `view.first` is the oldest kept block. It counts as pruned too: if it came with a snapshot, its receipts lack
+        # the internal transfers.
         base = view.canonical(view.first) or view.genesis
         if base.number and start <= base.timestamp:
             date = format_time(base.timestamp)
@@ -63,11 +78,11 @@ class Books:
         return journal
 
 
-async def _in_turns(context: Context, journal: Journal, items: Iterable[T]) -> AsyncIterator[tuple[T, StateReader]]:
-    """Yield each item with the state after the journal, and let the node work in between."""
+async def _with_state(context: Context, journal: Journal, items: Iterable[T]) -> AsyncIterator[tuple[T, StateReader]]:
+    """Yield each item with the state after the journal's last block, regularly yielding to the event loop."""
     state = None
-    for place, item in enumerate(items):
-        if state is None or not place % _BETWEEN_TURNS:
+    for index, item in enumerate(items):
+        if state is None or not index % _ITEMS_PER_YIELD:
             await asyncio.sleep(0)
             state = await _state(context, journal)
         yield item, state
@@ -81,30 +96,37 @@ async def _state(context: Context, journal: Journal) -> StateReader:
 
 async def _members(context: Context, journal: Journal, period: range) -> list[dict[str, Any]]:
     """List the members with money or movements in the period, each under its address at the period's end."""
-    receipts, payments, later = Counter[bytes](), Counter[bytes](), Counter[bytes]()
-    # By an account's former address, its present one; and by that, the one at the period's end.
+    # Walk back from the newest movement to the start of the period. All sums are keyed by a member's present address.
+    # `later_change` is the net change of a balance after the period.
+    receipts, payments, later_change = Counter[bytes](), Counter[bytes](), Counter[bytes]()
+    # Former address -> present address.
     present: dict[bytes, bytes] = {}
+    # Present address -> address at the end of the period, if they differ.
     at_end: dict[bytes, bytes] = {}
-    async for place, _ in _in_turns(context, journal, reversed(range(period.start, len(journal.movements)))):
-        one = journal.movements[place]
-        sender, receiver = present.get(one.sender, one.sender), present.get(one.receiver, one.receiver)
-        if one.kind == RECOVERY:
-            present[one.sender] = receiver
-            if place not in period:
-                at_end[receiver] = one.sender
+    async for index, _ in _with_state(context, journal, reversed(range(period.start, len(journal.movements)))):
+        movement = journal.movements[index]
+        sender, receiver = (
+            present.get(movement.sender, movement.sender),
+            present.get(movement.receiver, movement.receiver),
+        )
+        if movement.kind == RECOVERY:
+            present[movement.sender] = receiver
+            if index not in period:
+                at_end[receiver] = movement.sender
         elif sender == receiver:
             continue  # neither a receipt nor a payment, as in the member's statement
-        elif place in period:
-            payments[sender] += one.amount
-            receipts[receiver] += one.amount
+        elif index in period:
+            payments[sender] += movement.amount
+            receipts[receiver] += movement.amount
         else:
-            later[sender] -= one.amount
-            later[receiver] += one.amount
+            later_change[sender] -= movement.amount
+            later_change[receiver] += movement.amount
 
-    rows, count = [], records.number_at(records.COUNT, await _state(context, journal))
-    async for place, state in _in_turns(context, journal, range(count)):
-        account = records.member_at(place, state) or b""
-        closing = records.balance_of(account, state) - later[account]
+    # Derive each member's closing and opening balance from the present one.
+    rows, member_count = [], records.number_at(records.COUNT, await _state(context, journal))
+    async for index, state in _with_state(context, journal, range(member_count)):
+        account = records.member_at(index, state) or b""
+        closing = records.balance_of(account, state) - later_change[account]
         sums = {
             "opening": closing - receipts[account] + payments[account],
             "receipts": receipts[account],
@@ -112,8 +134,8 @@ async def _members(context: Context, journal: Journal, period: range) -> list[di
             "closing": closing,
         }
         if any(sums.values()):
-            who = {"name": present_name(account, state), "address": checksum_address(at_end.get(account, account))}
-            rows.append(who | {name: str(amount) for name, amount in sums.items()})
+            member = {"name": present_name(account, state), "address": checksum_address(at_end.get(account, account))}
+            rows.append(member | {name: str(amount) for name, amount in sums.items()})
     return rows
 
 
@@ -125,15 +147,15 @@ def present_name(account: bytes, state: StateReader) -> str | None:
     return None if entry is None else entry.name
 
 
-def _movement_json(one: Movement, state: StateReader) -> dict[str, Any]:
+def _movement_json(movement: Movement, state: StateReader) -> dict[str, Any]:
     return {
-        "time": one.time,
-        "block": one.block,
-        "transaction": hex_data(one.transaction),
-        "kind": one.kind,
-        "from": checksum_address(one.sender),
-        "fromName": present_name(one.sender, state),
-        "to": checksum_address(one.receiver),
-        "toName": present_name(one.receiver, state),
-        "amount": str(one.amount),
+        "time": movement.time,
+        "block": movement.block,
+        "transaction": hex_data(movement.transaction),
+        "kind": movement.kind,
+        "from": checksum_address(movement.sender),
+        "fromName": present_name(movement.sender, state),
+        "to": checksum_address(movement.receiver),
+        "toName": present_name(movement.receiver, state),
+        "amount": str(movement.amount),
     }

@@ -1,4 +1,14 @@
-"""Sentences and tables about the results of `rpc.committees`, in the same words for pages and commands."""
+"""Sentences and tables about the results of `rpc.committees`, in the same words for pages and commands.
+
+A *committee* is the set of nodes that vote on a block; a member's *seats* are its voting weight. The JSON field
+`chosenBy` says how the seats were assigned:
+
+- "stake": by a lottery for one block. The protocol `senate` calls the members senators and the proposer director.
+- "blocks" or "fruits": by a separate mined chain, for a term of office called a *day* (protocol `hybrid`). Seats go
+  to the miners of blocks, or of *fruits*, the small proofs of work that mined blocks include.
+- "genesis": by the genesis file, for the first day.
+- None: the committee is too old for the node to report.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -7,8 +17,9 @@ from raclette.primitives.amounts import DECIMALS, format_amount
 
 Json = Mapping[str, Any]
 
+# The names of the numeric columns.
 NUMBERS = ("stake (coins)", "of all stake", "seats", "of all seats", "seats signed")
-_COIN = 10**DECIMALS
+_WEI_PER_COIN = 10**DECIMALS
 
 
 class Table(NamedTuple):
@@ -19,13 +30,13 @@ class Table(NamedTuple):
 
 
 def _table(rows: Sequence[Mapping[str, str]]) -> Table:
-    """Return the rows without the columns that are empty in all."""
+    """Build a table from rows of {column: text}. Columns that are empty in every row are left out."""
     head = [column for column in (rows[0] if rows else ()) if any(row[column] for row in rows)]
     return Table(head, [[row[column] for column in head] for row in rows])
 
 
 def say_ends(ends: Sequence[int]) -> str:
-    """Format a first and a last number, or none, as "3-8", "3" or ""."""
+    """Format a range [first, last] as "3-8", or as "3" if both are equal. An empty list gives ""."""
     return "-".join(str(number) for number in dict.fromkeys(ends))
 
 
@@ -39,7 +50,7 @@ def say_seats(seats: Iterable[tuple[str, int]], shown: int = 4) -> str:
 
 
 def name(node: Json | None) -> str:
-    """Return a node's name, else the beginning of its id."""
+    """Return a node's name, or else the first eight hex digits of its id."""
     return "unknown" if node is None else node["name"] or node["id"][2:10]
 
 
@@ -62,17 +73,17 @@ def origin(committee: Json) -> str:
             return f"{unknown} The block was signed by {signers}." if signers else unknown
         case "stake":
             when = f"after block {committee['stakedAt']:,}" if committee["stakedAt"] else "in genesis"
-            how = f"Seats were drawn by the stakes {when}."
+            selection = f"Seats were drawn by the stakes {when}."
             if committee["totalStake"] is None:
-                how += " The node no longer has the state that gives these stakes."
+                selection += " The node no longer has the state that gives these stakes."
         case "genesis":
-            how = "Genesis gave each validator a seat."
+            selection = "Genesis gave each validator a seat."
         case "fruits":
-            how = f"Seats were drawn among the fruits in mined blocks {say_ends(committee['mined'])}."
-        case _:
-            how = f"Mined blocks {say_ends(committee['mined'])} each gave their miner a seat."
-    what = "" if is_drawn(committee) else " each block that the committee has agreed on"
-    return f"{how} {committee['needed']:,} of {committee['seats']:,} seats must sign{what}."
+            selection = f"Seats were drawn among the fruits in mined blocks {say_ends(committee['mined'])}."
+        case _:  # "blocks"
+            selection = f"Mined blocks {say_ends(committee['mined'])} each gave their miner a seat."
+    signed_object = "" if is_drawn(committee) else " each block that the committee has agreed on"
+    return f"{selection} {committee['needed']:,} of {committee['seats']:,} seats must sign{signed_object}."
 
 
 def roles(committee: Json) -> str:
@@ -84,7 +95,7 @@ def roles(committee: Json) -> str:
 
 
 def outlook(current: Json) -> str:
-    """Say when the next election or handover is due."""
+    """Say when the next election or handover is due. `current` is the result of `raclette_committees`."""
     newest = current["days"][-1]
     event = f"handover to day {newest['day']}" if newest["state"] == "elected" else "next election"
     return f"Mining has reached block {current['minedHeight']}; the {event} is due at {current['changeDue']}."
@@ -96,7 +107,7 @@ def members_table(committee: Json) -> Table:
     rows = [
         {
             "senator" if is_drawn(committee) else "member": name(member),
-            "stake (coins)": _coins(int(member["stake"])) if total else "",
+            "stake (coins)": _format_coins(int(member["stake"])) if total else "",
             "of all stake": f"{int(member['stake']) / total:.1%}" if total else "",
             "seats": f"{member['seats']:,}",
             "of all seats": f"{member['seats'] / committee['seats']:.1%}",
@@ -112,14 +123,16 @@ def blocks_table(committees: Sequence[Json]) -> Table:
     """List blocks with their leaders and largest members."""
     rows = [
         {
-            "block": str(one["block"]),
-            "day": str(one.get("day", "")),
-            "leader": name(one["leader"]),
-            "director": name(one["proposer"]) if is_drawn(one) else "",
-            "seats signed": f"{one['signedSeats']:,} of {one['seats']:,}" if one["signedSeats"] else "unknown",
-            "senator:seats" if is_drawn(one) else "member:seats": _largest(one),
+            "block": str(committee["block"]),
+            "day": str(committee.get("day", "")),
+            "leader": name(committee["leader"]),
+            "director": name(committee["proposer"]) if is_drawn(committee) else "",
+            "seats signed": f"{committee['signedSeats']:,} of {committee['seats']:,}"
+            if committee["signedSeats"]
+            else "unknown",
+            "senator:seats" if is_drawn(committee) else "member:seats": _largest_members(committee),
         }
-        for one in committees
+        for committee in committees
     ]
     return _table(rows)
 
@@ -130,7 +143,7 @@ def days_table(days: Sequence[Json]) -> Table:
         {
             "day": str(day["day"]),
             "mined blocks": say_ends(day["mined"]) or "genesis",
-            "member:seats": _largest(day),
+            "member:seats": _largest_members(day),
             "ordered blocks": say_ends(day["ordered"]) or "none",
             "state": day["state"],
         }
@@ -139,9 +152,9 @@ def days_table(days: Sequence[Json]) -> Table:
     return _table(rows)
 
 
-def _largest(committee: Json) -> str:
+def _largest_members(committee: Json) -> str:
     return say_seats((name(member), member["seats"]) for member in committee["members"]) or "unknown"
 
 
-def _coins(wei: int) -> str:
-    return f"{wei / _COIN:,.2f}" if wei >= _COIN else format_amount(wei)
+def _format_coins(wei: int) -> str:
+    return f"{wei / _WEI_PER_COIN:,.2f}" if wei >= _WEI_PER_COIN else format_amount(wei)

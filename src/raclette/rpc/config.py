@@ -1,4 +1,8 @@
-"""Configuration of the RPC server: listen address, allowed origins and hosts, resource limits."""
+"""Configuration of the RPC server: listen address, allowed origins and hosts, resource limits.
+
+Operators set these values under `[rpc]` in node.toml; `limit_keys` maps its keys to the limits. A *body* is one HTTP
+request body or WebSocket message, with one call or a batch.
+"""
 
 from dataclasses import dataclass, field
 
@@ -17,12 +21,12 @@ class RpcLimits:
     # Share of connections, slots and memory that one client (an IPv4 /24 or IPv6 /64) keeps on a full server. Use 1
     # behind a proxy that is not in `RpcConfig.proxies`, where all clients count as one.
     client_share: float = 0.25
-    # Bytes of all requests that arrive, and of all answers and notifications that clients have not taken yet.
+    # Total bytes buffered for incoming requests, and for responses and notifications that clients have not read yet.
     arriving_bytes_max: int = 128 * MEBIBYTE
     leaving_bytes_max: int = 512 * MEBIBYTE
     # A request body or WebSocket message, in bytes: a batch of 1,000 transfers is 0.4 MiB, the largest one 0.3.
     body_bytes_max: int = 2 * MEBIBYTE
-    # Objects and arrays in a body, counted before it is parsed: parsed JSON takes up to 60 bytes for each byte of "[".
+    # JSON objects and arrays in a body. They are counted before parsing, since each "[" can take 60 bytes of memory.
     nodes_max: int = 25_000
     # Values in a body, by its commas: parsing cannot be interrupted, and 50,000 keys of an object take some 15 ms.
     values_max: int = 50_000
@@ -36,7 +40,8 @@ class RpcLimits:
     waiting_max: int = 512
     # Seconds for one body's answer.
     request_s: float = 30.0
-    # Seconds for a client's headers, and by which its body or its reading may fall behind the slowest link.
+    # Seconds in which a client must send its headers. Sending a body or reading a response may also lag this far behind
+    # the slowest supported transfer rate (`primitives.slow_links`).
     delivery_s: float = 15.0
     # Bytes of request line and headers.
     header_bytes_max: int = 16 * KIBIBYTE
@@ -89,7 +94,7 @@ class RpcConfig:
     proxies: tuple[str, ...] = ()
     awaits_address: bool = False
     extra_data: ExtraData = "auto"
-    # The address's key in node.toml, for errors.
+    # The key in node.toml that sets the listen address; error messages name it.
     key: str = "rpc.listen"
 
     def __post_init__(self) -> None:

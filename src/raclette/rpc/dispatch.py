@@ -2,6 +2,9 @@
 
 Consecutive `eth_sendRawTransaction` calls of a batch are the hot path: the host gets them together and decodes them in
 threads. Invalid requests get error responses and never stop the server.
+
+`http.app` and `http.session` pass each *body* (one call or a batch) to `Dispatcher.respond`. The dispatcher shares the
+event loop with consensus; `await asyncio.sleep(0)` lets `http.loop_time_budget` interrupt a long batch.
 """
 
 import asyncio
@@ -41,7 +44,7 @@ log = logging.getLogger("raclette.rpc")
 SEND = "eth_sendRawTransaction"
 # Longest accepted request id; ids are echoed in the response.
 ID_LENGTH_MAX = 256
-# Largest body that is reparsed with a slow, exact parser if a float would change an id: a millisecond.
+# Largest body that `_with_exact_ids` parses a second time. At this size the slower parser takes a millisecond.
 EXACT_IDS_BYTES_MAX = 64 * KIBIBYTE
 
 # A response in pieces. A block's JSON is shared between responses and never copied.
@@ -49,7 +52,7 @@ Pieces: TypeAlias = tuple[bytes, ...]
 Id: TypeAlias = str | int | float | orjson.Fragment | None
 _PREFIX = b'{"jsonrpc":"2.0","id":'
 # First bytes of byte-order marks, which no JSON begins with.
-_MARKS = (b"\xef", b"\xfe", b"\xff")
+_BOM_STARTS = (b"\xef", b"\xfe", b"\xff")
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +71,7 @@ class _Draft:
     def __init__(self) -> None:
         self.items: list[Any] = []
         self.answers: list[Pieces] = []
+        # The number of calls processed. Unlike `answers`, it includes notifications.
         self.answered = 0
         self.size = 0
         self._is_batch = False
@@ -117,32 +121,37 @@ class Dispatcher:
         return b"".join((await self.respond(body, context))[0])
 
     async def respond(
-        self, body: bytes | bytearray, context: Context, waiting: Reservation | None = None
+        self, body: bytes | bytearray, context: Context, reservation: Reservation | None = None
     ) -> tuple[Pieces, bool]:
-        """Return the response in pieces, counted in `waiting`, and False if a full queue rejected the body."""
+        """Return (response, admitted). `admitted` is False only if the request queue was full.
+
+        `reservation` counts the response against the client's limit of unread bytes. The body first waits until the
+        client has read enough of its earlier responses, and then for a request slot. After a timeout or an exceeded
+        limit, the finished calls keep their results and the others get an error.
+        """
         draft = _Draft()
         try:
             async with asyncio.timeout(self._limits.request_s):
-                while not draft.items:
-                    if waiting is not None:
-                        await waiting.room()
+                while not draft.items:  # until the body has been parsed and answered
+                    if reservation is not None:
+                        await reservation.room()
                     async with self._admission.place(context.client, len(body)):
                         # Responses may have piled up during the wait for the slot.
-                        if waiting is None or not waiting.is_tight:
+                        if reservation is None or not reservation.is_tight:
                             draft.read(self._parse(body))
-                            await self._fill(draft, context, waiting)
+                            await self._answer_all(draft, context, reservation)
         except TimeoutError:
-            await self._give_up(draft, body, RpcError(TIMED_OUT, "request timed out"))
+            await self._fail_remaining(draft, body, RpcError(TIMED_OUT, "request timed out"))
         except QueueFull as error:
-            await self._give_up(draft, body, error)
+            await self._fail_remaining(draft, body, error)
             return draft.pieces(), False
         except TooManyUnread as error:
-            await self._give_up(draft, body, error)
+            await self._fail_remaining(draft, body, error)
         except RpcError as error:
             return (failure(None, error),), True
         return draft.pieces(), True
 
-    async def _give_up(self, draft: _Draft, body: bytes | bytearray, error: RpcError) -> None:
+    async def _fail_remaining(self, draft: _Draft, body: bytes | bytearray, error: RpcError) -> None:
         """Answer each unanswered call with `error` under its id; keep finished responses."""
         await asyncio.sleep(0)  # many requests may time out at once
         if not draft.items:
@@ -153,16 +162,19 @@ class Dispatcher:
         for item in draft.items[draft.answered :]:
             request = read_request(item)
             if isinstance(request, RpcError) or not request.is_notification:
-                draft.add([(failure(_id_of(item), error),)], 0)
+                draft.add([(failure(_id_of(item), error),)], size=0)
 
     def _parse(self, body: bytes | bytearray) -> Any:
-        nodes = body.count(b"{") + body.count(b"[")
-        if nodes > self._limits.nodes_max:
-            raise RpcError(INVALID_REQUEST, f"request has {nodes} objects and arrays, at most {self._limits.nodes_max}")
+        """Parse a body after cheap checks of its complexity. Raises RpcError."""
+        containers = body.count(b"{") + body.count(b"[")
+        if containers > self._limits.nodes_max:
+            raise RpcError(
+                INVALID_REQUEST, f"request has {containers} objects and arrays, at most {self._limits.nodes_max}"
+            )
         if body.count(b",") >= self._limits.values_max:
             raise RpcError(INVALID_REQUEST, f"request has more than {self._limits.values_max} values")
         try:
-            parsed = orjson.loads(decode(bytes(body)) if body[:1] in _MARKS else body)
+            parsed = orjson.loads(decode(bytes(body)) if body[:1] in _BOM_STARTS else body)
         except (orjson.JSONDecodeError, TextError):
             raise RpcError(PARSE_ERROR, "parse error") from None
         if isinstance(parsed, list):
@@ -172,31 +184,34 @@ class Dispatcher:
                 raise RpcError(INVALID_REQUEST, "batch too large")
         return _with_exact_ids(parsed, body)
 
-    async def _fill(self, draft: "_Draft", context: Context, waiting: Reservation | None) -> None:
+    async def _answer_all(self, draft: "_Draft", context: Context, reservation: Reservation | None) -> None:
+        """Answer the draft's calls in order. Raises TooManyUnread if `reservation` has no room for the responses."""
         items = draft.items
         while draft.answered < len(items):
             position, raws = draft.answered, []
             if len(items) > 1:
                 await asyncio.sleep(0)  # yield if the time slice is used up
-                raws = _run_of_sends(items, position) if SEND in self._methods else []
+                raws = _consecutive_sends(items, position) if SEND in self._methods else []
             if len(raws) > 1:
                 answers = await self._send_many(items[position : position + len(raws)], raws, context)
             else:
-                answers = [await self._one(items[position], context, self._limits.response_bytes_max - draft.size)]
+                answers = [
+                    await self._answer_one(items[position], context, self._limits.response_bytes_max - draft.size)
+                ]
             size = sum(map(size_of, answers))
             is_long = draft.size + size > UNCOUNTED_BYTES_MAX
-            if is_long and waiting is not None and not waiting.count(draft.size + size):
+            if is_long and reservation is not None and not reservation.count(draft.size + size):
                 raise TooManyUnread
             draft.add(answers, size)
 
-    async def _one(self, item: Any, context: Context, left: int) -> Pieces:
-        """Answer one call within `left` bytes."""
+    async def _answer_one(self, item: Any, context: Context, bytes_left: int) -> Pieces:
+        """Answer one call within `bytes_left` bytes."""
         request = read_request(item)
         if isinstance(request, RpcError):
             return (failure(_id_of(item), request),)
-        if left > 0:
+        if bytes_left > 0:
             answer = await self._call(request, context)
-            if size_of(answer) <= left:
+            if size_of(answer) <= bytes_left:
                 return answer
         return (failure(request.id, RpcError(RESPONSE_TOO_LARGE, "response too large")),)
 
@@ -205,9 +220,10 @@ class Dispatcher:
         try:
             method = self._methods.get(request.method)
             if method is None:
-                context.require(request.method)
+                context.require(request.method)  # raises a more helpful error if the operator disabled it
                 raise method_not_found(request.method)
             arguments = method.read(request.params)
+            # If the method has block parameters, `begin` first builds the pending block where one names it.
             result = await method.begin(context, arguments) if method.blocks else method.handler(context, *arguments)
             if isawaitable(result):
                 result = await result
@@ -242,10 +258,10 @@ def read_request(item: Any) -> _Request | RpcError:
     if not isinstance(item, dict) or item.get("jsonrpc") != "2.0" or not isinstance(item.get("method"), str):
         return RpcError(INVALID_REQUEST, "invalid request")
     if "id" not in item:
-        return _Request(None, item["method"], item.get("params"), True)
+        return _Request(None, item["method"], item.get("params"), is_notification=True)
     if not _is_id(item["id"]):
         return RpcError(INVALID_REQUEST, "invalid request")
-    return _Request(item["id"], item["method"], item.get("params"), False)
+    return _Request(item["id"], item["method"], item.get("params"), is_notification=False)
 
 
 def success(request_id: Id, result: Any) -> Pieces:
@@ -278,7 +294,8 @@ def _with_exact_ids(parsed: Any, body: bytes | bytearray) -> Any:
 
 
 def _verbatim(digits: str) -> orjson.Fragment | bool:
-    return len(digits) <= ID_LENGTH_MAX and orjson.Fragment(digits)  # a boolean is no id
+    """Return a number's text for output as it is. An overlong one gives False, which `_is_id` rejects."""
+    return len(digits) <= ID_LENGTH_MAX and orjson.Fragment(digits)
 
 
 def _is_id(value: Any) -> bool:
@@ -289,22 +306,22 @@ def _is_id(value: Any) -> bool:
 
 def _id_of(item: Any) -> Id:
     """Return the id of an invalid request, or None if the id is invalid too."""
-    found: Id = item["id"] if isinstance(item, dict) and _is_id(item.get("id")) and "id" in item else None
-    return found
+    request_id: Id = item["id"] if isinstance(item, dict) and _is_id(item.get("id")) and "id" in item else None
+    return request_id
 
 
-def _run_of_sends(items: list[Any], start: int) -> list[bytes]:
+def _consecutive_sends(items: list[Any], start: int) -> list[bytes]:
     """Return the transactions of the consecutive well-formed sends from `start` on."""
     raws: list[bytes] = []
     for position in range(start, len(items)):
-        raw = _plain_send(items[position])
+        raw = _sent_transaction(items[position])
         if raw is None:
             break
         raws.append(raw)
     return raws
 
 
-def _plain_send(item: Any) -> bytes | None:
+def _sent_transaction(item: Any) -> bytes | None:
     """Return the transaction bytes of a well-formed `eth_sendRawTransaction` call with an id, else None."""
     if not isinstance(item, dict) or item.get("method") != SEND or item.get("jsonrpc") != "2.0":
         return None

@@ -1,4 +1,7 @@
-"""Incremental JSON encoding of long responses, and a cache for immutable results."""
+"""Incremental JSON encoding of long responses, and a cache for immutable results.
+
+RPC shares its event loop with consensus, so long responses are encoded and sent in small steps.
+"""
 
 import asyncio
 import sys
@@ -14,7 +17,7 @@ from raclette.rpc.errors import RESPONSE_TOO_LARGE, RpcError
 V = TypeVar("V")
 # Bytes of an answer that are handed to the system at once.
 PART_BYTES = 128 * KIBIBYTE
-# Bytes of JSON that are encoded between two yields: a fifth of a millisecond.
+# Bytes of JSON that are encoded between two yields to the event loop: about 0.2 ms of work.
 TURN_BYTES = 16 * KIBIBYTE
 
 
@@ -31,17 +34,20 @@ def in_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
     for piece in pieces:
         view = memoryview(piece)
         for start in range(0, len(piece), PART_BYTES):
-            cut = view[start : start + PART_BYTES]
-            if size + len(cut) > PART_BYTES:
+            chunk = view[start : start + PART_BYTES]
+            if size + len(chunk) > PART_BYTES:
                 yield b"".join(part)
                 part, size = [], 0
-            part.append(cut)
-            size += len(cut)
+            part.append(chunk)
+            size += len(chunk)
     yield b"".join(part)
 
 
 def encode_to_keep(value: Any) -> bytes:
-    """Encode a value as JSON without spare memory. Each result of orjson holds at least 8 KiB, however short it is."""
+    """Encode a value as JSON that will stay in memory for a while.
+
+    Each result of orjson occupies at least 8 KiB, however short it is, so short results are copied to free that space.
+    """
     text = orjson.dumps(value)
     return bytes(memoryview(text)) if len(text) < PART_BYTES else text
 
@@ -65,31 +71,32 @@ async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> lis
 class ResultCache(Generic[V]):
     """An LRU cache of immutable values. Concurrent requests for one key compute it once."""
 
-    def __init__(self, room: int, size_of: Callable[[V], int] = lambda value: 1) -> None:
-        """Limit the total size to `room`; the most recent entry stays regardless."""
-        self._room, self._size_of = room, size_of
-        self._kept: OrderedDict[bytes, V] = OrderedDict()
-        self._in_work: dict[bytes, asyncio.Event] = {}
-        self._used = 0
+    def __init__(self, capacity: int, size_of: Callable[[V], int] = lambda value: 1) -> None:
+        """Limit the total size to `capacity`; the most recent entry stays regardless."""
+        self._capacity, self._size_of = capacity, size_of
+        self._entries: OrderedDict[bytes, V] = OrderedDict()
+        # The keys that are being computed. Each event is set when its computation ends, even by an error.
+        self._in_progress: dict[bytes, asyncio.Event] = {}
+        self._total_size = 0
 
-    async def recall(self, key: bytes, make: Callable[[], Awaitable[V]]) -> V:
-        """Return the value cached under `key`, or compute it with `make`."""
-        while key not in self._kept and key in self._in_work:
-            await self._in_work[key].wait()
-        if key in self._kept:
-            self._kept.move_to_end(key)
-            return self._kept[key]
-        done = self._in_work[key] = asyncio.Event()
+    async def recall(self, key: bytes, compute: Callable[[], Awaitable[V]]) -> V:
+        """Return the value cached under `key`, or compute it with `compute`."""
+        while key not in self._entries and key in self._in_progress:
+            await self._in_progress[key].wait()
+        if key in self._entries:
+            self._entries.move_to_end(key)
+            return self._entries[key]
+        done = self._in_progress[key] = asyncio.Event()
         try:
-            value = await make()
-            self._keep(key, value)
+            value = await compute()
+            self._store(key, value)
             return value
         finally:
-            del self._in_work[key]
+            del self._in_progress[key]
             done.set()
 
-    def _keep(self, key: bytes, value: V) -> None:
-        self._kept[key] = value
-        self._used += self._size_of(value)
-        while self._used > self._room and len(self._kept) > 1:
-            self._used -= self._size_of(self._kept.popitem(last=False)[1])
+    def _store(self, key: bytes, value: V) -> None:
+        self._entries[key] = value
+        self._total_size += self._size_of(value)
+        while self._total_size > self._capacity and len(self._entries) > 1:
+            self._total_size -= self._size_of(self._entries.popitem(last=False)[1])

@@ -15,7 +15,7 @@ TIMED_OUT = -32002
 RESPONSE_TOO_LARGE = -32003
 LIMIT_EXCEEDED = -32005
 EXECUTION_REVERTED = 3
-TOO_MANY = -38026
+TOO_MANY = -38026  # a request asks for too much, such as too many blocks in `eth_simulateV1`
 PRUNED = 4444
 
 
@@ -25,7 +25,7 @@ class RpcError(RacletteError):
     def __init__(self, code: int, message: str, data: Any = None) -> None:
         super().__init__(message)
         self.code = code
-        self.message = sendable(message)
+        self.message = sendable(message)  # replaces lone surrogates, which UTF-8 cannot encode
         self.data = data
 
     def as_json(self) -> dict[str, Any]:

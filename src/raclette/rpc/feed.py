@@ -1,4 +1,9 @@
-"""Fan-out of host notices to subscribers; each notification is encoded once."""
+"""Fan-out of host notices to subscribers; each notification is encoded once.
+
+A *notice* is an event of the node (the host): `NewHead`, or `Accepted` for a transaction that entered the mempool. The
+subscribers are WebSocket sessions (`eth_subscribe`) and filters of pending transactions. The feed shares the event loop
+with consensus, so it runs within RPC's CPU budget and yields regularly with `asyncio.sleep(0)`.
+"""
 
 import asyncio
 import logging
@@ -27,6 +32,7 @@ DELIVERIES_PER_TURN = 256
 # Unmatched logs between two yields.
 LOGS_PER_TURN = 100
 
+# The topics. Those with a comma are internal variants of a subscription, which differ in their encoding.
 NEW_HEADS = "newHeads"
 WHOLE_HEADS = "newHeads, with whole extraData"
 PENDING_HASHES = "newPendingTransactions"
@@ -56,125 +62,128 @@ class Feed:
             SYNCING: {},
         }
         # Which logs each subscriber wants.
-        self._wanted = LogIndex()
+        self._log_filters = LogIndex()
+        # For each type of notice, its open stream and the task that reads it.
         self._streams: dict[type, tuple[NoticeStream, asyncio.Task[None]]] = {}
-        self._lookout: asyncio.Task[None] | None = None
+        self._sync_poller: asyncio.Task[None] | None = None
 
     def add(self, topic: str, subscription: str, deliver: Deliver) -> None:
         """Deliver `topic` from now on. Sync subscribers also get the current state."""
         self._subscribers[topic][subscription] = deliver
         if topic == SYNCING:
-            asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._tell_first, subscription)
-        self._listen()
+            asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._send_first_sync_state, subscription)
+        self._update_sources()
 
     def add_logs(self, wanted: LogCriteria, subscription: str, deliver: Deliver, client: str = "") -> None:
         """Deliver matching logs from now on. Raises RpcError if the client's or the total limit is reached."""
-        self._wanted.add(subscription, client, wanted)
+        self._log_filters.add(subscription, client, wanted)
         self.add(LOGS, subscription, deliver)
 
     def remove(self, subscription: str) -> None:
         """End a subscription."""
-        self._wanted.remove(subscription)
+        self._log_filters.remove(subscription)
         for subscribers in self._subscribers.values():
             subscribers.pop(subscription, None)
-        self._listen()
+        self._update_sources()
 
     async def close(self) -> None:
         """Stop listening to the host."""
         for subscribers in self._subscribers.values():
             subscribers.clear()
-        tasks = [task for _, task in self._streams.values()] + ([self._lookout] if self._lookout else [])
-        self._listen()
+        tasks = [task for _, task in self._streams.values()] + ([self._sync_poller] if self._sync_poller else [])
+        self._update_sources()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _listen(self) -> None:
-        """Keep exactly the notice streams open that have subscribers."""
+    def _update_sources(self) -> None:
+        """Start or stop the notice streams and the polling of the sync state, so that only subscribed ones run."""
         pending = self._subscribers[PENDING_HASHES] or self._subscribers[PENDING_FULL]
         heads = self._subscribers[NEW_HEADS] or self._subscribers[WHOLE_HEADS] or self._subscribers[LOGS]
-        for kind, wanted in ((NewHead, bool(heads)), (Accepted, bool(pending))):
-            if wanted and kind not in self._streams:
+        for kind, is_needed in ((NewHead, bool(heads)), (Accepted, bool(pending))):
+            if is_needed and kind not in self._streams:
                 stream = self._backend.subscribe(kind)
                 self._streams[kind] = stream, asyncio.get_running_loop().create_task(self._run(stream))
-            elif not wanted and kind in self._streams:
+            elif not is_needed and kind in self._streams:
                 stream, task = self._streams.pop(kind)
                 stream.close()
                 task.cancel()
 
-        if self._subscribers[SYNCING] and self._lookout is None:
-            self._lookout = asyncio.get_running_loop().create_task(self._look_out(self._syncing()))
-        elif not self._subscribers[SYNCING] and self._lookout is not None:
-            self._lookout.cancel()
-            self._lookout = None
+        if self._subscribers[SYNCING] and self._sync_poller is None:
+            self._sync_poller = asyncio.get_running_loop().create_task(self._poll_sync_state(self._sync_state()))
+        elif not self._subscribers[SYNCING] and self._sync_poller is not None:
+            self._sync_poller.cancel()
+            self._sync_poller = None
 
-    def _tell_first(self, subscription: str) -> None:
+    def _send_first_sync_state(self, subscription: str) -> None:
         deliver = self._subscribers[SYNCING].get(subscription)
         if deliver is not None:
-            deliver(orjson.dumps(self._syncing()))
+            deliver(orjson.dumps(self._sync_state()))
 
-    def _syncing(self) -> Any:
+    def _sync_state(self) -> Any:
         """Return the sync state in geth's format."""
         progress = self._backend.view.syncing()
         return False if progress is None else {"syncing": True, "status": progress_json(progress)}
 
-    async def _look_out(self, told: Any) -> None:
+    async def _poll_sync_state(self, last_sent: Any) -> None:
         """Notify subscribers when sync starts or ends."""
         while True:
             await asyncio.sleep(SYNCING_LOOK_S)
-            found = self._syncing()
-            if bool(found) != bool(told):
-                told = found
-                await self._loop_budget.run(FEED, self._deliver(SYNCING, found))
+            current = self._sync_state()
+            if bool(current) != bool(last_sent):
+                last_sent = current
+                await self._loop_budget.run(FEED, self._deliver(SYNCING, current))
 
     async def _run(self, stream: NoticeStream) -> None:
         async for notice in stream:
             try:
                 # Not throttled: the stream drops notices if it falls behind.
-                await self._loop_budget.run(FEED, self._tell(notice), is_throttled=False)
+                await self._loop_budget.run(FEED, self._publish(notice), is_throttled=False)
             except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("failed to notify subscribers of %s", type(notice).__name__)
 
-    async def _tell(self, notice: Notice) -> None:
+    async def _publish(self, notice: Notice) -> None:
         if isinstance(notice, NewHead):
             for header in notice.added:
                 if self._subscribers[NEW_HEADS]:
                     await self._deliver(NEW_HEADS, header_json(header))
                 if self._subscribers[WHOLE_HEADS]:
                     await self._deliver(WHOLE_HEADS, header_json(header, whole=True))
-            for header in notice.removed if self._wanted else ():
-                await self._tell_logs(header, removed=True)
-            for header in notice.added if self._wanted else ():
-                await self._tell_logs(header)
+            for header in notice.removed if self._log_filters else ():
+                await self._publish_logs(header, removed=True)
+            for header in notice.added if self._log_filters else ():
+                await self._publish_logs(header)
         elif isinstance(notice, Accepted):
             if self._subscribers[PENDING_HASHES]:
                 await self._deliver(PENDING_HASHES, hex_data(notice.transaction.hash))
             if self._subscribers[PENDING_FULL]:
                 await self._deliver(PENDING_FULL, transaction_json(notice.transaction))
 
-    async def _tell_logs(self, header: Header, *, removed: bool = False) -> None:
+    async def _publish_logs(self, header: Header, *, removed: bool = False) -> None:
         """Deliver the block's matching logs, encoding each once."""
         view = self._backend.view
-        has_some = header.logs_bloom != ZERO_BLOOM and self._wanted.may_be_in(header.logs_bloom)
-        block = view.block(header.hash) if has_some else None
+        may_match = header.logs_bloom != ZERO_BLOOM and self._log_filters.may_be_in(header.logs_bloom)
+        block = view.block(header.hash) if may_match else None
         receipts = None if block is None else view.receipts(header.hash)
         if block is None or receipts is None:
             return
-        place = 0
+        log_index = 0
         for index, receipt in enumerate(receipts):
             for log in receipt.logs:
-                askers = list(self._wanted.find(log))
-                if askers:
-                    await self._tell_one(askers, orjson.dumps(log_json(log, place, block, index, removed=removed)))
-                elif place % LOGS_PER_TURN == 0:
+                subscription_ids = list(self._log_filters.find(log))
+                if subscription_ids:
+                    await self._deliver_log(
+                        subscription_ids, orjson.dumps(log_json(log, log_index, block, index, removed=removed))
+                    )
+                elif log_index % LOGS_PER_TURN == 0:
                     await asyncio.sleep(0)
-                place += 1
+                log_index += 1
 
-    async def _tell_one(self, askers: Sequence[str], encoded: bytes) -> None:
-        """Deliver a log to those of `askers` that are still subscribed."""
-        told = self._subscribers[LOGS]
-        for start in range(0, len(askers), DELIVERIES_PER_TURN):
-            for name in askers[start : start + DELIVERIES_PER_TURN]:
-                if name in told:
-                    told[name](encoded)
+    async def _deliver_log(self, subscription_ids: Sequence[str], encoded: bytes) -> None:
+        """Deliver a log to those of `subscription_ids` that are still subscribed."""
+        subscribers = self._subscribers[LOGS]
+        for start in range(0, len(subscription_ids), DELIVERIES_PER_TURN):
+            for subscription_id in subscription_ids[start : start + DELIVERIES_PER_TURN]:
+                if subscription_id in subscribers:
+                    subscribers[subscription_id](encoded)
             await asyncio.sleep(0)
 
     async def _deliver(self, topic: str, result: Any) -> None:

@@ -1,6 +1,8 @@
 """Polling filters for clients without a WebSocket. Source: geth's eth/filters.
 
 Block and log filters store only the blocks reported last; changes are computed when the client polls.
+
+The handlers of `eth_newFilter` and its relatives install filters in the server's `Filters`.
 """
 
 import asyncio
@@ -22,9 +24,9 @@ from raclette.rpc.lookup import MOVABLE_MAX, on_branch
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 
-# Each client is guaranteed a quarter of the filters. Filters expire after IDLE_S without a poll (geth: 5
-# minutes). When the table is full, a client's new filter replaces its own not polled for FORGOTTEN_S.
+# A filter expires after this many seconds without a poll (geth: 5 minutes).
 IDLE_S = 300.0
+# On a full server, a client's new filter may replace one of its own that was not polled for this many seconds.
 FORGOTTEN_S = 60.0
 # Pending transaction hashes kept between two polls.
 PENDING_KEPT_MAX = 10_000
@@ -38,29 +40,38 @@ class Filter(Protocol):
 
 
 class _Position:
-    """The non-final blocks reported last. They are kept here since the chain may prune them before the next poll."""
+    """A filter's position in the chain, from which the next poll finds the removed and the added blocks.
+
+    It keeps the latest reported headers itself, since the node may delete them after a reorganisation.
+    """
 
     def __init__(self, view: NodeView) -> None:
-        self._told = _newest(view)
-        # Where to continue if the way back to the fork has a gap, since the chain keeps only so many side blocks and
-        # deleted ones: the first position, and the reported blocks with logs.
-        self._start = self._told[::-1]
+        self._reported = _recent_headers(view)
+        # Fallbacks for a reorganisation so deep that the old branch cannot be followed back to the fork: the headers at
+        # the filter's creation (newest first), and the reported blocks that have logs (oldest first).
+        self._initial = self._reported[::-1]
         self._with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
     @contextmanager
     def move(self, view: NodeView) -> Iterator[tuple[list[Header], Iterator[Header]]]:
-        """Yield removed blocks (newest first) and added ones (oldest first); an exception keeps the position."""
-        before, self._told = self._told, _newest(view)
-        told, removed = list(before), list[Header]()
-        cursor: Header | None = told.pop()
+        """Advance to the head, and yield (removed blocks, newest first; added blocks, oldest first).
+
+        If the `with` block raises an exception, the position is restored, so the next poll reports the same blocks.
+        """
+        before, self._reported = self._reported, _recent_headers(view)
+        # Walk back along the reported branch until `cursor` is a canonical block.
+        reported, removed = list(before), list[Header]()
+        cursor: Header | None = reported.pop()
         while cursor is not None and view.canonical(cursor.number) != cursor:
             removed.append(cursor)
-            cursor = told.pop() if told else view.header(cursor.parent_hash)
+            cursor = reported.pop() if reported else view.header(cursor.parent_hash)
         if cursor is None:
-            lost = [mark for mark in reversed(self._with_logs) if mark.number < removed[-1].number]
-            removed += [mark for mark in lost if view.canonical(mark.number) != mark]
-            marks = (*reversed(self._with_logs), *self._start)
-            cursor = next((mark for mark in marks if view.canonical(mark.number) == mark), view.finalized)
+            # A header of the old branch is missing. Report its older blocks with logs as removed, and continue from the
+            # newest fallback that is still canonical.
+            below_gap = [known for known in reversed(self._with_logs) if known.number < removed[-1].number]
+            removed += [known for known in below_gap if view.canonical(known.number) != known]
+            fallbacks = (*reversed(self._with_logs), *self._initial)
+            cursor = next((known for known in fallbacks if view.canonical(known.number) == known), view.finalized)
         with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
         def added(first: int, last: int) -> Iterator[Header]:
@@ -72,14 +83,16 @@ class _Position:
         try:
             yield removed, added(cursor.number + 1, view.head.number)
         except BaseException:
-            self._told = before
+            self._reported = before
             raise
+        # The poll has succeeded: replace the fallbacks of the old branch with those of the new one.
         while self._with_logs and self._with_logs[-1].number > cursor.number:
             self._with_logs.pop()
         self._with_logs += with_logs
 
 
-def _newest(view: NodeView) -> list[Header]:
+def _recent_headers(view: NodeView) -> list[Header]:
+    """Return the canonical headers from the last final one to the head, but only the newest `MOVABLE_MAX`."""
     head = view.head.number
     return list(on_branch(view, max(view.finalized.number, head + 1 - MOVABLE_MAX), head))
 
@@ -91,16 +104,16 @@ class BlockFilter:
         self._position = _Position(view)
 
     async def changes(self, context: Context) -> list[Any]:
-        found = []
+        hashes = []
         with self._position.move(context.view) as (_, added):
             for header in added:
                 await asyncio.sleep(0)
-                found.append(hex_data(header.hash))
-        return found
+                hashes.append(hex_data(header.hash))
+        return hashes
 
 
 class LogFilter:
-    """New logs."""
+    """New logs. `what` gives the range of blocks, and in `wanted` the addresses and topics."""
 
     def __init__(self, view: NodeView, what: Search) -> None:
         self.what = what
@@ -124,9 +137,9 @@ class PendingFilter:
         self.hashes: deque[bytes] = deque(maxlen=PENDING_KEPT_MAX)
 
     async def changes(self, context: Context) -> list[Any]:
-        found = list(map(orjson.Fragment, self.hashes))
+        hashes = list(map(orjson.Fragment, self.hashes))
         self.hashes.clear()
-        return found
+        return hashes
 
 
 class Filters:
@@ -142,54 +155,66 @@ class Filters:
     def add(self, new: Filter, client: str = "") -> str:
         """Install a filter and return its id. Raises RpcError if the client's or the total limit is reached."""
         if isinstance(new, LogFilter):
-            kept = ((self._clients[name], one) for name, one in self._filters.items() if isinstance(one, LogFilter))
-            check_room(((owner, one.what.wanted) for owner, one in kept), client, new.what.wanted)
-        if len(self._filters) >= self._total and not self._make_room(client):
-            each = self._total // CLIENTS_MIN
-            raise RpcError(
-                LIMIT_EXCEEDED, f"limit exceeded: {each} filters for a client, {self._total} in all (rpc.max_filters)"
+            log_filters = (
+                (self._clients[filter_id], installed)
+                for filter_id, installed in self._filters.items()
+                if isinstance(installed, LogFilter)
             )
-        name = hex(secrets.randbits(128))
-        self._filters[name], self._clients[name] = new, client
+            check_room(((owner, installed.what.wanted) for owner, installed in log_filters), client, new.what.wanted)
+        if len(self._filters) >= self._total and not self._make_room(client):
+            per_client = self._total // CLIENTS_MIN
+            raise RpcError(
+                LIMIT_EXCEEDED,
+                f"limit exceeded: {per_client} filters for a client, {self._total} in all (rpc.max_filters)",
+            )
+        filter_id = hex(secrets.randbits(128))
+        self._filters[filter_id], self._clients[filter_id] = new, client
         if isinstance(new, PendingFilter):
-            self._feed.add(PENDING_HASHES, name, new.hashes.append)
-        self._wait(name)
-        return name
+            self._feed.add(PENDING_HASHES, filter_id, new.hashes.append)
+        self._start_idle_timer(filter_id)
+        return filter_id
 
-    def get(self, name: str) -> Filter:
+    def get(self, filter_id: str) -> Filter:
         """Return the filter and restart its idle timer. Raises RpcError if there is none."""
-        if name not in self._filters:
+        if filter_id not in self._filters:
             raise server_error("filter not found")
-        self._timers[name].cancel()
-        self._wait(name)
-        self._clients[name] = self._clients.pop(name)
-        return self._filters[name]
+        self._timers[filter_id].cancel()
+        self._start_idle_timer(filter_id)
+        self._clients[filter_id] = self._clients.pop(filter_id)
+        return self._filters[filter_id]
 
-    def remove(self, name: str) -> bool:
+    def remove(self, filter_id: str) -> bool:
         """Remove a filter; return whether it existed."""
-        found = self._filters.pop(name, None)
+        found = self._filters.pop(filter_id, None)
         if found is None:
             return False
-        del self._clients[name]
-        self._timers.pop(name).cancel()
-        self._feed.remove(name)
+        del self._clients[filter_id]
+        self._timers.pop(filter_id).cancel()
+        self._feed.remove(filter_id)
         return True
 
     def close(self) -> None:
         """Remove all filters."""
-        for name in list(self._filters):
-            self.remove(name)
+        for filter_id in list(self._filters):
+            self.remove(filter_id)
 
     def _make_room(self, client: str) -> bool:
-        """Evict the stalest filter of the largest client, or an idle one of `client` if it has its share."""
+        """Try to evict a filter for a new one of `client`; return whether that was possible.
+
+        A client that has the most filters, or its guaranteed share (1 / `CLIENTS_MIN` of the total), can replace only a
+        forgotten filter of its own. For any other client, the one with the most filters loses its least recently
+        polled.
+        """
         counts = Counter(self._clients.values())
         owner, _ = counts.most_common(1)[0]
-        is_own = owner == client or counts[client] >= self._total // CLIENTS_MIN
-        oldest = next(name for name, other in self._clients.items() if other == (client if is_own else owner))
-        asked_at = self._timers[oldest].when() - IDLE_S
-        if is_own and asyncio.get_running_loop().time() - asked_at < FORGOTTEN_S:
+        evicts_own = owner == client or counts[client] >= self._total // CLIENTS_MIN
+        oldest = next(
+            filter_id for filter_id, other in self._clients.items() if other == (client if evicts_own else owner)
+        )
+        polled_at = self._timers[oldest].when() - IDLE_S
+        if evicts_own and asyncio.get_running_loop().time() - polled_at < FORGOTTEN_S:
             return False
         return self.remove(oldest)
 
-    def _wait(self, name: str) -> None:
-        self._timers[name] = asyncio.get_running_loop().call_later(IDLE_S, self.remove, name)
+    def _start_idle_timer(self, filter_id: str) -> None:
+        self._timers[filter_id] = asyncio.get_running_loop().call_later(IDLE_S, self.remove, filter_id)

@@ -1,4 +1,4 @@
-"""Groups of RPC methods, to which `methods` under `[rpc]` limits a node."""
+"""The groups of RPC methods. An operator lists the groups that a node serves in `rpc.methods` of node.toml."""
 
 from fnmatch import fnmatchcase
 
@@ -23,5 +23,9 @@ def group_of(method: str) -> str:
     """Return the group of a node's method."""
     if method.startswith("debug_getRaw"):  # the clients of secret elections read raw blocks
         return "read"
-    matching = (group for group, text in _PATTERNS.items() if any(fnmatchcase(method, one) for one in text.split()))
+    matching = (
+        group
+        for group, patterns in _PATTERNS.items()
+        if any(fnmatchcase(method, pattern) for pattern in patterns.split())
+    )
     return next(matching, ADMIN)

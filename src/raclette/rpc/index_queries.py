@@ -1,6 +1,10 @@
 """Queries of the address index: an account's transactions, token transfers and contract creations.
 
 Index rows are only hints (`raclette.chain.address_index`): each is verified against the chain, and skipped if stale.
+
+A row says that a transaction *mentions* an address in some way, its *kind*: SENT for the sender, MET for any other
+party, and so on. Its `Place` is (block `number`, `position` in the block, `log` index within the transaction). Blocks
+below `view.first` are pruned.
 """
 
 import asyncio
@@ -29,7 +33,7 @@ CATCH_UP_S = 10.0
 
 @runtime_checkable
 class Indexed(Protocol):
-    """A host that keeps the index, or could."""
+    """A backend that supports an address index. `index` is None if it is disabled."""
 
     @property
     def index(self) -> Index | None: ...
@@ -66,21 +70,24 @@ def index_of(context: Context) -> Index | None:
 
 
 def knows_receivers(context: Context) -> bool:
-    """Return whether `find` can answer at once, and with the transactions that an account has received."""
+    """Return whether the index is nearly up to date and also lists the transactions that an account has received."""
     index, view = index_of(context), context.view
-    is_level = index is not None and view.head.number - index.reached <= BEHIND_MAX
-    return is_level and optional_members(view.ledger).mentions is not OptionalMembers().mentions
+    is_current = index is not None and view.head.number - index.reached <= BEHIND_MAX
+    # Receivers are indexed only if the ledger replaces the default `mentions`.
+    return is_current and optional_members(view.ledger).mentions is not OptionalMembers().mentions
 
 
 async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: int, last: int) -> AsyncIterator[int]:
     """Yield in order the numbers from `first` to `last` of the indexed blocks that may involve one of the addresses."""
 
     def next_block(address: bytes, start: int) -> int:
-        # A seek per block: a busy address has a row for each transaction, and no iterator stays open between turns.
+        # Seek again for each block. That skips a busy address's other rows in the same block, and no database iterator
+        # stays open across an `await`.
         found = places(reader, (SENT, MET), address, Place(start, 0), Place(last + 1, 0), newest=False)
         return next(found, END).number
 
-    # Each address with its next block; the first turn of each only seeks.
+    # Merge the addresses with a heap of (next block, address). Each entry starts just below the range, so its first
+    # visit yields nothing and only seeks.
     heap, previous = sorted((first - 1, address) for address in addresses), first - 1
     while heap and heap[0][0] <= last:
         number, address = heap[0]
@@ -97,9 +104,10 @@ async def up_to_date(context: Context) -> Reader:
     index = index_of(context)
     if index is None:
         raise server_error("this node has no address index: set index = true under [node] in node.toml")
-    until, head = time.monotonic() + CATCH_UP_S, context.view.head.number
+    deadline, head = time.monotonic() + CATCH_UP_S, context.view.head.number
+    # `reached` is the last indexed block. `turn` indexes a small batch, and returns False if nothing is left.
     while (reached := index.reached) < head and index.turn():
-        if time.monotonic() > until or (head - reached > BEHIND_MAX and not index.on_demand):
+        if time.monotonic() > deadline or (head - reached > BEHIND_MAX and not index.on_demand):
             raise server_error(f"the index is still being built: it has {reached + 1} of {head + 1} blocks")
         await asyncio.sleep(0)
     return index.reader
@@ -118,16 +126,17 @@ async def find(
     """Yield the transactions from `first` to before `end` that mention `address` in one of the `kinds`.
 
     With `once`, a transaction is yielded only for the first of its logs that is found.
-    Only kept blocks are searched: an answer must say so, with `first_block` or Pruned.
+    The newest comes first, unless `newest` is False. Pruned blocks are not searched, so the caller must tell the
+    client: by adding `first_block` to its response, or by raising Pruned.
     """
-    view, tell = context.view, mention_finder(context.view.ledger)
+    view, mentions_in = context.view, mention_finder(context.view.ledger)
     decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode
     block, receipts = None, tuple[Receipt, ...]()
-    reader, last = await up_to_date(context), None
+    reader, last_yielded = await up_to_date(context), None
     for place in places(reader, kinds, address, max(first, Place(view.first, 0)), end, newest=newest):
         await asyncio.sleep(0)
-        if place.number < view.first or (once and place[:2] == last):  # pruned meanwhile, or yielded
-            continue
+        if place.number < view.first or (once and (place.number, place.position) == last_yielded):
+            continue  # pruned during the search, or already yielded
         header = view.canonical(place.number)
         if header is not None and (block is None or block.hash != header.hash):
             block = view.block(header.hash)
@@ -135,56 +144,59 @@ async def find(
         if header is None or block is None or place.position >= len(receipts):
             continue
         transaction = decode(block.transactions[place.position])
-        mentions = tell(transaction, receipts[place.position])
+        mentions = mentions_in(transaction, receipts[place.position])
         if any(Mention(kind, address, place.log) in mentions for kind in kinds):
-            last = place[:2]
+            last_yielded = place.number, place.position
             yield IndexHit(block, place, transaction, receipts)
 
 
 def first_block(context: Context) -> dict[str, int]:
-    """Return the member that marks an answer from the index as lacking the blocks below `first`; none if it has all."""
+    """Return {"first": the oldest searchable block} for a response, or {} if the index covers the whole chain.
+
+    Older blocks are missing if they were pruned, or if this chain was forked from another one.
+    """
     forked_at = context.view.genesis.number
     first = max(context.view.first, forked_at + 1 if forked_at else 0)
     return {"first": first} if first else {}
 
 
-async def first_of(found: AsyncIterator[IndexHit]) -> IndexHit | None:
+async def first_of(hits: AsyncIterator[IndexHit]) -> IndexHit | None:
     """Return the first item, or None."""
-    async for one in found:
-        return one
+    async for hit in hits:
+        return hit
     return None
 
 
-def full_receipt(found: IndexHit, *, logs: bool = True) -> dict[str, Any]:
+def full_receipt(hit: IndexHit, *, logs: bool = True) -> dict[str, Any]:
     """Render the receipt with its block's timestamp."""
-    block, (_, index, _), transaction, receipts = found
-    numbered = enumerate(found.receipt.logs, found.logs_before)
-    shown = [log_json(log, place, block, index) for place, log in numbered] if logs else None
-    receipt = receipt_json(transaction, found.receipt, block.header, index, gas_used(receipts, index), shown)
+    block, (_, index, _), transaction, receipts = hit
+    numbered = enumerate(hit.receipt.logs, hit.logs_before)
+    logs_json = [log_json(log, log_index, block, index) for log_index, log in numbered] if logs else None
+    receipt = receipt_json(transaction, hit.receipt, block.header, index, gas_used(receipts, index), logs_json)
     return {**receipt, "timestamp": block.header.timestamp}
 
 
-def short_receipt(found: IndexHit) -> dict[str, Any]:
+def short_receipt(hit: IndexHit) -> dict[str, Any]:
     """Render the receipt without logs and bloom filter."""
-    return {**full_receipt(found, logs=False), "logsBloom": None}
+    return {**full_receipt(hit, logs=False), "logsBloom": None}
 
 
-def transfers_json(found: IndexHit) -> list[dict[str, Any]]:
+def transfers_json(hit: IndexHit) -> list[dict[str, Any]]:
     """Render the log's token transfers, one entry per token id."""
-    transfer = transfer_in(found.log)
+    transfer = transfer_in(hit.log)
     if transfer is None:
         return []
-    about = {
-        "token": hex_data(found.log.address),
+    common_fields = {
+        "token": hex_data(hit.log.address),
         "standard": f"ERC-{transfer.standard}",
         "from": hex_data(transfer.sender),
         "to": hex_data(transfer.receiver),
-        "transactionHash": hex_data(found.transaction.hash),
-        "blockNumber": hex(found.block.number),
-        "blockTimestamp": hex(found.block.header.timestamp),
-        "logIndex": hex(found.logs_before + found.place.log),
+        "transactionHash": hex_data(hit.transaction.hash),
+        "blockNumber": hex(hit.block.number),
+        "blockTimestamp": hex(hit.block.header.timestamp),
+        "logIndex": hex(hit.logs_before + hit.place.log),
     }
     return [
-        {**about, "id": None if token_id is None else hex(token_id), "value": hex(amount)}
+        {**common_fields, "id": None if token_id is None else hex(token_id), "value": hex(amount)}
         for token_id, amount in transfer.parts
     ]

@@ -33,10 +33,10 @@ LIMIT_KEYS = {
 
 def limits_of(section: object) -> RpcLimits:
     """Return the limits of an `[rpc]` section. Limits without a key grow with the request and batch sizes."""
-    given = {
+    configured = {
         name: getattr(section, key) * (MEBIBYTE if key.endswith("_mib") else 1) for key, name in LIMIT_KEYS.items()
     }
-    limits, default = RpcLimits(**given), RpcLimits()
+    limits, default = RpcLimits(**configured), RpcLimits()
     growth = max(1, limits.body_bytes_max / default.body_bytes_max, limits.batch_max / default.batch_max)
     return replace(
         limits,

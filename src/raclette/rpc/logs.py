@@ -1,4 +1,9 @@
-"""Log filters and log search, which skips blocks by the address index and bloom filters. Source: geth's eth/filters."""
+"""Log filters and log search, which skips blocks by the address index and bloom filters. Source: geth's eth/filters.
+
+`search` answers `eth_getLogs`. Polling filters and subscriptions share `LogCriteria` and the parsers at the end. A
+filter's *choices* are the addresses and topics that it lists. Searches share the event loop with consensus, so they
+yield to it after each *turn*, a short stretch of work.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
@@ -30,12 +35,14 @@ from raclette.rpc.parameter_types import (
 from raclette.rpc.render import gas_used, log_json, receipt_text
 from raclette.rpc.table import Context
 
-# Logs of a receipt that are encoded in place: half a millisecond's work.
+# A receipt with up to this many logs is encoded on the event loop, not in a thread: half a millisecond's work.
 LOGS_IN_PLACE_MAX = 100
 # Most addresses, and alternatives for a topic, in one filter (as in geth).
 CHOICES_MAX = 1_000
-# The same of all filters together, and of all subscriptions, at some 200 bytes. A client has a quarter of that at most.
+# Most addresses and topics in all installed filters together, and separately in all subscriptions. Each takes about 200
+# bytes.
 CHOICES_KEPT_MAX = 800_000
+# One client's share of a total limit is 1 / CLIENTS_MIN.
 CLIENTS_MIN = 4
 # Alternatives tested against a block's bloom filter between two yields: less than half a millisecond.
 CHOICES_PER_TURN = 100
@@ -52,22 +59,24 @@ class LogCriteria(NamedTuple):
     def may_be_in(self, bloom: bytes) -> bool:
         """Return whether a block with this bloom filter may contain a match."""
         choices = filter(None, (self.addresses, *self.topics))
-        return bloom != ZERO_BLOOM and all(any(may_have(bloom, each) for each in choice) for choice in choices)
+        return bloom != ZERO_BLOOM and all(
+            any(may_have(bloom, each) for each in alternatives) for alternatives in choices
+        )
 
     @property
     def choices(self) -> int:
         """Number of addresses and topics in the filter."""
         return len(self.addresses) + sum(map(len, self.topics))
 
-    async def is_hinted_at(self, bloom: bytes) -> bool:
+    async def may_be_in_async(self, bloom: bytes) -> bool:
         """Compute `may_be_in`, yielding in between for large filters."""
         if self.choices <= CHOICES_PER_TURN or bloom == ZERO_BLOOM:
             return self.may_be_in(bloom)
-        for choice in filter(None, (self.addresses, *self.topics)):
-            for place, entry in enumerate(choice, 1):
+        for alternatives in filter(None, (self.addresses, *self.topics)):
+            for tested, entry in enumerate(alternatives, 1):
                 if may_have(bloom, entry):
                     break
-                if place % CHOICES_PER_TURN == 0:
+                if tested % CHOICES_PER_TURN == 0:
                     await asyncio.sleep(0)
             else:
                 return False
@@ -79,24 +88,27 @@ class LogCriteria(NamedTuple):
             return False
         if len(self.topics) > len(log.topics):
             return False
-        return all(not choice or topic in choice for choice, topic in zip(self.topics, log.topics, strict=False))
+        return all(
+            not alternatives or topic in alternatives
+            for alternatives, topic in zip(self.topics, log.topics, strict=False)
+        )
 
 
-def check_room(kept: Iterable[tuple[str, LogCriteria]], client: str, new: LogCriteria) -> None:
-    """Raise RpcError if `new` exceeds the client's or the total limit. `kept` lists (client, filter) pairs."""
+def check_room(installed: Iterable[tuple[str, LogCriteria]], client: str, new: LogCriteria) -> None:
+    """Raise RpcError if `new` exceeds the client's or the total limit. `installed` lists (client, filter) pairs."""
     own = total = new.choices
-    for other, wanted in kept:
+    for other, wanted in installed:
         total += wanted.choices
         own += wanted.choices if other == client else 0
     if total > CHOICES_KEPT_MAX:
         raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {CHOICES_KEPT_MAX} addresses and topics in all")
-    most = max(CHOICES_KEPT_MAX // CLIENTS_MIN, CHOICES_MAX)
-    if own > most:
-        raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {most} addresses and topics for a client")
+    limit = max(CHOICES_KEPT_MAX // CLIENTS_MIN, CHOICES_MAX)
+    if own > limit:
+        raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {limit} addresses and topics for a client")
 
 
 class Search(NamedTuple):
-    """Logs of the blocks from `first` to `last`, or of one."""
+    """A query for the `wanted` logs in the blocks from `first` to `last`, or in the single block `block_hash`."""
 
     wanted: LogCriteria
     first: BlockRef = LATEST
@@ -113,51 +125,51 @@ def matches(
     block: Block, receipts: Sequence[Receipt], is_wanted: Callable[[Log], bool], *, removed: bool = False
 ) -> Iterator[tuple[Log, dict[str, Any]]]:
     """Yield the block's matching logs with their JSON."""
-    place = 0
+    log_index = 0
     for index, receipt in enumerate(receipts):
         for log in receipt.logs:
             if is_wanted(log):
-                yield log, log_json(log, place, block, index, removed=removed)
-            place += 1
+                yield log, log_json(log, log_index, block, index, removed=removed)
+            log_index += 1
 
 
 class FoundLogs:
-    """JSON of the logs found so far, in `logs`: no more than fits into an answer."""
+    """A collector of matching logs as JSON, in `logs`, up to the size limit of a response."""
 
     def __init__(self, context: Context, wanted: LogCriteria) -> None:
         self.logs: list[orjson.Fragment] = []
         self._context, self._wanted = context, wanted
-        self._room = context.limits.response_bytes_max
+        self._bytes_left = context.limits.response_bytes_max
 
     async def add(self, header: Header | None, *, removed: bool = False) -> None:
         """Add a block's matching logs, yielding in between. Raises RpcError if the response gets too large."""
         await asyncio.sleep(0)
         view = self._context.view
-        block = view.block(header.hash) if header and await self._wanted.is_hinted_at(header.logs_bloom) else None
+        block = view.block(header.hash) if header and await self._wanted.may_be_in_async(header.logs_bloom) else None
         if block is None:
             return
         receipts = await self._context.lookup.receipts(view, block)
         for _, json in matches(block, receipts, self._wanted.has, removed=removed):
             text = encode_to_keep(json)
-            self._room -= len(text) + len(",")
-            if self._room < 0:
+            self._bytes_left -= len(text) + len(",")
+            if self._bytes_left < 0:
                 raise RpcError(RESPONSE_TOO_LARGE, "response too large")
             self.logs.append(orjson.Fragment(text))
             await asyncio.sleep(0)
 
 
-async def search(context: Context, what: Search) -> list[orjson.Fragment]:
+async def search(context: Context, query: Search) -> list[orjson.Fragment]:
     """Return the JSON of all matching logs, oldest first. Raises RpcError."""
-    view, findings = context.view, FoundLogs(context, what.wanted)
-    if what.block_hash is not None:
-        header = view.header(what.block_hash)
+    view, findings = context.view, FoundLogs(context, query.wanted)
+    if query.block_hash is not None:
+        header = view.header(query.block_hash)
         if header is None:
             raise server_error("unknown block")
         await findings.add(header)
         return findings.logs
-    first, last = _ends(context, what)
+    first, last = _resolve_range(context, query)
     require_kept(view.first, first, last)
-    async for header in _candidates(context, what.wanted, first, last):
+    async for header in _candidate_headers(context, query.wanted, first, last):
         try:
             await findings.add(header)
         except RpcError as error:
@@ -178,59 +190,69 @@ def _indexes_logs(ledger: object) -> bool:
     return isinstance(ledger, Evm)
 
 
-async def _candidates(context: Context, wanted: LogCriteria, first: int, last: int) -> AsyncIterator[Header]:
-    """Yield the headers in the range that may have wanted logs. Raises RpcError if too many need a look."""
+async def _candidate_headers(context: Context, wanted: LogCriteria, first: int, last: int) -> AsyncIterator[Header]:
+    """Yield the headers in the range that may have matching logs, oldest first.
+
+    The range has up to three parts:
+
+    1. If the range is long and the filter names addresses, the address index selects among the indexed blocks.
+    2. The other blocks below `recent_from` are scanned, by their bloom filters alone if the view supports that.
+    3. From `recent_from` on, a reorganisation may replace blocks. These headers are read first, to stay on one branch.
+
+    Raises RpcError if parts 2 and 3 together exceed the range limit.
+    """
     view, index = context.view, index_of(context) if wanted.addresses else None
-    middle = movable_from(view, first, last)
-    newest = on_branch(view, middle, last)
-    # A short range takes less time than a seek per address.
+    recent_from = movable_from(view, first, last)
+    remaining = on_branch(view, recent_from, last)
+    # Scanning a short range is faster than an index seek for each address.
     is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
     if index is not None and is_long and _indexes_logs(view.ledger):
-        unindexed = max(first, min(middle, index.reached + 1))
-        check_range(context, unindexed, last)
-        async for number in blocks_mentioning(index.reader, wanted.addresses, first, unindexed - 1):
+        first_unindexed = max(first, min(recent_from, index.reached + 1))
+        check_range(context, first_unindexed, last)
+        async for number in blocks_mentioning(index.reader, wanted.addresses, first, first_unindexed - 1):
             if (found := view.canonical(number)) is not None:
                 yield found
         require_kept(view.first, first, last)  # pruning may have deleted rows meanwhile
-        first = unindexed
+        first = first_unindexed
     check_range(context, first, last)
     if isinstance(view, SkimsHeaders):
-        is_wanted = wanted.may_be_in if wanted.choices <= CHOICES_PER_TURN else _is_filled
-        for start in range(first, middle, BLOCKS_PER_TURN):
+        # This test cannot yield to the event loop, so a large filter is left to `FoundLogs.add`.
+        is_wanted = wanted.may_be_in if wanted.choices <= CHOICES_PER_TURN else _has_logs
+        for start in range(first, recent_from, BLOCKS_PER_TURN):
             await asyncio.sleep(0)
-            for header in view.headers_with(start, min(BLOCKS_PER_TURN, middle - start), is_wanted):
+            for header in view.headers_with(start, min(BLOCKS_PER_TURN, recent_from - start), is_wanted):
                 yield header
     else:
-        newest = chain(on_branch(view, first, middle - 1), newest)
-    for header in newest:
+        remaining = chain(on_branch(view, first, recent_from - 1), remaining)
+    for header in remaining:
         yield header
 
 
 def check_range(context: Context, first: int, last: int) -> None:
-    """Raise RpcError if the blocks are too many to look at each.
+    """Raise RpcError if the range has too many blocks to scan.
 
     Wording and measure (`last` - `first`) are those of BNB Smart Chain's node: indexers retry with exactly that range.
     """
     if last - first > context.limits.log_blocks_max:
-        most = context.limits.log_blocks_max
-        raise invalid_parameters(f"exceed maximum block range: {most} (max_log_blocks under [rpc] in node.toml)")
+        limit = context.limits.log_blocks_max
+        raise invalid_parameters(f"exceed maximum block range: {limit} (max_log_blocks under [rpc] in node.toml)")
 
 
-def _is_filled(bloom: bytes) -> bool:
+def _has_logs(bloom: bytes) -> bool:
     return bloom != ZERO_BLOOM
 
 
-def check_order(what: Search) -> None:
+def check_order(query: Search) -> None:
     """Raise RpcError if the range ends before it begins."""
-    first, last = what.first.number, what.last.number
+    first, last = query.first.number, query.last.number
     if first is not None and last is not None and first > last:
         raise invalid_parameters("invalid block range params")
 
 
-def _ends(context: Context, what: Search) -> tuple[int, int]:
+def _resolve_range(context: Context, query: Search) -> tuple[int, int]:
     """Return the validated numbers of the first and last block."""
-    view, first, last = context.view, what.first, what.last
-    check_order(what)
+    view, first, last = context.view, query.first, query.last
+    check_order(query)
     if last.number is not None and last.number > view.head.number:
         raise invalid_parameters("block range extends beyond current head block")
     start = require_header(view, first).number if first.number is None else first.number
@@ -247,8 +269,8 @@ async def encode_receipt(
     receipt = receipts[index]
 
     def encode() -> bytes:
-        places = enumerate(receipt.logs, logs_before)
-        logs = ",".join([orjson.dumps(log_json(log, place, block, index)).decode() for place, log in places])
+        numbered = enumerate(receipt.logs, logs_before)
+        logs = ",".join([orjson.dumps(log_json(log, log_index, block, index)).decode() for log_index, log in numbered])
         return receipt_text(transaction, receipt, block.header, index, gas_used(receipts, index), logs)
 
     if len(receipt.logs) > LOGS_IN_PLACE_MAX:
@@ -257,7 +279,7 @@ async def encode_receipt(
     return encode()
 
 
-# Reading
+# Parsing of requests
 
 
 def read_wanted(value: Any) -> LogCriteria:
@@ -267,20 +289,20 @@ def read_wanted(value: Any) -> LogCriteria:
     if not isinstance(topics, list) or len(topics) > TOPICS_MAX:
         raise ValueError(f"topics: not an array of at most {TOPICS_MAX}")
     return LogCriteria(
-        _read_choice(value.get("address"), read_address, "address"),
-        tuple(_read_choice(topic, read_hash, "topics") for topic in topics),
+        _read_alternatives(value.get("address"), read_address, "address"),
+        tuple(_read_alternatives(topic, read_hash, "topics") for topic in topics),
     )
 
 
-def _read_choice(value: Any, read: Any, name: str) -> frozenset[bytes]:
+def _read_alternatives(value: Any, read: Any, name: str) -> frozenset[bytes]:
     """Parse one value, a list, or null for any."""
     if value is None:
         return frozenset()
-    several = value if isinstance(value, list) else [value]
-    if None in several:
+    values = value if isinstance(value, list) else [value]
+    if None in values:
         return frozenset()
     try:
-        return frozenset(read_list(read, CHOICES_MAX)(several))
+        return frozenset(read_list(read, CHOICES_MAX)(values))
     except ValueError as error:
         raise ValueError(f"{name}: {error}") from None
 
@@ -291,13 +313,13 @@ def read_search(value: Any) -> Search:
     names = ("fromBlock", "toBlock", "blockHash")
     first, last, block_hash = map(read_object(value, names).get, names)
     if block_hash is None:
-        return Search(wanted, _read_end(first, "fromBlock"), _read_end(last, "toBlock"))
+        return Search(wanted, _read_range_end(first, "fromBlock"), _read_range_end(last, "toBlock"))
     if first is not None or last is not None:
         raise ValueError("cannot specify both BlockHash and FromBlock/ToBlock, choose one or the other")
     return Search(wanted, block_hash=read_hash(block_hash))
 
 
-def _read_end(value: Any, name: str) -> BlockRef:
+def _read_range_end(value: Any, name: str) -> BlockRef:
     if value is None:
         return LATEST
     ref = read_block(value) if isinstance(value, str) else None

@@ -1,4 +1,12 @@
-"""Lookup and caching of blocks, states and proofs for RPC handlers; slow work runs in worker threads."""
+"""Lookup and caching of blocks, states and proofs for RPC handlers; slow work runs in worker threads.
+
+Handlers share the event loop with consensus, and reach the server's `Lookup` through `Context.lookup`. The functions
+after that class resolve block references and test what the chain's ledger (its application) supports.
+
+Worker threads read snapshots instead of the node's live state. A `FrozenState` is a snapshot of a recent state. A
+`PastState` is an older state, which must first be rebuilt from the history. The *pending* block is a preview of the
+next block, built from the mempool; it is not in the chain, so lookups check its cache first.
+"""
 
 import asyncio
 import time
@@ -36,16 +44,16 @@ if TYPE_CHECKING:
 DECODED_BLOCKS_MAX = 8
 # Bytes of JSON kept of the same blocks: a full one has 1 MB of transactions, and 0.6 MB of receipts.
 JSON_BYTES_KEPT_MAX = 16 * MEBIBYTE
-# Transactions of the pool whose JSON is kept, at some 700 bytes: as many as wait in a full one.
+# Mempool transactions whose JSON is cached, at about 700 bytes each. That is enough for a full mempool.
 WAITING_KEPT_MAX = 10_000
 # Slots proven between two yields: about a millisecond's work.
 SLOTS_PER_TURN = 16
-# Receipts of blocks that used no more gas than this are read in place: their logs take a few milliseconds at most.
+# The receipts of a block that used at most this much gas are read on the event loop, in a few milliseconds at most.
 RECEIPTS_IN_PLACE_GAS = 1_000_000
-# Up to this many signature recoveries (43 us each) are cheaper in place than in a thread.
+# Up to this many signature recoveries (43 us each) are cheaper on the event loop than in a thread.
 DECODE_IN_PLACE_MAX = 4
-# Depth to which a reorganisation may replace blocks during an iteration: as many as the chain keeps in memory. Looking
-# them up takes 0.1 ms.
+# The deepest reorganisation that `on_branch` allows for: it reads this many of the newest headers in advance. The chain
+# keeps as many in memory, so that takes 0.1 ms.
 MOVABLE_MAX = 128
 
 T = TypeVar("T")
@@ -56,12 +64,12 @@ class _Worker:
 
     def __init__(self, name: str) -> None:
         self._thread = ThreadPoolExecutor(1, name)
-        self._line = Admission(RpcLimits(in_flight_max=1))
+        self._admission = Admission(RpcLimits(in_flight_max=1))
 
-    async def ask(self, caller: str, work: Callable[[], T]) -> T:
+    async def run(self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the thread. The request releases its admission slot meanwhile."""
         leave_place()
-        async with self._line.place(caller, 0):
+        async with self._admission.place(caller, size=0):
             return await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
     def close(self) -> None:
@@ -72,7 +80,7 @@ class _Worker:
 class _InlineWorker:
     """A `_Worker` for a single in-process caller: work runs in the calling thread."""
 
-    async def ask(self, _: str, work: Callable[[], T]) -> T:
+    async def run(self, _: str, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:
@@ -86,10 +94,10 @@ class Lookup:
         """Create worker threads unless `has_one_caller`, where long work delays no other request."""
         self._decoded: ResultCache[tuple[Transaction, ...]] = ResultCache(DECODED_BLOCKS_MAX)
         self._json: ResultCache[Json] = ResultCache(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
-        self._waiting: dict[bytes, bytes] = {}
+        self._mempool_json: dict[bytes, bytes] = {}
         self._past: SnapshotCache[PastState] = SnapshotCache()
         self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
-        self._next = NextBlock()
+        self._pending_blocks = NextBlock()
         # One thread: several would only compete with each other and the loop for the GIL.
         self._helper = None if has_one_caller else ThreadPoolExecutor(1, "rpc-helper")
         # Contract calls take up to a second, mostly without the GIL, and traces several seconds: each has its own
@@ -113,28 +121,31 @@ class Lookup:
 
     async def ask_contract(self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the contract thread, with callers taking turns. It may read a `StateSnapshot`."""
-        return await self._contracts.ask(caller, work)
+        return await self._contracts.run(caller, work)
 
     async def trace(self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the trace thread. It must release the GIL regularly (`traces.budget`)."""
-        return await self._traces.ask(caller, work)
+        return await self._traces.run(caller, work)
 
     async def run_throttled(self, caller: str, work: Callable[[], T]) -> T:
-        """Run `work`, which holds the GIL, in a thread; then sleep in proportion. It may read a `StateSnapshot`."""
+        """Run `work`, which holds the GIL, in a thread. It may read a `StateSnapshot`.
 
-        def work_and_rest() -> T:
+        The thread then sleeps for a multiple of the CPU time used, which leaves most of the time to the event loop.
+        """
+
+        def work_then_sleep() -> T:
             began = time.thread_time()
             try:
                 return work()
             finally:
                 time.sleep(OTHERS_SHARE * (time.thread_time() - began))
 
-        return await self._throttled.ask(caller, work_and_rest)
+        return await self._throttled.run(caller, work_then_sleep)
 
     async def pending(self, view: NodeView, caller: str) -> Pending:
         """Return the pending block."""
 
-        return await self._next.get(
+        return await self._pending_blocks.get(
             view, lambda head: self.snapshot(view, head), lambda work: self.ask_contract(caller, work)
         )
 
@@ -144,7 +155,7 @@ class Lookup:
         The head's state is a snapshot too (0.5 ms per requested block). Running on the live state and retrying after a
         new block would double the work under load.
         """
-        if (pending := self._next.find(header.hash)) is not None:
+        if (pending := self._pending_blocks.find(header.hash)) is not None:
             return pending.snapshot
         if (past := self._past_of(view, header)) is not None:
             state = await self.elsewhere(past.state)
@@ -156,14 +167,14 @@ class Lookup:
 
     async def transactions(self, view: NodeView, block: Block) -> tuple[Transaction, ...]:
         """Return the block's decoded transactions with their senders."""
-        if (pending := self._next.find(block.hash)) is not None:
+        if (pending := self._pending_blocks.find(block.hash)) is not None:
             return pending.transactions
         if (executed := in_memory(view, block)) is not None:
             return executed.transactions
 
         def decode() -> tuple[Transaction, ...]:
-            one = view.decode if remembers(view) else view.ledger.decode
-            return tuple(map(one, block.transactions))
+            decode_one = view.decode if remembers(view) else view.ledger.decode
+            return tuple(map(decode_one, block.transactions))
 
         async def make() -> tuple[Transaction, ...]:
             if len(block.transactions) <= DECODE_IN_PLACE_MAX:
@@ -174,7 +185,7 @@ class Lookup:
 
     async def receipts(self, view: NodeView, block: Block) -> tuple[Receipt, ...]:
         """Return the block's receipts. Raises RpcError if they are not available."""
-        if (pending := self._next.find(block.hash)) is not None:
+        if (pending := self._pending_blocks.find(block.hash)) is not None:
             return pending.receipts
         if (executed := in_memory(view, block)) is not None:
             return executed.receipts
@@ -191,16 +202,16 @@ class Lookup:
 
     def waiting_json(self, transaction: Transaction) -> bytes:
         """Return a pending transaction's JSON, cached because clients poll the mempool."""
-        text = self._waiting.get(transaction.hash)
+        text = self._mempool_json.get(transaction.hash)
         if text is None:
-            if len(self._waiting) >= WAITING_KEPT_MAX:
-                self._waiting.clear()
-            text = self._waiting[transaction.hash] = transaction_text(transaction)
+            if len(self._mempool_json) >= WAITING_KEPT_MAX:
+                self._mempool_json.clear()
+            text = self._mempool_json[transaction.hash] = transaction_text(transaction)
         return text
 
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
         """Return the state after a block, or None if it is no longer kept."""
-        if (pending := self._next.find(header.hash)) is not None:
+        if (pending := self._pending_blocks.find(header.hash)) is not None:
             return pending.snapshot.state
         past = self._past_of(view, header)
         return view.state(header.hash) if past is None else await self.elsewhere(past.state)
@@ -235,17 +246,18 @@ class Lookup:
         return proofs
 
     def _past_of(self, view: NodeView, header: Header) -> PastState | None:
+        """Return the block's state as a `PastState`, or None if it need not or cannot be rebuilt from the history."""
         if header.number >= view.head.number or not remembers(view):
             return None
         return self._past.get(header.hash, view.past)
 
-    async def json(self, what: str, block: Block, make: Callable[[], Awaitable[Any]]) -> Json:
-        """Return `make`'s result as JSON, cached by block and `what`. It must depend only on the block."""
+    async def json(self, label: str, block: Block, make: Callable[[], Awaitable[Any]]) -> Json:
+        """Return `make`'s result as JSON, cached by block and `label`. It must depend only on the block."""
 
         async def encode() -> Json:
             return Json(encode_to_keep(await make()))
 
-        return await self._json.recall(what.encode() + block.hash, encode)
+        return await self._json.recall(label.encode() + block.hash, encode)
 
 
 def in_memory(view: NodeView, block: Block) -> Executed | None:
@@ -298,7 +310,7 @@ def require_header(view: NodeView, ref: BlockRef) -> Header:
 
 
 def not_found(view: NodeView, what: str, message: str) -> Exception:
-    """Return the error for something that no kept block has: `message`, or Pruned if an older block may have it."""
+    """Return the error for a failed search: Pruned if `what` may be in a pruned block, or else one with `message`."""
     return Pruned(f"{what} is in no kept block", view.first) if view.first else server_error(message)
 
 
@@ -408,7 +420,7 @@ def has_accounts(ledger: object) -> bool:
 
 
 def require_accounts(view: NodeView) -> Callable[[bytes | None, bytes, AccessList], int]:
-    """Return `gas_for` of the view's ledger. Raises RpcError if it has no Ethereum accounts."""
+    """Return the ledger's function (to, data, access list) -> gas. Raises RpcError if it has no Ethereum accounts."""
     gas_for = optional_members(view.ledger).gas_for
     if gas_for is None:
         raise server_error(f"the {view.ledger.name} ledger has no accounts and transactions as Ethereum's")
@@ -416,12 +428,15 @@ def require_accounts(view: NodeView) -> Callable[[bytes | None, bytes, AccessLis
 
 
 def up_to_certified(view: NodeView, header: Header) -> list[Header]:
-    """Return a final block and its descendants up to the first with a certificate; empty if there is none yet."""
+    """Return a final block and its descendants up to the first with a certificate; empty if there is none yet.
+
+    A certificate is a proof of finality. It also proves the ancestors, which may have none of their own.
+    """
     headers: list[Header] = []
     for number in range(header.number, view.finalized.number + 1):
-        if (found := view.canonical(number)) is None or (not headers and found.hash != header.hash):
+        if (canonical := view.canonical(number)) is None or (not headers and canonical.hash != header.hash):
             break
-        headers.append(found)
-        if view.certificate(found.hash):
+        headers.append(canonical)
+        if view.certificate(canonical.hash):
             return headers
     return []

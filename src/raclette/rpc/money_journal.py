@@ -1,4 +1,13 @@
-"""The final movements of a community's money, which a node reads once from its blocks for the books of all periods."""
+"""An in-memory list of all final *movements* (transfers) of a community's own money, on the ledger `community`.
+
+`books` builds the reports of all periods from one `Journal`, so each block is read only once. The *reserve* is the
+money that is not in circulation. A movement has one of these kinds (spec/treasury.md):
+
+- payment: an ordinary transfer.
+- issue, withdrawal: money leaves the reserve, or is paid back into it.
+- invitation: a transfer caused by the invitation of a new member.
+- recovery: a member's balance moves to a new address after a lost key (the action `Claim`).
+"""
 
 import asyncio
 import time
@@ -14,7 +23,7 @@ from raclette.ledgers.community.treasury.actions import RESERVE, Claim, Issue, a
 from raclette.rpc.errors import server_error
 from raclette.rpc.table import Context
 
-# About the rows of a spreadsheet, and 400 MB of memory.
+# About as many rows as a spreadsheet can hold. They take 400 MB of memory.
 MOVEMENTS_MAX = 1_000_000
 # One request reads blocks for this long, and then reports its progress.
 READING_SECONDS = 0.5
@@ -34,20 +43,43 @@ class Movement(NamedTuple):
 
 
 def movements_in(block: Block, transactions: Sequence[Transaction], receipts: Sequence[Receipt]) -> Iterator[Movement]:
-    """Yield a block's movements in the order of TRE-9: payments, then actions. A recovery counts even without money."""
-    done = [(one, receipt) for one, receipt in zip(transactions, receipts, strict=True) if receipt.succeeded]
-    when = block.header.timestamp, block.number
-    for one, _ in done:
-        if one.detail.value:
-            kind = "withdrawal" if one.detail.to == RESERVE else "payment"
-            yield Movement(*when, one.hash, kind, one.sender, one.detail.to, one.detail.value)
-    for one, receipt in done:
-        action = action_of(one.detail)
+    """Yield a block's movements in execution order: all payments, then the treasury's actions (TRE-9).
+
+    An action's transfers are in `receipt.moves`. A recovery is listed even if it moves no money, since the books need
+    the change of address.
+    """
+    successful = [
+        (transaction, receipt) for transaction, receipt in zip(transactions, receipts, strict=True) if receipt.succeeded
+    ]
+    time_and_block = block.header.timestamp, block.number
+    for transaction, _ in successful:
+        if transaction.detail.value:
+            kind = "withdrawal" if transaction.detail.to == RESERVE else "payment"
+            yield Movement(
+                *time_and_block,
+                transaction.hash,
+                kind,
+                transaction.sender,
+                transaction.detail.to,
+                transaction.detail.value,
+            )
+    for transaction, receipt in successful:
+        action = action_of(transaction.detail)
         if isinstance(action, Claim):
-            yield Movement(*when, one.hash, RECOVERY, action.old, one.sender, sum(move.value for move in receipt.moves))
+            yield Movement(
+                *time_and_block,
+                transaction.hash,
+                RECOVERY,
+                action.old,
+                transaction.sender,
+                sum(move.value for move in receipt.moves),
+            )
         else:
             kind = "issue" if isinstance(action, Issue) else "invitation"
-            yield from (Movement(*when, one.hash, kind, sender, to, wei) for _, sender, to, wei in receipt.moves)
+            yield from (
+                Movement(*time_and_block, transaction.hash, kind, sender, to, wei)
+                for _, sender, to, wei in receipt.moves
+            )
 
 
 class Journal:
@@ -59,9 +91,9 @@ class Journal:
 
     async def read_on(self, context: Context) -> bool:
         """Read further final blocks for a while; return whether all are read. Raises RpcError."""
-        view, until = context.view, time.monotonic() + READING_SECONDS
+        view, deadline = context.view, time.monotonic() + READING_SECONDS
         for number in range(self.top.number + 1, view.finalized.number + 1):
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 return False
             await asyncio.sleep(0)
             header = view.canonical(number)
@@ -79,5 +111,5 @@ class Journal:
         return True
 
     def place_of(self, seconds: int) -> int:
-        """Return the place of the first movement at or after this time. The times of blocks never fall."""
+        """Return the index of the first movement at or after this Unix time. Block timestamps never decrease."""
         return bisect_left(self.movements, seconds, key=lambda movement: movement.time)

@@ -1,4 +1,8 @@
-"""Parsers of state and block overrides; they raise ValueError. Source: execution-apis, eth_call; geth's override."""
+"""Parsers of state and block overrides; they raise ValueError. Source: execution-apis, eth_call; geth's override.
+
+With overrides, a caller of `eth_call` and similar methods runs a call against changed accounts or block fields.
+`ACCOUNTS` and `BLOCK_FIELDS` are the parameter types that those methods declare.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -21,6 +25,7 @@ from raclette.rpc.parameter_types import (
 # Most overridden accounts in one call.
 ACCOUNTS_MAX = 1_000
 
+# JSON key -> (field of `AccountOverride`, parser).
 _ACCOUNT_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "movePrecompileToAddress": ("moved_to", read_address),
     "nonce": ("nonce", lambda value: read_quantity(value, UINT64_MAX)),
@@ -29,6 +34,7 @@ _ACCOUNT_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "state": ("storage", lambda value: _read_slots(value)),
     "stateDiff": ("storage", lambda value: _read_slots(value)),
 }
+# JSON key -> (field of `SimulatedContext`, parser).
 _BLOCK_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "number": ("number", lambda value: read_quantity(value, UINT64_MAX)),
     "time": ("timestamp", lambda value: read_quantity(value, UINT64_MAX)),
@@ -43,18 +49,18 @@ _BLOCK_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
 def _read_fields(value: Any, readers: Mapping[str, tuple[str, Callable[[Any], Any]]]) -> dict[str, Any]:
     """Parse fields into internal names. Unsupported overrides are rejected: ignoring them would mislead."""
     known = read_object(value, readers)
-    found: dict[str, Any] = {}
+    parsed: dict[str, Any] = {}
     for name, item in value.items():
         if item is None:
             continue
         if name not in known:
             raise ValueError(f"{name[:80]}: cannot be overridden here; accepted: {', '.join(readers)}")
-        own, read = readers[name]
+        field_name, read = readers[name]
         try:
-            found[own] = read(item)
+            parsed[field_name] = read(item)
         except ValueError as error:
             raise ValueError(f"{name}: {error}") from None
-    return found
+    return parsed
 
 
 def _read_slots(value: Any) -> dict[int, int]:
@@ -71,12 +77,12 @@ def read_accounts(value: Any) -> dict[bytes, AccountOverride]:
         raise ValueError(f"{len(value)} accounts, at most {ACCOUNTS_MAX}")
     accounts = {}
     for address, fields in value.items():
-        found = _read_fields(fields, _ACCOUNT_READERS)
+        parsed = _read_fields(fields, _ACCOUNT_READERS)
         storage = read_object(fields, ("state", "stateDiff"))
-        is_whole = storage.get("state") is not None
-        if is_whole and storage.get("stateDiff") is not None:
+        replaces_storage = storage.get("state") is not None
+        if replaces_storage and storage.get("stateDiff") is not None:
             raise ValueError(f"account {address} has both 'state' and 'stateDiff'")
-        accounts[read_address(address)] = AccountOverride(**found, is_whole=is_whole)
+        accounts[read_address(address)] = AccountOverride(**parsed, is_whole=replaces_storage)
     return accounts
 
 
@@ -86,28 +92,31 @@ def read_block_fields(value: Any) -> dict[str, Any]:
 
 
 def rearranged(fork: Fork, accounts: Mapping[bytes, AccountOverride]) -> Mapping[bytes, bytes] | None:
-    """Return `SimulatedContext.precompiles` after overrides and moves; None if unchanged. Raises RpcError."""
+    """Return the precompiles after the overrides, as {address in the call: original address}; None if unchanged.
+
+    Overriding a precompile's account removes the precompile, unless `moved_to` gives it a new address. Raises RpcError.
+    """
     from raclette.ledgers.evm.precompiles import precompiles_of  # chains without contracts do not load them
 
-    known = precompiles_of(fork)
-    if not any(address in known or account.moved_to for address, account in accounts.items()):
+    standard = precompiles_of(fork)
+    if not any(address in standard or account.moved_to for address, account in accounts.items()):
         return None
-    found = {address: address for address in known}
-    taken: set[bytes] = set()
+    precompiles = {address: address for address in standard}
+    move_targets: set[bytes] = set()
     for address, account in accounts.items():
-        who, target = f"account {checksum_address(address)}", account.moved_to
-        if address in taken:
-            raise server_error(f"{who} has already been overridden by a precompile")
-        whose = found.pop(address, None)
+        label, target = f"account {checksum_address(address)}", account.moved_to
+        if address in move_targets:
+            raise server_error(f"{label} has already been overridden by a precompile")
+        original = precompiles.pop(address, None)
         if target is None:
             continue
-        if whose is None:
-            raise server_error(f"{who} is not a precompile")
+        if original is None:
+            raise server_error(f"{label} is not a precompile")
         if target in accounts:
             raise server_error(f"account {checksum_address(target)} is already overridden")
-        found[target] = whose
-        taken.add(target)
-    return found
+        precompiles[target] = original
+        move_targets.add(target)
+    return precompiles
 
 
 ACCOUNTS = Kind(

@@ -1,6 +1,8 @@
 """RPC parameter types with their parsers, which raise ValueError with geth's messages.
 
 Source: EIP-1474 (quantities and data), EIP-1898 (blocks by object).
+
+Each RPC method declares its parameters with a `Kind`; the common ones are at the end of this file.
 """
 
 import re
@@ -32,7 +34,10 @@ class Kind:
 
 @dataclass(frozen=True, slots=True)
 class BlockRef:
-    """A block reference: exactly one of tag, number, hash, or the block built for `pending` (`made`)."""
+    """A block reference: exactly one of tag, number, hash, or the block built for `pending` (`made`).
+
+    With `canonical`, the block with that hash must be on the canonical chain.
+    """
 
     tag: str | None = None
     number: int | None = None
@@ -54,9 +59,9 @@ def read_object(value: Any, names: Collection[str]) -> dict[str, Any]:
     """
     if not isinstance(value, dict):
         raise ValueError("not an object")
-    if others := [key for key in value if key not in names]:
+    if unknown_keys := [key for key in value if key not in names]:
         spellings = {_folded(name): name for name in names}
-        if any(_folded(key) in spellings for key in others):
+        if any(_folded(key) in spellings for key in unknown_keys):
             for key, item in list(value.items()):
                 if name := spellings.get(_folded(key)):
                     del value[key]
@@ -147,7 +152,7 @@ def read_block(value: Any) -> BlockRef:
     if isinstance(value, str):
         if value in TAGS:
             return BlockRef(tag=value)
-        if len(value) == 66:
+        if len(value) == 66:  # "0x" and 32 bytes
             return BlockRef(hash=read_hash(value))
     return BlockRef(number=read_quantity(value, UINT64_MAX))
 
@@ -192,14 +197,14 @@ def read_percentiles(value: Any) -> tuple[float, ...]:
     return tuple(float(p) for p in value)
 
 
-def read_list(read: Callable[[Any], Any], most: int) -> Callable[[Any], list[Any]]:
-    """Return a parser of an array of up to `most` items."""
+def read_list(read: Callable[[Any], Any], max_items: int) -> Callable[[Any], list[Any]]:
+    """Return a parser of an array of up to `max_items` items."""
 
     def read_all(value: Any) -> list[Any]:
         if not isinstance(value, list):
             raise ValueError("not an array")
-        if len(value) > most:
-            raise ValueError(f"{len(value)} items, at most {most}")
+        if len(value) > max_items:
+            raise ValueError(f"{len(value)} items, at most {max_items}")
         return [read(item) for item in value]
 
     return read_all

@@ -1,4 +1,8 @@
-"""The `pending` block: the mempool executed on the head's state, on demand and in a thread. Its state root is zero."""
+"""The `pending` block: the mempool executed on the head's state, on demand and in a thread. Its state root is zero.
+
+It is a preview of the next block, for requests with the block tag "pending". `Lookup.pending` is the only entry point.
+The block is never stored in the chain. `eth_simulateV1` uses `draft` to assemble its blocks too.
+"""
 
 import asyncio
 import time
@@ -17,12 +21,12 @@ from raclette.node.view import NodeView
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot
 
-# Transactions that are tried for it: a full block of the default size has 1,428 transfers.
+# Most mempool transactions that are tried for the block. A full block of the default size has 1,428 transfers.
 CANDIDATES_MAX = 5_000
-# A pending block that took more than CHEAP_S of CPU time is reused for SHARE times as long even if the mempool changes,
-# which limits this work to about 1/SHARE of the time.
+# If building a block took more CPU seconds than CHEAP_S, the block is reused for REUSE_FACTOR times that duration, even
+# if the mempool changes. That limits this work to about 1/REUSE_FACTOR of the time.
 CHEAP_S = 0.02
-SHARE = 10
+REUSE_FACTOR = 10
 
 
 class Pending(NamedTuple):
@@ -38,55 +42,60 @@ class NextBlock:
     """Builder and cache of recent pending blocks."""
 
     def __init__(self) -> None:
-        self._kept: SnapshotCache[Pending] = SnapshotCache()
-        self._newest = b""
-        # The view's version and the block's time when it was built, and until when it may be reused regardless.
+        self._cache: SnapshotCache[Pending] = SnapshotCache()
+        self._newest_hash = b""
+        # (`view.version`, block timestamp) of the newest block, which is up to date while these stay the same.
         self._version: object = None
-        self._until = 0.0
-        self._making = asyncio.Lock()
+        # Until this monotonic time, the newest block may be reused even if it is out of date.
+        self._reuse_until = 0.0
+        self._build_lock = asyncio.Lock()
 
     def find(self, block_hash: bytes) -> Pending | None:
         """Return a recently built pending block by hash."""
-        return self._kept.find(block_hash)
+        return self._cache.find(block_hash)
 
     async def get(
         self,
         view: NodeView,
         snapshot_after: Callable[[Header], Awaitable[StateSnapshot]],
-        elsewhere: Callable[[Callable[[], tuple[Pending, float]]], Awaitable[tuple[Pending, float]]],
+        run_in_thread: Callable[[Callable[[], tuple[Pending, float]]], Awaitable[tuple[Pending, float]]],
     ) -> Pending:
-        """Return the pending block, built through `elsewhere`. It may be stale unless `view.pending_is_exact`."""
-        async with self._making:
-            newest = self.find(self._newest)
-            may_be_old = not view.pending_is_exact and time.monotonic() < self._until
+        """Return the pending block, and build it if necessary. It may be stale unless `view.pending_is_exact`.
+
+        `snapshot_after` returns the state after a block, and `run_in_thread` runs a function in a worker thread.
+        """
+        async with self._build_lock:
+            newest = self.find(self._newest_hash)
+            may_be_stale = not view.pending_is_exact and time.monotonic() < self._reuse_until
             context = view.next_context()
             version = view.version, context.timestamp
-            if newest is not None and (self._version == version or may_be_old):
+            if newest is not None and (self._version == version or may_be_stale):
                 return newest
             head, candidates = view.head, _candidates(view.pool.candidates())
             snapshot = await snapshot_after(head)
-            newest, took = await elsewhere(lambda: _make(view.ledger, head, context, candidates, snapshot))
-            # A direct state edit does not change the hash, so this may replace an entry.
-            self._kept.put(newest.block.hash, newest)
-            self._newest, self._version = newest.block.hash, version
-            self._until = time.monotonic() + took * SHARE if took > CHEAP_S else 0.0
+            newest, cpu_s = await run_in_thread(lambda: _build(view.ledger, head, context, candidates, snapshot))
+            # The block's hash does not cover the state. After a development chain has edited its state directly, the
+            # same hash can recur, and the old entry is replaced.
+            self._cache.put(newest.block.hash, newest)
+            self._newest_hash, self._version = newest.block.hash, version
+            self._reuse_until = time.monotonic() + cpu_s * REUSE_FACTOR if cpu_s > CHEAP_S else 0.0
             return newest
 
 
 def _candidates(waiting: Iterable[Transaction]) -> list[Transaction]:
     """Copy the transactions that fit into a block; the pool must not change during iteration."""
     chosen: list[Transaction] = []
-    room = BLOCK_BYTES_MAX
+    bytes_left = BLOCK_BYTES_MAX
     for transaction in islice(waiting, CANDIDATES_MAX):
-        room -= transaction.size
-        if room < 0:
+        bytes_left -= transaction.size
+        if bytes_left < 0:
             break
         chosen.append(transaction)
     return chosen
 
 
-def _make(
-    ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], snapshot: StateSnapshot
+def _build(
+    ledger: Ledger, head: Header, next_context: BlockContext, candidates: Sequence[Transaction], snapshot: StateSnapshot
 ) -> tuple[Pending, float]:
     """Execute the candidates; return the pending block and the CPU seconds used."""
     began = time.thread_time()
@@ -95,21 +104,21 @@ def _make(
         return head.hash if number == head.number else snapshot.block_hash(number)
 
     context = SimulatedContext(
-        drafted.number,
-        drafted.timestamp,
-        drafted.beneficiary,
-        drafted.base_fee,
-        drafted.gas_limit,
+        next_context.number,
+        next_context.timestamp,
+        next_context.beneficiary,
+        next_context.base_fee,
+        next_context.gas_limit,
         parent_hash=head.hash,
         block_hash=block_hash,
     )
     state = StateJournal(snapshot.state)
-    result = ledger.execute(context, candidates, state, strict=False)
+    result = ledger.execute(context, candidates, state, strict=False)  # skips invalid transactions
     raws = [transaction.raw for transaction in result.included]
     blob_gas = optional_members(ledger).blob_gas_of(result.included)
     block = draft(ledger, context, raws, result.receipts, difficulty=head.difficulty, blob_gas=blob_gas)
-    made = Pending(block, tuple(result.included), tuple(result.receipts), StateSnapshot(state, block_hash))
-    return made, time.thread_time() - began
+    pending = Pending(block, tuple(result.included), tuple(result.receipts), StateSnapshot(state, block_hash))
+    return pending, time.thread_time() - began
 
 
 def draft(

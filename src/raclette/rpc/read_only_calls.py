@@ -1,6 +1,13 @@
 """Read-only contract calls, gas estimation and access list generation.
 
 Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and search algorithm).
+
+`make_question` prepares a `ReadOnlyCall` from a request. Handlers execute it once (`eth_call`), or pass it to
+`estimate` or `find_accesses`, which execute it repeatedly.
+
+Calls normally run in the ledger's fast EVM. With a `watcher` (an observer of the execution) they run in the slower
+Python EVM, within the time and step limits of a trace. `suppose(state, overrides)` returns a writable overlay, so the
+real state never changes.
 """
 
 import asyncio
@@ -44,11 +51,11 @@ if TYPE_CHECKING:  # the Python EVM is imported only for tracing
 
 # Tolerated relative overestimate, since the next block's state differs anyway (geth's value).
 ESTIMATE_ERROR = 0.015
-# Iterations at most: a call's accesses may depend on its access list.
+# Most executions in `find_accesses`. It repeats a call because the accesses may depend on the access list itself.
 ACCESS_ROUNDS_MAX = 4
 # Address prefix of precompiles, which are always warm.
 _PRECOMPILES = bytes(18)
-# Failures that geth calls something else.
+# EVM error code -> message, where the message is not just the code with spaces.
 _FAILURES = {
     "call-depth": "max call depth exceeded",
     "call-funds": "insufficient balance for transfer",
@@ -66,7 +73,7 @@ _FAILURES = {
 
 @dataclass(frozen=True, slots=True)
 class ReadOnlyCall:
-    """A read-only call with its block context and a state snapshot."""
+    """A read-only call with its block context and a state snapshot. `caller` is the RPC client, for fair queueing."""
 
     caller: str
     lookup: Lookup
@@ -79,20 +86,21 @@ class ReadOnlyCall:
     async def ask(self, **changes: Any) -> Result:
         """Execute the call with `changes` to its message. Raises RpcError if the call is invalid."""
         try:
-            return await self._ask(changes)
+            return await self._execute(changes)
         except Refused as refused:
-            raise self._impossible(refused) from None
+            raise self._invalid_call_error(refused) from None
 
     async def attempt(self, gas: int) -> Result | None:
         """Execute the call with `gas`; return None if that is below the intrinsic gas."""
         try:
-            return await self._ask({"gas": gas})
+            return await self._execute({"gas": gas})
         except Refused as refused:
             if refused.reason == "intrinsic-gas":
                 return None
-            raise self._impossible(refused) from None
+            raise self._invalid_call_error(refused) from None
 
-    def _impossible(self, refused: Refused) -> RpcError:
+    def _invalid_call_error(self, refused: Refused) -> RpcError:
+        """Return the error for an invalid call, with a hint if it offers a gas price on a chain where gas is free."""
         price = self.message.max_fee if refused.reason == "insufficient-funds" else 0
         return server_error(f"{refused}{free_gas_advice(self.ledger, price)}")
 
@@ -112,7 +120,8 @@ class ReadOnlyCall:
             return failure_of(result)
         return server_error(_unknown_opcode(number, self.ledger.fork_of(self.context, self.state)))
 
-    async def _ask(self, changes: dict[str, Any]) -> Result:
+    async def _execute(self, changes: dict[str, Any]) -> Result:
+        """Execute the call: on the event loop if it is short, or else in a worker thread. Raises Refused."""
         message = self.message._replace(**changes)
         ledger, context, state = self.ledger, self.context, self.state
         if context.precompiles is None:
@@ -120,11 +129,12 @@ class ReadOnlyCall:
                 return result
             return await self.lookup.ask_contract(self.caller, lambda: ledger.call(message, context, state))
 
-        def watched() -> Result:
+        # Overrides have moved or removed precompiles, which only the Python EVM supports.
+        def run_in_python() -> Result:
             watcher = Bounded(Budget(self.limits))
             return ledger.try_out(message, context, suppose(state, {}), strict=False, watcher=watcher)
 
-        return await self.lookup.trace(self.caller, watched)
+        return await self.lookup.trace(self.caller, run_in_python)
 
 
 async def make_question(
@@ -141,7 +151,7 @@ async def make_question(
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
     snapshot = snapshot or await context.lookup.snapshot(view, header)
     state = suppose(snapshot.state, accounts) if accounts else snapshot.state
-    sender = fields.get("from", bytes(20))
+    sender = fields.get("from", bytes(ADDRESS_BYTES))
     # The call's own nonce is ignored: a created contract's address derives from the account's.
     nonce = read_account(state, sender).nonce
     gas_max = context.limits.call_gas_max
@@ -153,17 +163,17 @@ async def make_question(
             message = ledger.message(sender, unsigned)
     except Refused as refused:
         raise impossible(refused) from None
-    surroundings = replace(SimulatedContext.of(header, snapshot.block_hash), **block)
+    block_context = replace(SimulatedContext.of(header, snapshot.block_hash), **block)
     if accounts:
-        surroundings = replace(surroundings, precompiles=rearranged(ledger.fork_of(surroundings, state), accounts))
-    return ReadOnlyCall(context.client, context.lookup, ledger, message, surroundings, state, context.limits)
+        block_context = replace(block_context, precompiles=rearranged(ledger.fork_of(block_context, state), accounts))
+    return ReadOnlyCall(context.client, context.lookup, ledger, message, block_context, state, context.limits)
 
 
 def call_in_python(
     ledger: ContractLedger, fields: Mapping[str, Any], header: Header, snapshot: StateSnapshot, limits: RpcLimits
 ) -> Result:
     """Execute a call within the limits of a trace, with the same reads on every machine. Raises Refused, RpcError."""
-    sender = fields.get("from", bytes(20))
+    sender = fields.get("from", bytes(ADDRESS_BYTES))
     gas = min(fields.get("gas", limits.call_gas_max), limits.call_gas_max)
     message = ledger.message(sender, unsigned_transaction(fields, read_account(snapshot.state, sender).nonce, gas))
     context, state = SimulatedContext.of(header, snapshot.block_hash), suppose(snapshot.state, {})
@@ -216,12 +226,12 @@ def impossible(refused: Refused) -> RpcError:
 
 def failure_of(result: Result) -> RpcError:
     """Return the error for a failed call, with the revert reason and data if any."""
-    said = words_of(result.error or "")
+    message = words_of(result.error or "")
     if result.error != "revert":
-        return server_error(said)
+        return server_error(message)
     reason = reason_of(result.output)
-    said += "" if reason is None else f": {reason}"
-    return RpcError(EXECUTION_REVERTED, said, hex_data(result.output))
+    message += "" if reason is None else f": {reason}"
+    return RpcError(EXECUTION_REVERTED, message, hex_data(result.output))
 
 
 class _LastOpcode(Bounded):
@@ -237,9 +247,9 @@ def _unknown_opcode(number: int, fork: Fork) -> str:
     """Return geth's message for an opcode that the fork lacks, with the remedy."""
     if number == Op.INVALID:
         return "invalid opcode: INVALID"
-    later, rules = opcodes_of(NEWEST)[number], fork.name.lower()
-    name = f"opcode {number:#x} not defined" if later is None else later.name
-    return f"invalid opcode: {name}; this chain follows the fork {rules}, so compile with no later evmVersion"
+    in_newest_fork, fork_name = opcodes_of(NEWEST)[number], fork.name.lower()
+    name = f"opcode {number:#x} not defined" if in_newest_fork is None else in_newest_fork.name
+    return f"invalid opcode: {name}; this chain follows the fork {fork_name}, so compile with no later evmVersion"
 
 
 def words_of(error: str) -> str:
@@ -250,65 +260,73 @@ def words_of(error: str) -> str:
 # Gas
 
 
-async def estimate(question: ReadOnlyCall, high: int) -> int:
-    """Return nearly the least gas, at most `high`, with which the call acts as with `high`.
+async def estimate(call: ReadOnlyCall, high: int) -> int:
+    """Return nearly the least gas with which the call does the same work as with `high` gas.
 
-    Raises RpcError if it fails with `high`.
+    1. Lower `high` to what the sender can pay for, and try the fixed cost of a plain transfer.
+    2. Execute the call with `high` as the reference. Raise RpcError if that fails.
+    3. Try two likely values, then bisect between `low` (too little) and `high` (enough).
     """
-    message, state, asked = question.message, question.state, high
-    high = _affordable(question, high)
-    is_transfer = message.to is not None and not message.data and not question.ledger.code(message.to, state)
-    if is_transfer and high > GAS_TRANSACTION and _has_succeeded(await question.attempt(GAS_TRANSACTION)):
+    message, state, requested = call.message, call.state, high
+    high = _affordable_gas(call, high)
+    is_transfer = message.to is not None and not message.data and not call.ledger.code(message.to, state)
+    if is_transfer and high > GAS_TRANSACTION and _has_succeeded(await call.attempt(GAS_TRANSACTION)):
         return GAS_TRANSACTION
-    result = await question.attempt(high)
+    result = await call.attempt(high)
     if result is None or result.error == "out-of-gas":
-        advice = free_gas_advice(question.ledger, message.max_fee) if high < asked else ""
+        advice = free_gas_advice(call.ledger, message.max_fee) if high < requested else ""
         raise server_error(f"gas required exceeds allowance ({high}){advice}")
     if result.error is not None:
-        raise await question.failure(result, gas=high)
-    low, ample = result.gas_used - 1, _AmpleRun(question, high, result)
-    # Most calls need what they have used, or what they have passed on as well: 63/64 of the gas, and the stipend.
+        raise await call.failure(result, gas=high)
+    low, reference = result.gas_used - 1, _ReferenceRun(call, high, result)
+    # Most calls need exactly the gas that they used. Nested calls need a margin: a contract can pass on only 63/64 of
+    # its gas (EIP-150), and a call with value adds a stipend.
     for guess in (result.gas_used, (result.gas_used + STIPEND) * 64 // 63):
         if guess >= high:
             break
-        if await ample.is_matched_with(guess):
+        if await reference.same_work_with(guess):
             high = guess
             break
         low = guess
     while low + 1 < high and high - low > high * ESTIMATE_ERROR:
         await asyncio.sleep(0)  # attempts may run on the event loop
-        middle = min((low + high) // 2, 2 * low)
-        if await ample.is_matched_with(middle):
+        middle = min((low + high) // 2, 2 * low)  # the result is usually close to `low`
+        if await reference.same_work_with(middle):
             high = middle
         else:
             low = middle
     return high
 
 
-async def suffices(question: ReadOnlyCall, gas: int, high: int) -> bool:
-    """Return whether the call succeeds with `gas`, and acts as with `high`, or with all that its sender can pay."""
-    high = _affordable(question, high)
-    return await _AmpleRun(question, high, await question.attempt(high)).is_matched_with(gas)
+async def suffices(call: ReadOnlyCall, gas: int, high: int) -> bool:
+    """Return whether the call succeeds with `gas` and does the same work as with `high`, capped as in `estimate`."""
+    high = _affordable_gas(call, high)
+    return await _ReferenceRun(call, high, await call.attempt(high)).same_work_with(gas)
 
 
-def _affordable(question: ReadOnlyCall, gas: int) -> int:
-    message = question.message
+def _affordable_gas(call: ReadOnlyCall, gas: int) -> int:
+    """Return `gas`, or as much of it as the sender can pay for besides the call's value."""
+    message = call.message
     if not message.max_fee:
         return gas
-    return min(gas, max(0, read_account(question.state, message.sender).balance - message.value) // message.max_fee)
+    return min(gas, max(0, read_account(call.state, message.sender).balance - message.value) // message.max_fee)
 
 
 @dataclass(slots=True)
-class _AmpleRun:
-    """A call's `result` with the most `gas`. Success with less proves little: a caller may catch a starved callee."""
+class _ReferenceRun:
+    """The `result` of the call `question` with the maximum `gas`, with which runs with less gas are compared.
+
+    Success alone is not enough: a contract may ignore that a nested call ran out of gas, and succeed with less work.
+    """
 
     question: ReadOnlyCall
     gas: int
     result: Result | None
-    # Whether its work already differs with slightly less gas, as if a callee burns all. Then any success counts.
+    # Whether the work already differs with slightly less gas, for example because a nested call burns all that it gets.
+    # Then no comparison is possible, and any success counts. None until it has been tested.
     depends_on_gas: bool | None = None
 
-    async def is_matched_with(self, gas: int) -> bool:
+    async def same_work_with(self, gas: int) -> bool:
         """Return whether the call succeeds with `gas`, and does the same work."""
         if not _has_succeeded(result := await self.question.attempt(gas)):
             return False
@@ -325,34 +343,41 @@ def _has_succeeded(result: Result | None) -> bool:
 
 
 def _work_of(result: Result | None) -> object:
-    """Return what tells two paths through the contracts apart. Data is left out, since it may report the gas."""
+    """Return a summary that differs between execution paths: gas figures, event types and the number of transfers.
+
+    Output and log data are left out, since they may contain the remaining gas.
+    """
     return result and (result.gas_used, result.gas_most, [log.topics[:1] for log in result.logs], len(result.moves))
 
 
 # Access lists
 
 
-async def find_accesses(question: ReadOnlyCall) -> tuple[AccessList, Result]:
+async def find_accesses(call: ReadOnlyCall) -> tuple[AccessList, Result]:
     """Return the access list that saves the call gas, and the call's result with it."""
-    named: AccessList = question.message.access_list
+    access_list: AccessList = call.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
-        witness = Witness(suppose(question.state, {}))
-        result = await replace(question, state=witness).ask(access_list=named)
-        found = _accesses(question, witness.seen)
-        if found == named:
+        witness = Witness(suppose(call.state, {}))
+        result = await replace(call, state=witness).ask(access_list=access_list)
+        accessed = _accesses(call, witness.seen)
+        if accessed == access_list:
             break
-        named = found
-    return named, result
+        access_list = accessed
+    return access_list, result
 
 
-def _accesses(question: ReadOnlyCall, seen: Mapping[bytes, bytes | None]) -> AccessList:
-    """Build the list from the keys read. Skip empty addresses: the call may create them, and listing costs more."""
-    message = question.message
+def _accesses(call: ReadOnlyCall, seen: Mapping[bytes, bytes | None]) -> AccessList:
+    """Build an access list from `seen`, the state keys that the call read with their values.
+
+    Accounts that do not exist are left out: the call may create them, and then listing them only costs gas.
+    """
+    message = call.message
     slots: dict[bytes, list[bytes]] = {}
     for key in sorted(filter(is_slot, seen)):
+        # A slot's key is a prefix byte, the address (20 bytes) and the slot. An account's key is its address.
         slots.setdefault(key[1:21], []).append(key[21:])
-    known = (message.sender, message.to, question.context.beneficiary)
+    always_warm = (message.sender, message.to, call.context.beneficiary)
     for key, value in seen.items():
-        if len(key) == ADDRESS_BYTES and value and key not in known and not key.startswith(_PRECOMPILES):
+        if len(key) == ADDRESS_BYTES and value and key not in always_warm and not key.startswith(_PRECOMPILES):
             slots.setdefault(key, [])
     return tuple((address, tuple(slots[address])) for address in sorted(slots))

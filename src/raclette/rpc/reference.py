@@ -41,6 +41,7 @@ _NAMESPACES = {
     "rpc": "Server information.",
 }
 _ACCOUNT = ADDRESS.example
+# The rows of the table of errors: (code, example messages, meaning).
 _CODES = (
     (EXECUTION_REVERTED, "execution reverted: insufficient balance", "The call reverted; `data` has the revert data."),
     (PARSE_ERROR, "parse error", "The body is not JSON."),

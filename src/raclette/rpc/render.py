@@ -1,4 +1,7 @@
-"""JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis."""
+"""JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis.
+
+The `*_json` functions return dictionaries and lists. The `*_text` functions build encoded JSON directly, for speed.
+"""
 
 from collections.abc import Sequence
 from functools import lru_cache
@@ -27,7 +30,8 @@ BLOB_BASE_FEE = 1
 _NO_BLOOM = ZERO_BLOOM.hex()
 # The position of a transaction that is in no block.
 _PENDING = '"blockHash":null,"blockNumber":null,"blockTimestamp":null,"transactionIndex":null'
-# JSON names and values of `header.LATER_FIELDS`.
+# The header fields that Ethereum's later forks added (`header.LATER_FIELDS`), in order and with their empty values. A
+# header has the first `header.later` of them.
 _LATER = {
     "withdrawalsRoot": "0x" + LATER_FIELDS[0].hex(),
     "blobGasUsed": "0x0",
@@ -71,9 +75,9 @@ def header_json(header: Header, *, whole: bool = False) -> dict[str, Any]:
     return out
 
 
-def without_author(shown: dict[str, Any]) -> dict[str, Any]:
+def without_author(rendered: dict[str, Any]) -> dict[str, Any]:
     """Set the fields that a pending block lacks to null."""
-    return {**shown, "hash": None, "miner": None, "nonce": None}
+    return {**rendered, "hash": None, "miner": None, "nonce": None}
 
 
 def block_json(block: Block, transactions: Any, *, whole: bool = False) -> dict[str, Any]:
@@ -91,20 +95,21 @@ def block_json(block: Block, transactions: Any, *, whole: bool = False) -> dict[
 
 def block_size(block: Block) -> int:
     """Return the size of the block's Ethereum RLP, in which typed transactions are wrapped as strings."""
+    # In RLP, the length prefix of a string starts at 0x80, and that of a list at 0xC0.
     body = 0
     for raw in block.transactions:
         body += len(raw)
-        if raw[:1] < b"\x80":  # typed: a string around it
+        if raw[:1] < b"\x80":  # a typed transaction starts with its type byte
             body += len(encode_length(len(raw), 0x80))
-    empty = 2 if block.header.later else 1  # lists, of uncles and of withdrawals
-    inner = len(block.header.encoded) + len(encode_length(body, 0xC0)) + body + empty
+    empty_lists = 2 if block.header.later else 1  # one byte each: the uncles, and the withdrawals if present
+    inner = len(block.header.encoded) + len(encode_length(body, 0xC0)) + body + empty_lists
     return len(encode_length(inner, 0xC0)) + inner
 
 
 def transaction_json(transaction: Transaction, header: Header | None = None, index: int = 0) -> dict[str, Any]:
     """Return `transaction_text` as a dictionary."""
-    shown: dict[str, Any] = orjson.loads(transaction_text(transaction, header, index))
-    return shown
+    rendered: dict[str, Any] = orjson.loads(transaction_text(transaction, header, index))
+    return rendered
 
 
 def transaction_text(transaction: Transaction, header: Header | None = None, index: int = 0) -> bytes:
@@ -112,30 +117,34 @@ def transaction_text(transaction: Transaction, header: Header | None = None, ind
 
     Non-Ethereum transactions have the common fields, their bytes in `raw` and their exclusive claims in `conflicts`.
     """
-    place = _PENDING if header is None else f'{_in_block(header.hash, header.number, header.timestamp)}"{hex(index)}"'
-    start = f'{{{place},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'
+    position = (
+        _PENDING
+        if header is None
+        else f'{_position_prefix(header.hash, header.number, header.timestamp)}"{hex(index)}"'
+    )
+    start = f'{{{position},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'
     detail = transaction.detail
     if not isinstance(detail, EthereumTransaction):
-        return (start + _members(_foreign_fields(transaction)) + "}").encode()
+        return (start + _append_fields(_non_ethereum_fields(transaction)) + "}").encode()
     kind, chain_id, nonce, tip, max_fee, gas, to, value, data, access_list, parity, r, s, _, _, _ = detail
     price = max_fee if header is None else detail.price(header.base_fee)
-    more = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'
+    extra_fields = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'
     if kind != LEGACY:
         accesses = orjson.dumps(access_list_json(access_list)).decode() if access_list else "[]"
-        more += f',"yParity":"{hex(parity)}","accessList":{accesses}'
+        extra_fields += f',"yParity":"{hex(parity)}","accessList":{accesses}'
     if kind >= DYNAMIC_FEE:
-        more += f',"maxFeePerGas":"{hex(max_fee)}","maxPriorityFeePerGas":"{hex(tip)}"'
+        extra_fields += f',"maxFeePerGas":"{hex(max_fee)}","maxPriorityFeePerGas":"{hex(tip)}"'
     if kind in (BLOB, SET_CODE):
-        more += _members(_later_fields(detail))
+        extra_fields += _append_fields(_blob_or_set_code_fields(detail))
     return (
         f'{start},"to":{_address(to)},"nonce":"{hex(nonce)}","value":"{hex(value)}","input":"0x{data.hex()}",'
         f'"gas":"{hex(gas)}","gasPrice":"{hex(price)}","type":"{hex(kind)}","v":"{hex(detail.v)}","r":"{hex(r)}",'
-        f'"s":"{hex(s)}"{more}}}'
+        f'"s":"{hex(s)}"{extra_fields}}}'
     ).encode()
 
 
-def _members(fields: dict[str, Any]) -> str:
-    """Return the text that adds `fields`, at least one, to an open object."""
+def _append_fields(fields: dict[str, Any]) -> str:
+    """Return `,"key":value,...` for insertion into the text of a JSON object. `fields` must not be empty."""
     return "," + orjson.dumps(fields)[1:-1].decode()
 
 
@@ -144,15 +153,15 @@ def _address(address: bytes | None) -> str:
 
 
 @lru_cache(maxsize=1)
-def _in_block(block_hash: bytes, number: int, timestamp: int) -> str:
-    """Return a transaction's position, up to the value of its index."""
+def _position_prefix(block_hash: bytes, number: int, timestamp: int) -> str:
+    """Return the JSON fields that locate a transaction in a block. The caller appends the value of the last one."""
     return (
         f'"blockHash":"0x{block_hash.hex()}","blockNumber":"{hex(number)}","blockTimestamp":"{hex(timestamp)}",'
         '"transactionIndex":'
     )
 
 
-def _later_fields(detail: EthereumTransaction) -> dict[str, Any]:
+def _blob_or_set_code_fields(detail: EthereumTransaction) -> dict[str, Any]:
     """Render the fields that only the types `BLOB` and `SET_CODE` have."""
     if detail.type == BLOB:
         return {"maxFeePerBlobGas": hex(detail.max_blob_fee), "blobVersionedHashes": list(map(hex_data, detail.blobs))}
@@ -176,7 +185,7 @@ def access_list_json(accesses: AccessList) -> list[dict[str, Any]]:
     return [{"address": hex_data(address), "storageKeys": list(map(hex_data, slots))} for address, slots in accesses]
 
 
-def _foreign_fields(transaction: Transaction) -> dict[str, Any]:
+def _non_ethereum_fields(transaction: Transaction) -> dict[str, Any]:
     return {
         "nonce": None if transaction.nonce is None else hex(transaction.nonce),
         "gas": hex(transaction.gas),
@@ -198,13 +207,15 @@ def receipt_text(
 ) -> bytes:
     """Render the receipt at `index`; `gas` is the transaction's own gas used, `logs` its logs' JSON with commas."""
     detail = transaction.detail
-    to, created, price, more = None, None, transaction.fee, ""
+    to, created, price, extra_fields = None, None, transaction.fee, ""
     if isinstance(detail, EthereumTransaction):
         to, price = detail.to, detail.price(header.base_fee)
         if to is None:
             created = created_address(transaction.sender, detail.nonce)
         if detail.blobs:
-            more = _members({"blobGasUsed": hex(GAS_BLOB * len(detail.blobs)), "blobGasPrice": hex(BLOB_BASE_FEE)})
+            extra_fields = _append_fields(
+                {"blobGasUsed": hex(GAS_BLOB * len(detail.blobs)), "blobGasPrice": hex(BLOB_BASE_FEE)}
+            )
     return (
         f'{{"transactionHash":"0x{transaction.hash.hex()}","transactionIndex":"{hex(index)}",'
         f'"blockHash":"0x{header.hash.hex()}","blockNumber":"{hex(header.number)}",'
@@ -212,12 +223,15 @@ def receipt_text(
         f'"status":"{"0x1" if receipt.succeeded else "0x0"}","gasUsed":"{hex(gas)}",'
         f'"cumulativeGasUsed":"{hex(receipt.cumulative_gas)}","effectiveGasPrice":"{hex(price)}",'
         f'"contractAddress":{_address(created)},"logs":[{logs}],'
-        f'"logsBloom":"0x{bloom_of(receipt.logs).hex() if receipt.logs else _NO_BLOOM}"{more}}}'
+        f'"logsBloom":"0x{bloom_of(receipt.logs).hex() if receipt.logs else _NO_BLOOM}"{extra_fields}}}'
     ).encode()
 
 
-def log_json(log: Log, place: int, block: Block, index: int, *, removed: bool = False) -> dict[str, Any]:
-    """Render log `place` of the block, emitted by transaction `index`. `removed` marks a reorganised block."""
+def log_json(log: Log, log_index: int, block: Block, index: int, *, removed: bool = False) -> dict[str, Any]:
+    """Render a log. `log_index` is its index within the block, and `index` is that of its transaction.
+
+    `removed` means that a reorganisation has removed the block.
+    """
     return {
         "address": hex_data(log.address),
         "topics": list(map(hex_data, log.topics)),
@@ -227,7 +241,7 @@ def log_json(log: Log, place: int, block: Block, index: int, *, removed: bool = 
         "transactionIndex": hex(index),
         "blockHash": hex_data(block.hash),
         "blockTimestamp": hex(block.header.timestamp),
-        "logIndex": hex(place),
+        "logIndex": hex(log_index),
         "removed": removed,
     }
 

@@ -1,6 +1,9 @@
 """`eth_simulateV1`: execution of dependent calls in simulated blocks, whose state root is zero.
 
 Source: execution-apis; error messages and codes are geth's.
+
+`read_plan` parses a request into a `Plan`, with one `Step` for each block. `Simulation.run` executes the steps on a
+writable overlay of the state (`suppose`), so each call sees the effects of earlier ones and the chain is unchanged.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,15 +38,17 @@ from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.transfers import Transfers
 
-# Blocks in one simulation, with those that fill the gaps between chosen numbers (geth's figure), and calls in each.
+# Most blocks in one simulation (as in geth), including the empty ones that fill gaps between requested numbers.
 BLOCKS_MAX = 256
+# Most calls in one block.
 CALLS_MAX = 1_000
 # Blocks accepted by the parser; it is above BLOCKS_MAX so that geth's error is returned.
 STEPS_MAX = 10_000
 # Default seconds between two simulated blocks.
 INTERVAL_S = 12
 NUMBERS_NOT_IN_ORDER, TIMES_NOT_IN_ORDER = -38020, -38021
-EXECUTION_FAILED, NO_ROOM = -32015, -38015
+EXECUTION_FAILED, BLOCK_GAS_EXCEEDED = -32015, -38015
+# The JSON-RPC error code for each reason for which the ledger refuses a call.
 _CODES = {
     "nonce-too-low": -38010,
     "nonce-too-high": -38011,
@@ -64,7 +69,11 @@ class Step(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """A simulation request. `strict`: check fees and nonces; `full`: whole transactions; `transfers`: log them."""
+    """A simulation request.
+
+    `strict` checks fees and nonces. `full` returns whole transactions instead of hashes. `transfers` adds a log for
+    each transfer of coins.
+    """
 
     steps: Sequence[Step]
     strict: bool = False
@@ -77,7 +86,7 @@ class Plan(NamedTuple):
         return self.transfers or any(rearranged(NEWEST, step.accounts) is not None for step in self.steps)
 
 
-class _Done(NamedTuple):
+class _CallOutcome(NamedTuple):
     """An executed call: its transaction, result and reported logs."""
 
     transaction: Transaction
@@ -94,7 +103,7 @@ class Simulation:
         self._ledger, self._chain_id, self._snapshot = ledger, chain_id, snapshot
         self._state: StateWriter = suppose(snapshot.state, {})
         self._parent = head
-        self._gas = limits.call_gas_max
+        self._gas_left = limits.call_gas_max
         self._budget = Budget(limits)
         self._hashes: dict[int, bytes] = {}
         # An overridden gas limit also applies to later blocks.
@@ -102,91 +111,114 @@ class Simulation:
 
     def run(self, plan: Plan) -> list[dict[str, Any]]:
         """Return the blocks as JSON, each with its `calls`. Raises RpcError."""
-        return [self._make(step, plan) for step in in_order(plan.steps, self._parent)]
+        return [self._simulate_block(step, plan) for step in in_order(plan.steps, self._parent)]
 
-    def _make(self, step: Step, plan: Plan) -> dict[str, Any]:
+    def _simulate_block(self, step: Step, plan: Plan) -> dict[str, Any]:
+        """Apply the step's overrides, execute its calls and return the block as JSON. It becomes the next parent."""
         context = self._context(step, plan)
         if step.accounts:
             moved = rearranged(self._ledger.fork_of(context, self._state), step.accounts)
             context = replace(context, precompiles=moved)
             self._state = suppose(self._state, step.accounts)
-        self._ledger.advance((), context, self._state)
-        done: list[_Done] = []
+        self._ledger.advance((), context, self._state)  # begins the block, without any transaction
+        outcomes: list[_CallOutcome] = []
         receipts: list[Receipt] = []
-        used = 0
+        gas_used = 0
         for call in step.calls:
-            made = self._call(call, context, context.gas_limit - used, plan)
-            used += made.result.gas_used
-            done.append(made)
-            receipts.append(Receipt(made.result.succeeded, used, made.transaction.detail.type, made.result.logs))
-        raws = [made.transaction.raw for made in done]
+            outcome = self._call(call, context, context.gas_limit - gas_used, plan)
+            gas_used += outcome.result.gas_used
+            outcomes.append(outcome)
+            receipts.append(
+                Receipt(outcome.result.succeeded, gas_used, outcome.transaction.detail.type, outcome.result.logs)
+            )
+        raws = [outcome.transaction.raw for outcome in outcomes]
         block = draft(self._ledger, context, raws, receipts, difficulty=0, mix_hash=context.random)
         self._parent = header = block.header
         self._hashes[header.number] = header.hash
-        listed = [
-            transaction_json(made.transaction, header, index) if plan.full else hex_data(made.transaction.hash)
-            for index, made in enumerate(done)
+        transactions = [
+            transaction_json(outcome.transaction, header, index) if plan.full else hex_data(outcome.transaction.hash)
+            for index, outcome in enumerate(outcomes)
         ]
-        shown = {**block_json(block, listed), "calls": _calls_json(block, done)}
-        if "blobGasUsed" in shown:
-            shown["blobGasUsed"] = hex(sum(blob_gas(made.transaction.prepared) for made in done))
-        return shown
+        rendered = {**block_json(block, transactions), "calls": _calls_json(block, outcomes)}
+        if "blobGasUsed" in rendered:
+            rendered["blobGasUsed"] = hex(sum(blob_gas(outcome.transaction.prepared) for outcome in outcomes))
+        return rendered
 
     def _context(self, step: Step, plan: Plan) -> SimulatedContext:
+        """Return the block's context: defaults from its parent, with the step's overrides applied.
+
+        The parent's number and timestamp are only placeholders, since `in_order` has put both into every step.
+        """
         parent = self._parent
-        terms = terms_after(self._ledger, parent)
+        fee_terms = terms_after(self._ledger, parent)
         self._gas_limit = step.block.get("gas_limit", self._gas_limit)
-        usual = SimulatedContext(
+        defaults = SimulatedContext(
             parent.number,
             parent.timestamp,
             parent.beneficiary,
-            terms.base_fee if plan.strict else 0,
-            self._gas_limit or terms.gas_limit,
+            fee_terms.base_fee if plan.strict else 0,
+            self._gas_limit or fee_terms.gas_limit,
             parent_hash=parent.hash,
             block_hash=lambda number: self._hashes.get(number) or self._snapshot.block_hash(number),
-            chosen=ZERO_HASH,
+            chosen=ZERO_HASH,  # prevRandao
         )
-        return replace(usual, **step.block)
+        return replace(defaults, **step.block)
 
-    def _call(self, fields: Mapping[str, Any], context: SimulatedContext, room: int, plan: Plan) -> _Done:
+    def _call(
+        self, fields: Mapping[str, Any], context: SimulatedContext, block_gas_left: int, plan: Plan
+    ) -> _CallOutcome:
+        """Execute one call and write its changes to the overlay. Raises RpcError if the call is invalid."""
         sender = fields.get("from", ZERO_ADDRESS)
         account = read_account(self._state, sender)
-        nonce, gas = fields.get("nonce", account.nonce), fields.get("gas", room)
-        if gas > room:
-            raise RpcError(NO_ROOM, f"block gas limit reached: remaining: {room}, required: {gas}")
-        detail = unsigned_transaction(fields, nonce, min(gas, self._gas), self._chain_id)
+        nonce, gas = fields.get("nonce", account.nonce), fields.get("gas", block_gas_left)
+        if gas > block_gas_left:
+            raise RpcError(BLOCK_GAS_EXCEEDED, f"block gas limit reached: remaining: {block_gas_left}, required: {gas}")
+        detail = unsigned_transaction(fields, nonce, min(gas, self._gas_left), self._chain_id)
         watcher = Transfers(self._budget) if plan.is_watched else None
         try:
             message = self._ledger.message(sender, detail)
             result = self._ledger.play(message, context, self._state, strict=plan.strict, watcher=watcher)
         except Refused as refused:
-            said = f"err: {why_unfit(refused, sender, detail, account, context.base_fee)} (supplied gas {detail.gas})"
-            raise RpcError(_CODES.get(refused.reason, INTERNAL_ERROR), said) from None
-        self._gas -= result.gas_used
+            text = f"err: {why_unfit(refused, sender, detail, account, context.base_fee)} (supplied gas {detail.gas})"
+            raise RpcError(_CODES.get(refused.reason, INTERNAL_ERROR), text) from None
+        self._gas_left -= result.gas_used
         raw = encode_transaction(detail)
-        made = Transaction(raw, keccak256(raw), sender, nonce, detail.max_fee, detail.gas, (), detail, message)
-        return _Done(made, result, watcher.among(result.logs) if watcher and plan.transfers else result.logs)
+        transaction = Transaction(
+            raw,
+            keccak256(raw),
+            sender,
+            nonce,
+            detail.max_fee,
+            detail.gas,
+            conflicts=(),
+            detail=detail,
+            prepared=message,
+        )
+        # `among` merges the logs of coin transfers into the call's own logs.
+        return _CallOutcome(
+            transaction, result, watcher.among(result.logs) if watcher and plan.transfers else result.logs
+        )
 
 
 def in_order(steps: Sequence[Step], head: Header) -> list[Step]:
     """Assign a number and timestamp to each step and fill gaps with empty blocks. Raises RpcError."""
-    found: list[Step] = []
+    numbered: list[Step] = []
     number, timestamp = head.number, head.timestamp
     for step in steps:
-        wanted = step.block.get("number", number + 1)
-        if wanted <= number:
-            raise RpcError(NUMBERS_NOT_IN_ORDER, f"block numbers must be in order: {wanted} <= {number}")
-        if wanted - head.number > BLOCKS_MAX:
+        next_number = step.block.get("number", number + 1)
+        if next_number <= number:
+            raise RpcError(NUMBERS_NOT_IN_ORDER, f"block numbers must be in order: {next_number} <= {number}")
+        if next_number - head.number > BLOCKS_MAX:
             raise RpcError(TOO_MANY, "too many blocks")
-        for between in range(number + 1, wanted):
+        for between in range(number + 1, next_number):
             timestamp += INTERVAL_S
-            found.append(Step(block={"number": between, "timestamp": timestamp}))
-        chosen = step.block.get("timestamp", timestamp + INTERVAL_S)
-        if chosen <= timestamp:
-            raise RpcError(TIMES_NOT_IN_ORDER, f"block timestamps must be in order: {chosen} <= {timestamp}")
-        number, timestamp = wanted, chosen
-        found.append(step._replace(block={**step.block, "number": number, "timestamp": timestamp}))
-    return found
+            numbered.append(Step(block={"number": between, "timestamp": timestamp}))
+        next_timestamp = step.block.get("timestamp", timestamp + INTERVAL_S)
+        if next_timestamp <= timestamp:
+            raise RpcError(TIMES_NOT_IN_ORDER, f"block timestamps must be in order: {next_timestamp} <= {timestamp}")
+        number, timestamp = next_number, next_timestamp
+        numbered.append(step._replace(block={**step.block, "number": number, "timestamp": timestamp}))
+    return numbered
 
 
 def why_unfit(
@@ -194,28 +226,28 @@ def why_unfit(
 ) -> str:
     """Return geth's error message for a refused call, including the account's values."""
     who, nonce = f"address {checksum_address(sender)}", detail.nonce
-    least = intrinsic_gas(message_of(sender, detail._replace(authorizations=())), NEWEST)
-    blobs = GAS_BLOB * len(detail.blobs) * detail.max_blob_fee
-    want = detail.gas * detail.max_fee + blobs + detail.value
-    words = {
+    min_gas = intrinsic_gas(message_of(sender, detail._replace(authorizations=())), NEWEST)
+    blob_fee = GAS_BLOB * len(detail.blobs) * detail.max_blob_fee
+    want = detail.gas * detail.max_fee + blob_fee + detail.value
+    messages = {
         "nonce-too-low": f"nonce too low: {who}, tx: {nonce} state: {account.nonce}",
         "nonce-too-high": f"nonce too high: {who}, tx: {nonce} state: {account.nonce}",
         "nonce-max": f"nonce has max value: {who}, nonce: {nonce}",
         "fee-below-base": f"max fee per gas less than block base fee: {who}, "
         f"maxFeePerGas: {detail.max_fee}, baseFee: {base_fee}",
-        "intrinsic-gas": f"intrinsic gas too low: have {detail.gas}, want {least}",
+        "intrinsic-gas": f"intrinsic gas too low: have {detail.gas}, want {min_gas}",
         "insufficient-funds": f"insufficient funds for gas * price + value: {who} have {account.balance} want {want}",
     }
-    return words.get(refused.reason, str(refused))
+    return messages.get(refused.reason, str(refused))
 
 
-def _calls_json(block: Block, done: Sequence[_Done]) -> list[dict[str, Any]]:
-    shown: list[dict[str, Any]] = []
-    place = 0
-    for index, (_, result, logs) in enumerate(done):
-        one: dict[str, Any] = {
+def _calls_json(block: Block, outcomes: Sequence[_CallOutcome]) -> list[dict[str, Any]]:
+    rendered: list[dict[str, Any]] = []
+    logs_before = 0
+    for index, (_, result, logs) in enumerate(outcomes):
+        call_json: dict[str, Any] = {
             "returnData": hex_data(result.output if result.succeeded else b""),
-            "logs": [log_json(log, at, block, index) for at, log in enumerate(logs, place)],
+            "logs": [log_json(log, log_index, block, index) for log_index, log in enumerate(logs, logs_before)],
             "gasUsed": hex(result.gas_used),
             "maxUsedGas": hex(result.gas_most),
             "status": "0x1" if result.succeeded else "0x0",
@@ -225,13 +257,13 @@ def _calls_json(block: Block, done: Sequence[_Done]) -> list[dict[str, Any]]:
             if result.error != "revert":
                 # geth omits this prefix, but its schema requires it.
                 failure = RpcError(EXECUTION_FAILED, f"vm execution error: {failure.message}")
-            one["error"] = failure.as_json()
-        place += len(logs)
-        shown.append(one)
-    return shown
+            call_json["error"] = failure.as_json()
+        logs_before += len(logs)
+        rendered.append(call_json)
+    return rendered
 
 
-# Reading
+# Parsing of requests
 
 
 def _read_step(value: Any) -> Step:
@@ -245,6 +277,7 @@ def _read_step(value: Any) -> Step:
     )
 
 
+# In the order of `Plan`'s fields `strict`, `full` and `transfers`.
 _SWITCHES = ("validation", "returnFullTransactions", "traceTransfers")
 
 

@@ -1,4 +1,8 @@
-"""Short-lived cache of state snapshots for worker threads."""
+"""Short-lived cache of state snapshots for worker threads.
+
+The node's state changes with each block, so `lookup.Lookup` gives its threads immutable snapshots instead. A *view* is
+the read-only interface of a node; those that can make snapshots implement `SnapshotView`.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -35,7 +39,7 @@ class SnapshotView(Protocol):
         ...
 
 
-# By class and protocol: whether one fits the other.
+# (class, protocol) -> whether the class implements the protocol.
 _FITS: dict[tuple[type, Any], bool] = {}
 
 
@@ -64,30 +68,31 @@ class SnapshotCache(Generic[T]):
     """A small cache by block hash whose entries expire, since they pin database snapshots."""
 
     def __init__(self) -> None:
-        # Each with the timer that ends it. A timer that is not cancelled holds on to its snapshot for `SNAPSHOT_S`, and
-        # a store in memory pays for each snapshot with every write.
-        self._kept: dict[bytes, tuple[T, asyncio.TimerHandle]] = {}
+        # Block hash -> (snapshot, expiry timer), oldest first. Snapshots should be released early, since each open one
+        # slows down every write to an in-memory store.
+        self._entries: dict[bytes, tuple[T, asyncio.TimerHandle]] = {}
 
     def find(self, block_hash: bytes) -> T | None:
         """Return the block's entry, or None."""
-        found = self._kept.get(block_hash)
-        return None if found is None else found[0]
+        entry = self._entries.get(block_hash)
+        return None if entry is None else entry[0]
 
     def get(self, block_hash: bytes, make: Callable[[bytes], T | None]) -> T | None:
         """Return the block's entry, created by `make` if missing."""
-        found = self.find(block_hash)
-        if found is None and (found := make(block_hash)) is not None:
-            self.put(block_hash, found)
-        return found
+        snapshot = self.find(block_hash)
+        if snapshot is None and (snapshot := make(block_hash)) is not None:
+            self.put(block_hash, snapshot)
+        return snapshot
 
     def put(self, block_hash: bytes, snapshot: T) -> None:
         """Store or replace the block's entry."""
-        self._forget(block_hash)
-        if len(self._kept) >= SNAPSHOTS_MAX:
-            self._forget(next(iter(self._kept)))
-        timer = asyncio.get_running_loop().call_later(SNAPSHOT_S, self._forget, block_hash)
-        self._kept[block_hash] = snapshot, timer
+        self._evict(block_hash)
+        if len(self._entries) >= SNAPSHOTS_MAX:
+            self._evict(next(iter(self._entries)))
+        timer = asyncio.get_running_loop().call_later(SNAPSHOT_S, self._evict, block_hash)
+        self._entries[block_hash] = snapshot, timer
 
-    def _forget(self, block_hash: bytes) -> None:
-        if (kept := self._kept.pop(block_hash, None)) is not None:
-            kept[1].cancel()
+    def _evict(self, block_hash: bytes) -> None:
+        if (entry := self._entries.pop(block_hash, None)) is not None:
+            _, timer = entry
+            timer.cancel()

@@ -1,4 +1,10 @@
-"""Registry of RPC methods with their parameters and handlers; docs/reference/rpc.md is generated from it."""
+"""Registry of RPC methods with their parameters and handlers; docs/reference/rpc.md is generated from it.
+
+The modules in `rpc.methods` register handlers with `MethodTable.add`, and `dispatch` calls them with a `Context`.
+
+Each method declares a `Reads` or a `Finds`. That matters on a *fork*: a development chain that continues a remote
+node's chain from some block on, and must ask that node about older data (`dev.fork.forwarding`).
+"""
 
 import inspect
 from collections.abc import Callable, Mapping
@@ -23,9 +29,9 @@ Handler = Callable[..., Any]
 
 
 class Reads(Enum):
-    """What a method reads if it does not search history. A fork forwards the request if that is the forked node's."""
+    """The single thing that a method reads. A fork forwards the request if that thing is on the remote node."""
 
-    NODE = auto()  # the node's head, mempool or settings, or what no other client serves; never forwarded
+    NODE = auto()  # the node's head, mempool or settings, or data that only Raclette serves; never forwarded
     BLOCK = auto()  # the block that a parameter names
     TRANSACTION = auto()  # the transaction that a parameter names
     STATE = auto()  # the state after the block that a parameter names
@@ -33,7 +39,7 @@ class Reads(Enum):
 
 
 class Finds(Enum):
-    """What a method finds if it searches history. A fork joins each kind of result with the forked node's."""
+    """The kind of result of a method that searches history. It tells a fork how to merge local and remote results."""
 
     LOGS = auto()
     FILTER_LOGS = auto()
@@ -43,7 +49,7 @@ class Finds(Enum):
     OLDER_TRANSACTIONS = auto()
     NEWER_TRANSACTIONS = auto()
     ONE_TRANSACTION = auto()
-    OWN = auto()  # what no other client serves; on a fork it covers the local blocks
+    OWN = auto()  # a search that only Raclette offers; on a fork it covers only the local blocks
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,10 +96,10 @@ class Method:
 
     async def begin(self, context: "Context", arguments: list[Any]) -> Any:
         """Resolve `pending` and call the handler, whose result may be an awaitable. Raises RpcError."""
-        for place in self.blocks:
-            if arguments[place] == PENDING:
-                made = await context.lookup.pending(context.view, context.client)
-                arguments[place] = BlockRef(made=made.block)
+        for index in self.blocks:
+            if arguments[index] == PENDING:
+                pending = await context.lookup.pending(context.view, context.client)
+                arguments[index] = BlockRef(made=pending.block)
         return self.handler(context, *arguments)
 
 
@@ -127,11 +133,11 @@ class Context:
     lookup: Lookup
     filters: "Filters"
     subscriber: Subscriber | None = None
-    # The caller's network (`clients`), if known.
+    # The caller's IP network, by which quotas are counted (`http.clients`); empty if unknown.
     client: str = ""
     # Whether the caller gets all of a header's `extraData` (`extra_data`).
     whole_extra_data: bool = False
-    # Methods of the groups that the node does not serve.
+    # The methods that the operator has disabled by leaving their group out of `rpc.methods`.
     withheld: frozenset[str] = frozenset()
 
     def require(self, method: str) -> None:
@@ -141,28 +147,30 @@ class Context:
 
     @property
     def view(self) -> NodeView:
-        """The node's read side."""
+        """Read-only access to the node's chain, mempool and status."""
         return self.backend.view
 
     def horizon(self, host: Mapping[str, Any] | None = None) -> Horizon:
-        """Return the part of the chain that the node's answers cover. A host that reports none has no peers.
+        """Return the range of blocks that the node's answers cover, and whether later blocks may exist.
 
-        `host` is the backend's `host_info`, if the caller has read it already.
+        `host` is the backend's `host_info`, if the caller has read it already. A backend without peers reports no
+        horizon, and its head counts as the end of the chain.
         """
-        if (found := (self.backend.host_info() if host is None else host).get("horizon")) is not None:
-            return Horizon.from_json(found)
+        if (reported := (self.backend.host_info() if host is None else host).get("horizon")) is not None:
+            return Horizon.from_json(reported)
         return Horizon(self.view.first, self.view.head.number, self.view.head.number)
 
     def is_halted(self, host: Mapping[str, Any] | None = None) -> bool:
         """Return whether the node knows that its chain has halted. `host` is as for `horizon`.
 
-        A node that is cut off finds no quorum either, but its horizon has a note. Where blocks are mined, no
-        horizon can show that, so missing blocks prove no halt.
+        The health condition `no-quorum` is not enough, since a node that is cut off from its peers has it too. Such a
+        node's horizon has a warning (`note`). On a mined chain the horizon cannot show a cut (`evidence_age_ms` is
+        None), so missing blocks do not prove a halt there.
         """
         host = self.backend.host_info() if host is None else host
-        states, horizon = {one["name"] for one in host.get("conditions", ())}, self.horizon(host)
+        conditions, horizon = {condition["name"] for condition in host.get("conditions", ())}, self.horizon(host)
         # `no-stake` takes the place of `no-quorum` where no validator is left.
-        lacks_quorum = "no-stake" in states or ("no-quorum" in states and horizon.evidence_age_ms is not None)
+        lacks_quorum = "no-stake" in conditions or ("no-quorum" in conditions and horizon.evidence_age_ms is not None)
         return lacks_quorum and not horizon.note
 
 
@@ -179,7 +187,7 @@ class MethodTable:
         """Return a decorator that registers a handler as `name`; `reads` declares whether it searches history."""
 
         def register(handler: Handler) -> Handler:
-            blocks = tuple(place for place, parameter in enumerate(parameters) if parameter.kind is BLOCK)
+            blocks = tuple(index for index, parameter in enumerate(parameters) if parameter.kind is BLOCK)
             self.methods[name] = Method(name, parameters, returns, handler, example, blocks, reads)
             return handler
 

@@ -1,4 +1,7 @@
-"""State wrapper that records the original value of each accessed key."""
+"""State wrapper that records the original value of each accessed key.
+
+Access lists and traces use it to find out which accounts and storage slots a call touches.
+"""
 
 from collections.abc import Mapping
 
@@ -11,6 +14,7 @@ class Witness:
     def __init__(self, state: StateWriter) -> None:
         self._state = state
         self.seen: dict[bytes, bytes | None] = {}
+        # The original value of each key that was written before any read.
         self._written: dict[bytes, bytes | None] = {}
         self.keys = state.keys
         self.checkpoint, self.revert = state.checkpoint, state.revert

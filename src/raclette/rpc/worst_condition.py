@@ -1,4 +1,4 @@
-"""The health condition that pages show."""
+"""The health condition that the node's web pages show. A condition is a named problem, such as `no-quorum`."""
 
 from typing import Any
 
@@ -7,6 +7,10 @@ from raclette.rpc.table import Context
 
 
 def worst_condition(context: Context) -> dict[str, Any] | None:
-    """Return the node's worst condition besides lag, as in `raclette_status`. Its `detail` can name peers and paths."""
-    conditions = context.backend.host_info().get("conditions", ())
-    return next((one for one in conditions if one["name"] not in CONDITIONS_OF_CLAIMS), None)
+    """Return the node's worst condition in the format of `raclette_status`, or None if it has none.
+
+    Conditions about lag are skipped, since peers' unverified claims can cause them. The result's `detail` can name
+    peers and file paths.
+    """
+    conditions = context.backend.host_info().get("conditions", ())  # worst first
+    return next((condition for condition in conditions if condition["name"] not in CONDITIONS_OF_CLAIMS), None)

@@ -1,4 +1,8 @@
-"""Admission control: limits on concurrent and queued request bodies."""
+"""Admission control: limits on concurrent and queued request bodies.
+
+The dispatcher holds a *slot* while it answers a body (one call or a batch). Without a free slot, the body waits in a
+queue. `caller` names the client, whose share of slots and of the queue is limited (`clients.Quota`).
+"""
 
 import asyncio
 from contextvars import ContextVar
@@ -13,7 +17,7 @@ from raclette.rpc.http.fair_queue import FairQueue
 # Bytes of a small body. One slot in four is reserved for these, so that a wallet does not wait for an indexer's
 # batches.
 SMALL_BODY_BYTES = KIBIBYTE
-SMALL_PLACES = 1 / 4
+SMALL_SLOTS_FRACTION = 1 / 4
 
 
 class QueueFull(RpcError):
@@ -28,22 +32,22 @@ class QueueFull(RpcError):
 class RequestSlot:
     """A request slot, held inside `async with` or until `leave`."""
 
-    __slots__ = ("_admission", "_before", "_caller", "_is_held", "_is_large")
+    __slots__ = ("_admission", "_caller", "_is_held", "_is_large", "_outer_slot")
 
     def __init__(self, admission: "Admission", caller: str, *, is_large: bool) -> None:
         self._admission, self._caller, self._is_large = admission, caller, is_large
         self._is_held = False
-        self._before: RequestSlot | None = None
+        self._outer_slot: RequestSlot | None = None
 
     async def __aenter__(self) -> None:
         if not self._admission.take(self._caller, is_large=self._is_large):
             await self._admission.wait(self._caller, is_large=self._is_large)
         self._is_held = True
-        self._before = _PLACE.get()
-        _PLACE.set(self)
+        self._outer_slot = _CURRENT_SLOT.get()
+        _CURRENT_SLOT.set(self)
 
     async def __aexit__(self, *_: object) -> None:
-        _PLACE.set(self._before)
+        _CURRENT_SLOT.set(self._outer_slot)
         self.leave()
 
     def leave(self) -> None:
@@ -54,14 +58,14 @@ class RequestSlot:
 
 
 # The slot of the request that is answered in this context.
-_PLACE: ContextVar[RequestSlot | None] = ContextVar("place", default=None)
+_CURRENT_SLOT: ContextVar[RequestSlot | None] = ContextVar("place", default=None)
 
 
 def leave_place() -> None:
     """Release the current request's slot, before it waits for something other than the event loop."""
-    place = _PLACE.get()
-    if place is not None:
-        place.leave()
+    slot = _CURRENT_SLOT.get()
+    if slot is not None:
+        slot.leave()
 
 
 class Admission:
@@ -71,50 +75,55 @@ class Admission:
     """
 
     def __init__(self, limits: RpcLimits) -> None:
+        # The slots in use.
         self._places = Quota(limits.in_flight_max, limits.client_share)
-        self._free_for_large = limits.in_flight_max - int(limits.in_flight_max * SMALL_PLACES)
-        self._waiting = Quota(limits.waiting_max, 1)
-        self._waiting_each = Quota(limits.waiting_max, limits.client_share).each
+        self._free_for_large = limits.in_flight_max - int(limits.in_flight_max * SMALL_SLOTS_FRACTION)
+        # One client may fill the whole queue while there is room, but only its share is guaranteed.
+        self._waiting = Quota(limits.waiting_max, share=1)
+        self._waiting_per_client = Quota(limits.waiting_max, limits.client_share).each
         self._small, self._large = FairQueue(), FairQueue()
         self.turned_away = 0
 
     def place(self, caller: str, size: int) -> RequestSlot:
-        """Return a slot for a body of `size` bytes. Entering it raises TooMany if the queue is full."""
+        """Return a slot for a body of `size` bytes. Entering it raises QueueFull if the queue is full."""
         return RequestSlot(self, caller, is_large=size > SMALL_BODY_BYTES)
 
     async def wait(self, caller: str, *, is_large: bool) -> None:
-        """Queue until a slot has been taken for the caller. Raises TooMany."""
+        """Queue until a slot has been taken for the caller. Raises QueueFull."""
         if not self._waiting.take(caller) and not (self._make_room(caller) and self._waiting.take(caller)):
             self.turned_away += 1
             raise QueueFull
         future = (self._large if is_large else self._small).join(caller)
-        is_in_line = True
+        holds_queue_entry = True
         try:
             await future
-        except QueueFull:  # `_make_room` has given the place in line to another caller
-            is_in_line = False
+        except QueueFull:  # `_make_room` has already given this queue entry to another caller
+            holds_queue_entry = False
             raise
         except asyncio.CancelledError:
+            # Just before the cancellation, the request may have been given a slot, or been rejected.
             if future.done() and not future.cancelled():
                 if future.exception() is None:
                     self.give_back(caller, is_large=is_large)
                 else:
-                    is_in_line = False
+                    holds_queue_entry = False
             raise
         finally:
-            if is_in_line:
+            if holds_queue_entry:
                 self._waiting.give_back(caller)
 
     def _make_room(self, caller: str) -> bool:
         """Reject the last body of the client with the most queued, if `caller` is below its share."""
-        most = max(self._waiting.held, key=self._waiting.held.__getitem__, default=caller)
+        largest_client = max(self._waiting.held, key=self._waiting.held.__getitem__, default=caller)
         held = self._waiting.held.get(caller, 0)
-        if held >= self._waiting_each or self._waiting.held.get(most, 0) <= held + 1:
+        if held >= self._waiting_per_client or self._waiting.held.get(largest_client, 0) <= held + 1:
             return False
-        if not self._large.dismiss(most, QueueFull()) and not self._small.dismiss(most, QueueFull()):
+        if not self._large.dismiss(largest_client, QueueFull()) and not self._small.dismiss(
+            largest_client, QueueFull()
+        ):
             return False
         self.turned_away += 1
-        self._waiting.give_back(most)
+        self._waiting.give_back(largest_client)
         return True
 
     def take(self, caller: str, *, is_large: bool) -> bool:
@@ -128,6 +137,7 @@ class Admission:
         """Release a slot and admit queued requests that now fit."""
         self._places.give_back(caller)
         self._free_for_large += is_large
+        # Each successful call takes a slot for one queued request and wakes it.
         while self._small and self._small.call_if(partial(self.take, is_large=False)):
             pass
         while self._large and self._large.call_if(partial(self.take, is_large=True)):

@@ -1,4 +1,11 @@
-"""ASGI application: routes HTTP and WebSocket requests and checks their headers before any JSON is parsed."""
+"""ASGI application: routes HTTP and WebSocket requests and checks their headers before any JSON is parsed.
+
+`server.RpcServer` runs it under uvicorn. One port serves JSON-RPC, web pages, shared files and health probes.
+
+Each request counts against its client's quotas (`clients`): `arriving` counts buffered request bytes, and `leaving`
+unsent response bytes. `cut` is the callback that aborts the connection when another client needs its resources. Work
+runs through `loop_budget`, which limits RPC's CPU time on the event loop that it shares with consensus.
+"""
 
 import asyncio
 from collections.abc import Iterable
@@ -55,14 +62,15 @@ class RpcApp:
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
         self.clients = Clients(config)
-        # Without peers, as on a development chain, no other node needs the processor.
+        # Mempool changes are the measure of load for throttling long requests. A node without peers, such as a
+        # development chain, reports none, because no other node needs the processor.
         self.loop_budget = LoopTimeBudget(changes=lambda: backend.view.pool.version if backend.view.peers() else 0)
         self._feed = Feed(backend, self.loop_budget)
         filters = Filters(self._feed, config.limits.filters_max)
         self._context = Context(backend, config.limits, Lookup(), filters, withheld=methods.withheld)
-        self._fronts = [] if site is None else [SiteAdapter(site, self.loop_budget, self.clients.viewers)]
+        self._sites = [] if site is None else [SiteAdapter(site, self.loop_budget, self.clients.viewers)]
         if config.files is not None:
-            self._fronts.append(
+            self._sites.append(
                 SiteAdapter(
                     Files(config.files), self.loop_budget, self.clients.downloads, config.limits.download_wait_s
                 )
@@ -81,8 +89,8 @@ class RpcApp:
 
     async def close(self) -> None:
         """End every subscription and filter."""
-        for front in self._fronts:
-            front.close()
+        for adapter in self._sites:
+            adapter.close()
         self._context.filters.close()
         await self._feed.close()
 
@@ -91,17 +99,18 @@ class RpcApp:
         self._context.lookup.close()
 
     async def _http(self, scope: Scope, receive: Receive, send: Send) -> None:
-        headers = _first_of_each(scope["headers"])
+        """Serve an HTTP request, or answer 503 if it came through a trusted proxy and its client has no slot left."""
+        headers = _headers_by_name(scope["headers"])
         origin = headers.get(b"origin")
         context = self._context_for(scope, headers)
         cut = scope["state"][CUT]
-        with self.clients.passage(_peer_of(scope), context.client, cut) as may_pass:
-            if not may_pass and wants_page(scope, headers):
-                await self._respond_in_turn(context, send, 503, BUSY_PAGE, _BUSY)
+        with self.clients.passage(_peer_of(scope), context.client, cut) as has_slot:
+            if not has_slot and wants_page(scope, headers):
+                await self._respond_in_budget(context, send, 503, BUSY_PAGE, _BUSY_HEADERS)
                 return
-            if not may_pass:
+            if not has_slot:
                 refused = f"{limit_exceeded(self.clients.forwarded, 'requests', 'max_connections')}\n".encode()
-                await self._respond_in_turn(context, send, 503, refused, [*_REFUSAL, RETRY_AFTER])
+                await self._respond_in_budget(context, send, 503, refused, [*_REFUSAL_HEADERS, RETRY_AFTER])
                 return
             with self.clients.arriving.hold(context.client, cut) as arriving:
                 upload = Upload(receive, self._limits, self.loop_budget, arriving)
@@ -110,46 +119,50 @@ class RpcApp:
     async def _serve(
         self, scope: Scope, headers: dict[bytes, bytes], upload: "Upload", caller: Caller, receive: Receive, send: Send
     ) -> None:
+        """Check Host and Origin, then route the request: CORS preflight, page or file, health probe, or JSON-RPC."""
         context = caller.context
         try:
-            self._check(headers)
+            self._check_host_and_origin(headers)
             if scope["method"] == "OPTIONS":
-                await self._respond_in_turn(context, send, 200, b"", [*caller.headers, *_preflight(headers)])
+                await self._respond_in_budget(context, send, 200, b"", [*caller.headers, *_preflight(headers)])
                 return
-            front = self._front_for(scope, headers)
-            if front is not None:
+            adapter = self._site_for(scope, headers)
+            if adapter is not None:
                 if scope["method"] not in METHODS:
                     raise BadRequest(405, "method not allowed: pages accept GET, HEAD and POST")
                 body = await upload.read() if scope["method"] == "POST" else bytearray()
                 with self.clients.leaving.hold(context.client, caller.cut) as leaving:
-                    await front.serve(scope, bytes(body), context, receive, send, leaving)
+                    await adapter.serve(scope, bytes(body), context, receive, send, leaving)
                 return
-            if _asks_for_life(scope, headers):
-                status, word = self._life(scope["path"])
-                await self._respond_in_turn(context, send, status, word, caller.headers)
+            if _is_health_probe(scope, headers):
+                status, probe_text = self._probe_response(scope["path"])
+                await self._respond_in_budget(context, send, status, probe_text, caller.headers)
                 return
-            _check_form(scope["method"], headers, self._limits.body_bytes_max)
+            _check_rpc_headers(scope["method"], headers, self._limits.body_bytes_max)
             body = await upload.read()
         except BadRequest as error:
+            # A client that waits for "100 Continue" has sent no body to discard.
             if headers.get(b"expect", b"").lower() != b"100-continue":
                 await upload.discard()
-            await self._respond_in_turn(context, send, error.status, error.text.encode() + b"\n", _REFUSAL)
+            await self._respond_in_budget(context, send, error.status, error.text.encode() + b"\n", _REFUSAL_HEADERS)
             return
         await self.answer(body, caller, send)
 
-    async def _respond_in_turn(self, context: Context, send: Send, status: int, body: bytes, headers: Headers) -> None:
-        """Send a short response within the client's CPU budget: it may request thousands."""
+    async def _respond_in_budget(
+        self, context: Context, send: Send, status: int, body: bytes, headers: Headers
+    ) -> None:
+        """Send a short response. Even that counts against the CPU budget, since a client may request thousands."""
         await self.loop_budget.run(context.client, _respond(send, status, (body,), headers))
 
     def recognise(self, scope: Scope) -> Caller | None:
-        """Implement `repeated_requests.Responder.recognise`."""
-        headers = _first_of_each(scope["headers"])
+        """Return the caller if requests with these headers may take the fast path (`repeated_requests`), else None."""
+        headers = _headers_by_name(scope["headers"])
         is_special = b"expect" in headers or b"transfer-encoding" in headers
-        if is_special or self._front_for(scope, headers) is not None:
+        if is_special or self._site_for(scope, headers) is not None:
             return None
         try:
-            self._check(headers)
-            _check_form(scope["method"], headers, self._limits.body_bytes_max)
+            self._check_host_and_origin(headers)
+            _check_rpc_headers(scope["method"], headers, self._limits.body_bytes_max)
         except BadRequest:
             return None
         return Caller(self._context_for(scope, headers), _cors(headers.get(b"origin")), scope["state"][CUT])
@@ -161,11 +174,11 @@ class RpcApp:
 
     async def _answer(self, body: bytes | bytearray, caller: Caller, send: Send) -> None:
         with self.clients.leaving.hold(caller.context.client, caller.cut) as leaving:
-            answer, has_place = await self._dispatcher.respond(body, caller.context, leaving)
+            answer, is_admitted = await self._dispatcher.respond(body, caller.context, leaving)
             headers = [(b"content-type", b"application/json"), *caller.headers]
-            await _respond(send, 200 if has_place else 503, answer, headers)
+            await _respond(send, 200 if is_admitted else 503, answer, headers)
 
-    def _life(self, path: str) -> tuple[int, bytes]:
+    def _probe_response(self, path: str) -> tuple[int, bytes]:
         """Return status and body of a liveness probe, or of the readiness probe at `/ready`. Raises BadRequest."""
         from raclette.node.health.conditions import LEVEL
 
@@ -176,13 +189,14 @@ class RpcApp:
                 404, "not found: the probes are /live and /ready; /metrics is on the port of metrics.listen"
             )
         host = self._context.backend.host_info()
-        against = [found for found in host.get("conditions", ()) if not found["ready"]]
-        word = f"{against[0]['name']}: {against[0]['detail']}" if against else host.get("condition", LEVEL)
-        return 200 if host.get("ready", True) else 503, f"{word}\n".encode()
+        blockers = [condition for condition in host.get("conditions", ()) if not condition["ready"]]
+        # Name the first health condition that prevents readiness. LEVEL is the state of a healthy, synced node.
+        probe_text = f"{blockers[0]['name']}: {blockers[0]['detail']}" if blockers else host.get("condition", LEVEL)
+        return 200 if host.get("ready", True) else 503, f"{probe_text}\n".encode()
 
-    def _front_for(self, scope: Scope, headers: dict[bytes, bytes]) -> SiteAdapter | None:
+    def _site_for(self, scope: Scope, headers: dict[bytes, bytes]) -> SiteAdapter | None:
         """Return the site that serves this request, or None for JSON-RPC."""
-        return next((front for front in self._fronts if front.serves(scope, headers)), None)
+        return next((adapter for adapter in self._sites if adapter.serves(scope, headers)), None)
 
     def _context_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Context:
         peer = _peer_of(scope)
@@ -190,19 +204,19 @@ class RpcApp:
         whole = is_whole_for(self._extra_data, headers.get(b"user-agent", b""))
         return replace(self._context, client=client, whole_extra_data=whole)
 
-    def _check(self, headers: dict[bytes, bytes]) -> None:
+    def _check_host_and_origin(self, headers: dict[bytes, bytes]) -> None:
         host, origin = headers.get(b"host"), headers.get(b"origin")
-        named = None if host is None else host.decode("latin-1")
-        if not self._guard.allows_host(named):
+        host_name = None if host is None else host.decode("latin-1")
+        if not self._guard.allows_host(host_name):
             raise BadRequest(403, "invalid host specified")
-        if not self._guard.allows_origin(None if origin is None else origin.decode("latin-1"), named):
+        if not self._guard.allows_origin(None if origin is None else origin.decode("latin-1"), host_name):
             raise BadRequest(403, "origin not allowed")
 
     async def _websocket(self, scope: Scope, receive: Receive, send: Send) -> None:
         await receive()  # websocket.connect
         try:
-            headers = _first_of_each(scope["headers"])
-            self._check(headers)
+            headers = _headers_by_name(scope["headers"])
+            self._check_host_and_origin(headers)
             context = self._context_for(scope, headers)
             wire, clients = scope["state"][WIRE], self.clients
             session = Session(receive, send, wire, context, self._feed, clients.leaving, clients.subscriptions)
@@ -221,31 +235,35 @@ class RpcApp:
 class Upload:
     """Reader of a request body. Time spent waiting for the CPU budget does not count against the client's deadline."""
 
-    def __init__(self, receive: Receive, limits: RpcLimits, loop_budget: LoopTimeBudget, waiting: Reservation) -> None:
-        """Count the body's bytes in `waiting`."""
-        self._receive, self._limits, self._loop_budget, self._waiting = receive, limits, loop_budget, waiting
-        self._is_over = False
-        # Nanoseconds spent waiting for the client: the time of `_progress`.
-        self._waited = 0
+    def __init__(
+        self, receive: Receive, limits: RpcLimits, loop_budget: LoopTimeBudget, reservation: Reservation
+    ) -> None:
+        """Count the body's bytes in `reservation`."""
+        self._receive, self._limits, self._loop_budget, self._reservation = receive, limits, loop_budget, reservation
+        self._has_ended = False
+        # Nanoseconds spent waiting for the client. This is the clock of `_progress`, a deadline that each received byte
+        # postpones.
+        self._waited_ns = 0
         self._progress = Progress(0, int(limits.delivery_s * SECOND))
 
     async def read(self) -> bytearray:
         """Read the whole body. Raises BadRequest if it is too large or too slow."""
         body = bytearray()  # grows in place: to join the parts of a large one takes milliseconds
-        self._add(body, await self._next())
-        while not self._is_over:
-            part = await self._next()
-            await self._loop_budget.run(self._waiting.client, self._add_in_turn(body, part), is_large=True)
+        self._add(body, await self._next_part())
+        while not self._has_ended:
+            part = await self._next_part()
+            await self._loop_budget.run(self._reservation.client, self._add_async(body, part), is_large=True)
         return body
 
-    async def _add_in_turn(self, body: bytearray, part: bytes) -> None:
+    async def _add_async(self, body: bytearray, part: bytes) -> None:
+        """Wrap `_add` in a coroutine, which the CPU budget can schedule."""
         self._add(body, part)
 
     def _add(self, body: bytearray, part: bytes) -> None:
         body += part
         if len(body) > self._limits.body_bytes_max:
             raise BadRequest(413, f"content length too large (over {self._limits.body_bytes_max})")
-        if not self._waiting.count(len(body)):
+        if not self._reservation.count(len(body)):
             raise BadRequest(
                 503, "limit exceeded: too many bytes of requests at once, try again later (rpc.max_request_mib)"
             )
@@ -254,29 +272,30 @@ class Upload:
         """Drain the body within limits: closing earlier resets the connection before the client reads the error."""
         size = 0
         with suppress(BadRequest):
-            while not self._is_over and size < REFUSED_BYTES_READ_MAX:
-                size += len(await self._next())
+            while not self._has_ended and size < REFUSED_BYTES_READ_MAX:
+                size += len(await self._next_part())
 
-    async def _next(self) -> bytes:
-        """Return the next part of the body. Raises BadRequest if the client falls behind the slowest link."""
+    async def _next_part(self) -> bytes:
+        """Return the next part of the body. Raises BadRequest if the client sends too slowly or disconnects."""
         loop = asyncio.get_running_loop()
-        asked, seconds = loop.time(), (self._progress.deadline - self._waited) / SECOND
+        started_at, seconds = loop.time(), (self._progress.deadline - self._waited_ns) / SECOND
         try:
             async with asyncio.timeout(seconds):
                 message = await self._receive()
         except TimeoutError:
-            if was_paused(loop, asked + seconds):
-                self._progress = Progress(self._waited, int(self._limits.delivery_s * SECOND))
-                return await self._next()
-            self._is_over = True
+            if was_paused(loop, started_at + seconds):
+                # This process was suspended, which is not the client's fault: start a new deadline.
+                self._progress = Progress(self._waited_ns, int(self._limits.delivery_s * SECOND))
+                return await self._next_part()
+            self._has_ended = True
             lag = f"{self._limits.delivery_s:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
             raise BadRequest(408, f"the body fell {lag}; send it faster (rpc.delivery_timeout_s)") from None
-        self._is_over = not message.get("more_body", False)
+        self._has_ended = not message.get("more_body", False)
         if message["type"] == "http.disconnect":
             raise BadRequest(400, "disconnected")
         part: bytes = message.get("body", b"")
-        self._waited += int((loop.time() - asked) * SECOND)
-        self._progress.moved(self._waited, len(part))
+        self._waited_ns += int((loop.time() - started_at) * SECOND)
+        self._progress.moved(self._waited_ns, len(part))
         return part
 
 
@@ -286,13 +305,13 @@ def _peer_of(scope: Scope) -> str:
     return str(client[0]) if client else ""
 
 
-def _asks_for_life(scope: Scope, headers: dict[bytes, bytes]) -> bool:
+def _is_health_probe(scope: Scope, headers: dict[bytes, bytes]) -> bool:
     """Return whether this is an empty GET, the liveness probe of load balancers. geth answers it too."""
     has_body = headers.get(b"content-length", b"0") != b"0" or b"transfer-encoding" in headers
     return scope["method"] in ("GET", "HEAD") and not scope["query_string"] and not has_body
 
 
-def _check_form(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -> None:
+def _check_rpc_headers(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -> None:
     """Check method, content type, encoding and length. Raises BadRequest."""
     if method != "POST":
         raise BadRequest(405, "method not allowed: JSON-RPC needs POST or a WebSocket")
@@ -307,17 +326,17 @@ def _check_form(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -
         raise BadRequest(413, f"content length too large ({int(length)}>{body_bytes_max})")
 
 
-def _first_of_each(headers: Iterable[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
-    """Return headers by name. A repeated Host or Origin is joined and then matches nothing allowed."""
-    found: dict[bytes, bytes] = {}
+def _headers_by_name(headers: Iterable[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
+    """Return headers by name, repeated ones joined by commas. A repeated Host or Origin thus fails its check."""
+    by_name: dict[bytes, bytes] = {}
     for name, value in headers:
-        found[name] = found[name] + b"," + value if name in found else value
-    return found
+        by_name[name] = by_name[name] + b"," + value if name in by_name else value
+    return by_name
 
 
 # The rest of a refused request is not worth reading: close.
-_REFUSAL: Headers = [(b"content-type", b"text/plain"), (b"connection", b"close")]
-_BUSY: Headers = [(b"content-type", HTML.encode()), (b"connection", b"close"), RETRY_AFTER]
+_REFUSAL_HEADERS: Headers = [(b"content-type", b"text/plain"), (b"connection", b"close")]
+_BUSY_HEADERS: Headers = [(b"content-type", HTML.encode()), (b"connection", b"close"), RETRY_AFTER]
 
 
 def _preflight(headers: dict[bytes, bytes]) -> Headers:

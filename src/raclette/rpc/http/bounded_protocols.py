@@ -2,6 +2,9 @@
 
 uvicorn limits neither the size nor the duration of headers, and buffers a response indefinitely if the client stops
 reading. These subclasses abort such connections. `connection` throttles input before it reaches them.
+
+`server` passes both protocols to uvicorn. Most methods override uvicorn's callbacks, and `cycle` is its object for one
+request and response. The *slowest link* is the lowest supported transfer rate (`primitives.slow_links`).
 """
 
 import asyncio
@@ -23,11 +26,11 @@ from raclette.rpc.http.repeated_requests import FastPath, Responder
 # Keys in a scope's `state`: the connection (for a WebSocket) and its abort callback.
 WIRE = "raclette.wire"
 CUT = "raclette.cut"
-# Frames of a WebSocket message: empty ones cost memory and no bytes that websockets would count.
+# Most frames in a WebSocket message. Empty frames use memory, but do not count towards the limit on message size.
 FRAGMENTS_MAX = 1_024
 # Headers and trailers of a request: browsers send some 25, and each costs some microseconds.
 HEADERS_MAX = 100
-# Seconds of silence in which a closed WebSocket may still take what was sent to it.
+# After a WebSocket is closed, its client may read the remaining data until it stalls for this many seconds.
 LINGER_S = 5.0
 # Seconds between a WebSocket's pings, and of silence after one.
 PING_S = 20.0
@@ -53,10 +56,11 @@ _LOG.setLevel(logging.ERROR)
 _LOG.addFilter(_is_our_fault)
 
 
-class _Clock:
-    """A progress clock that runs only between `start` and `stop`, while the server waits for the client.
+class _StallTimer:
+    """A timeout for a slow client. Its time runs only between `start` and `stop`, while the server waits for it.
 
-    It calls `expire` when the bytes that `count` returns fall `seconds` behind the slowest link.
+    `count` returns the total bytes transferred. New bytes postpone the deadline, and `expire` is called once the
+    transfer is `seconds` behind the slowest link. Without `count`, this is a plain timeout.
     """
 
     def __init__(
@@ -66,40 +70,41 @@ class _Clock:
         expire: Callable[[], None],
         count: Callable[[], int] = lambda: 0,
     ) -> None:
-        self._loop, self._silence, self._expire, self._count = loop, int(seconds * SECOND), expire, count
+        self._loop, self._timeout_ns, self._expire, self._count = loop, int(seconds * SECOND), expire, count
         self._handle: asyncio.TimerHandle | None = None
         # Nanoseconds for which the clock had run at the loop's time `_since`.
-        self._waited, self._since = 0, 0.0
-        self._progress, self._counted = Progress(0, self._silence), 0
+        self._waited_ns, self._since = 0, 0.0
+        self._progress, self._counted_bytes = Progress(0, self._timeout_ns), 0
 
     def start(self) -> None:
-        """Run on with the time that is left."""
+        """Start or resume the timer with the time that is left."""
         if self._handle is None:
             self._since = self._loop.time()
             self._count_bytes()
-            self._wait()
+            self._schedule_poll()
 
     def stop(self) -> None:
-        """Stand still, and keep the time that is left: a client gains nothing by reading in bursts."""
+        """Pause the timer without refilling it, so that a client gains nothing by reading in bursts."""
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None
             self._count_time()
 
     def reset(self) -> None:
-        """Stand still, with the whole time left."""
+        """Pause the timer and restore its full time."""
         self.stop()
-        self._progress = Progress(self._waited, self._silence)
+        self._progress = Progress(self._waited_ns, self._timeout_ns)
 
-    def _wait(self) -> None:
-        seconds = min(max((self._progress.deadline - self._waited) / SECOND, LOOK_S_MIN), LOOK_S_MAX)
-        self._handle = self._loop.call_later(seconds, self._look, self._since + seconds)
+    def _schedule_poll(self) -> None:
+        seconds = min(max((self._progress.deadline - self._waited_ns) / SECOND, LOOK_S_MIN), LOOK_S_MAX)
+        self._handle = self._loop.call_later(seconds, self._poll, self._since + seconds)
 
-    def _look(self, due: float) -> None:
+    def _poll(self, due: float) -> None:
+        """Expire if the deadline has passed, or else poll again. `due` is the loop time for which this call was set."""
         self._count_time()
         self._count_bytes()
-        if self._waited < self._progress.deadline:
-            self._wait()
+        if self._waited_ns < self._progress.deadline:
+            self._schedule_poll()
         elif was_paused(self._loop, due):
             self.reset()
             self.start()
@@ -109,22 +114,24 @@ class _Clock:
 
     def _count_time(self) -> None:
         now = self._loop.time()
-        self._waited += int((now - self._since) * SECOND)
+        self._waited_ns += int((now - self._since) * SECOND)
         self._since = now
 
     def _count_bytes(self) -> None:
-        size = max(0, self._count() - self._counted)
-        self._counted += size
-        # Bytes are seen only now, so they may excuse a passed deadline; a few bytes at each look must not.
-        if self._progress.deadline + time_to_carry(size) > self._waited:
-            self._progress.moved(self._waited, size)
+        size = max(0, self._count() - self._counted_bytes)
+        self._counted_bytes += size
+        # The new bytes may have moved before the deadline, so they can extend one that has just passed. They must make
+        # up the whole delay, though, or a client could stay forever by trickling a few bytes for each poll.
+        if self._progress.deadline + time_to_carry(size) > self._waited_ns:
+            self._progress.moved(self._waited_ns, size)
 
 
-class _Joined:
+class _CoalescingTransport:
     """A transport that sends headers with the start of the body: cheaper, and some clients read only one packet."""
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
+        # None before the headers are written; then the held headers; empty once they have been sent.
         self._head: bytes | None = None
         self.is_closing, self.get_extra_info = transport.is_closing, transport.get_extra_info
 
@@ -160,13 +167,16 @@ class _Joined:
         self._transport.close()
 
 
-def _reading_clock(loop: asyncio.AbstractEventLoop, seconds: float, line: Connection) -> _Clock:
-    """Return the clock of a response. Two thirds of the slowest link's rate suffice, as in releases up to 0.22."""
-    return _Clock(loop, seconds, line.abort, lambda: line.bytes_taken() * 3 // 2)
+def _response_timer(loop: asyncio.AbstractEventLoop, seconds: float, connection: Connection) -> _StallTimer:
+    """Return the timer for a client that reads a response. Two thirds of the slowest link's rate are enough."""
+    return _StallTimer(loop, seconds, connection.abort, lambda: connection.bytes_taken() * 3 // 2)
 
 
 def _awaits_answer(cycle: RequestResponseCycle) -> bool:
-    """Return whether a client that has stopped sending may still want the response. A begun page may be endless."""
+    """Return whether a client that has stopped sending may still want the response.
+
+    A POST is answered to its end. Any other response counts only until it starts, since it may be an endless stream.
+    """
     return not (cycle.response_complete if cycle.scope["method"] == "POST" else cycle.response_started)
 
 
@@ -175,42 +185,45 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
 
     class BoundedHttp(HttpToolsProtocol):
         # Bytes read since a request began, or since some of its body came: headers, or trailers after the body.
-        _bare_bytes = 0
-        _in_head = True
+        _header_bytes = 0
+        _in_headers = True
         # True once the last request has arrived completely.
-        _is_between = True
+        _is_between_requests = True
 
         def connection_made(self, transport: BaseTransport) -> None:
             self.logger = _LOG
             super().connection_made(cast(asyncio.Transport, transport))
-            self._line = cast(Connection, transport)
+            self._connection = cast(Connection, transport)
             self._fast_path = FastPath(responder, self, limits.body_bytes_max)
-            self._arriving = _Clock(self.loop, limits.delivery_s, self._line.abort)
-            self._leaving = _reading_clock(self.loop, limits.delivery_s, self._line)
-            self._parting: _Clock | None = None
-            self._arriving.start()
+            self._header_timer = _StallTimer(self.loop, limits.delivery_s, self._connection.abort)
+            self._write_timer = _response_timer(self.loop, limits.delivery_s, self._connection)
+            # Started when the client closes its sending half while a response is outstanding.
+            self._half_close_timer: _StallTimer | None = None
+            self._header_timer.start()
 
         def connection_lost(self, exc: Exception | None) -> None:
-            self._arriving.stop()
-            self._leaving.stop()
-            if self._parting is not None:
-                self._parting.stop()
+            self._header_timer.stop()
+            self._write_timer.stop()
+            if self._half_close_timer is not None:
+                self._half_close_timer.stop()
             self._fast_path.close()
             super().connection_lost(exc)
 
         def eof_received(self) -> bool:  # type: ignore[override]
-            """Keep the connection for the answer to a whole request: the client may have closed only its half."""
+            """Return True to keep the connection open for an outstanding response: the client may still be reading."""
             cycle = self.cycle
             if self._fast_path.is_busy:
                 self._fast_path.is_last = True
-            elif self._is_between and cycle is not None and _awaits_answer(cycle):
+            elif self._is_between_requests and cycle is not None and _awaits_answer(cycle):
                 cycle.keep_alive = False
             else:
-                return self._parting is not None  # the end is reported again whenever reading resumes
-            if self._parting is None:  # a live page would not notice that its client has left
+                return self._half_close_timer is not None  # EOF is reported again whenever reading resumes
+            if self._half_close_timer is None:  # a streamed page would not notice that its client has left
                 seconds = limits.request_s + limits.delivery_s
-                self._parting = _Clock(self.loop, seconds, self._line.abort, self._line.bytes_taken)
-                self._parting.start()
+                self._half_close_timer = _StallTimer(
+                    self.loop, seconds, self._connection.abort, self._connection.bytes_taken
+                )
+                self._half_close_timer.start()
             return True
 
         def shutdown(self) -> None:
@@ -220,35 +233,37 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
                 super().shutdown()
 
         def data_received(self, data: bytes) -> None:
-            may_begin = self._is_between and (self.cycle is None or self.cycle.response_complete)
-            if may_begin:
+            """Offer a new request to the fast path. If uvicorn must parse it, let the fast path learn its headers."""
+            at_request_start = self._is_between_requests and (self.cycle is None or self.cycle.response_complete)
+            if at_request_start:
                 data = self._fast_path.take(data)
                 if not data:
-                    self._line.idle_since = 0.0
+                    self._connection.idle_since = 0.0  # not idle
                     self._unset_keepalive_if_required()
                     return
             self._read(data)
-            if may_begin and not self._in_head and self.cycle is not None and self.cycle.keep_alive:
+            if at_request_start and not self._in_headers and self.cycle is not None and self.cycle.keep_alive:
                 self._fast_path.learn(data, cast(dict[str, Any], self.scope))
 
         def _read(self, data: bytes) -> None:
-            if self._bare_bytes > limits.header_bytes_max:
+            if self._header_bytes > limits.header_bytes_max:
                 self.transport.abort()
                 return
-            self._bare_bytes += len(data)  # perhaps with some body: so checked before the next read, not here
+            # `data` may include body bytes, which reset this count during parsing. So only the next read checks it.
+            self._header_bytes += len(data)
             super().data_received(data)
 
         def on_response_complete(self) -> None:
             super().on_response_complete()
             if self.timeout_keep_alive_task is not None and not self.transport.is_closing():
-                self._line.idle_since = self.loop.time()
+                self._connection.idle_since = self.loop.time()
 
         def on_message_begin(self) -> None:
-            self._line.idle_since = 0.0
+            self._connection.idle_since = 0.0
             super().on_message_begin()
             self.scope["state"][CUT] = self.transport.abort
-            self._in_head, self._bare_bytes, self._is_between = True, 0, False
-            self._arriving.start()
+            self._in_headers, self._header_bytes, self._is_between_requests = True, 0, False
+            self._header_timer.start()
 
         def on_header(self, name: bytes, value: bytes) -> None:
             if len(self.headers) >= HEADERS_MAX:
@@ -259,28 +274,28 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             size = len(self.url) + sum(len(name) + len(value) for name, value in self.headers)
             if size > limits.header_bytes_max:  # they may have come in one piece
                 raise ValueError("too many bytes of headers")
-            self._in_head, self._bare_bytes = False, 0
-            self._arriving.reset()
+            self._in_headers, self._header_bytes = False, 0
+            self._header_timer.reset()
             before = self.cycle
             super().on_headers_complete()
             if self.cycle is not before:  # else it became a WebSocket
-                _Joined.take_over(self.cycle)
+                _CoalescingTransport.take_over(self.cycle)
 
         def on_body(self, body: bytes) -> None:
-            self._bare_bytes = 0
+            self._header_bytes = 0
             super().on_body(body)
 
         def on_message_complete(self) -> None:
-            self._is_between = True
+            self._is_between_requests = True
             super().on_message_complete()
 
         def pause_writing(self) -> None:
             super().pause_writing()
-            self._leaving.start()
+            self._write_timer.start()
 
         def resume_writing(self) -> None:
             super().resume_writing()
-            self._leaving.stop()
+            self._write_timer.stop()
 
     return BoundedHttp
 
@@ -299,39 +314,40 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
         def connection_made(self, transport: BaseTransport) -> None:
             self.logger = _LOG
             super().connection_made(transport)
-            line = self._line = cast(Connection, transport)
-            self._leaving = _reading_clock(self.loop, limits.delivery_s, line)
-            self._lingering = _Clock(self.loop, LINGER_S, line.abort, line.bytes_taken)
-            # A ping waits behind a long answer, and its pong behind a long request.
-            self._pinged = _Clock(self.loop, PING_S, self._miss_pong, line.bytes_moved)
+            connection = self._connection = cast(Connection, transport)
+            self._write_timer = _response_timer(self.loop, limits.delivery_s, connection)
+            self._linger_timer = _StallTimer(self.loop, LINGER_S, connection.abort, connection.bytes_taken)
+            # Traffic in either direction extends this timer: a ping can queue behind a long response, and its pong
+            # behind a long request.
+            self._pong_timer = _StallTimer(self.loop, PING_S, self._on_pong_timeout, connection.bytes_moved)
 
         def connection_lost(self, exc: Exception | None) -> None:
-            for clock in (self._leaving, self._lingering, self._pinged):
+            for clock in (self._write_timer, self._linger_timer, self._pong_timer):
                 clock.stop()
             super().connection_lost(exc)
 
         def pause_writing(self) -> None:
             super().pause_writing()
-            self._leaving.start()
+            self._write_timer.start()
 
         def resume_writing(self) -> None:
             super().resume_writing()
-            self._leaving.stop()
+            self._write_timer.stop()
 
         def send_keepalive_ping(self) -> None:
-            self._pinged.start()
+            self._pong_timer.start()
             super().send_keepalive_ping()
 
         def handle_pong(self, event: Frame) -> None:
-            self._pinged.reset()
+            self._pong_timer.reset()
             super().handle_pong(event)
 
-        def _miss_pong(self) -> None:
-            """Close with 1011, unless the pong may be among what the server has not read."""
-            self._pinged.reset()
-            if not self._line.is_deaf:
+        def _on_pong_timeout(self) -> None:
+            """Close with code 1011 for a missing pong, unless the pong may be in input that is still unread."""
+            self._pong_timer.reset()
+            if not self._connection.is_deaf:
                 self.keepalive_timeout()
-                self._lingering.start()
+                self._linger_timer.start()
 
         def handle_cont(self, event: Frame) -> None:
             if len(self.frames) >= FRAGMENTS_MAX:
@@ -340,7 +356,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
             super().handle_cont(event)
 
         def count_for(self, client: str) -> None:
-            self._line.count_for(client)
+            self._connection.count_for(client)
 
         async def run_asgi(self) -> None:
             self.scope["state"][WIRE] = self
@@ -362,6 +378,6 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
         def on_task_complete(self, task: asyncio.Task[None]) -> None:
             super().on_task_complete(task)
             if not self.disconnected:
-                self._lingering.start()
+                self._linger_timer.start()
 
     return BoundedWebSocket

@@ -3,6 +3,10 @@
 A client is an IPv4 /24 or IPv6 /64 (`live.addresses.network_of`), so reconnecting or switching addresses does not reset
 its quota. A client may exceed its share while there is room, and gives way to one that is within its own.
 Trusted proxies may use all connections; their requests count for the forwarded clients.
+
+`Clients` holds all budgets of one server. In each budget, `total` is the server's limit, `each` is one client's share,
+and `held` is the current use by client. To *cut* a holder is to evict it, through a callback that ends its request or
+connection. `PROXIES` is the one client name of all trusted proxies; the limit of a share does not apply to it.
 """
 
 import asyncio
@@ -18,15 +22,16 @@ from raclette.rpc.http.proxies import PROXIES, Proxies
 # Bytes of one request or answer that are not counted: most have fewer.
 UNCOUNTED_BYTES_MAX = 16 * KIBIBYTE
 # Slots guaranteed to a client, however small its share is.
-PLACES_MIN = 8
-# Subscriptions of a server for each WebSocket that it allows: one head or transaction may notify them all.
+SLOTS_MIN = 8
+# The server's limit on subscriptions is this many times its limit on WebSockets. A total limit is needed because one
+# new head or transaction may notify all subscriptions.
 SUBSCRIPTIONS_PER_WEBSOCKET = 16
 
 
 class Quota:
     """A count of slots or bytes with a total and a per-client limit."""
 
-    def __init__(self, total: int, share: float, least: int = PLACES_MIN) -> None:
+    def __init__(self, total: int, share: float, least: int = SLOTS_MIN) -> None:
         """Limit each client to `share` of `total`, but to no less than `least`."""
         self.total = total
         self.each = min(total, max(int(total * share), least))
@@ -73,23 +78,27 @@ class Slot:
 class Slots:
     """Slots for long-lived uses such as WebSockets. A client may exceed its share while there is room.
 
-    A client within its share is admitted as if no client exceeded its own. Without room, the largest client's newest
-    excess slot is cut for it. A slot without `cut` runs to its end, so the total is exceeded until then.
+    Slots beyond a client's share are *excess* slots. They never keep out a client that is within its share: on a full
+    server, the client with the most excess slots loses its newest one. A slot without `cut` cannot be evicted, so the
+    total may be exceeded until it is closed.
     """
 
-    def __init__(self, total: int, share: float, least: int = PLACES_MIN, *, keeps_share_free: bool = False) -> None:
+    def __init__(self, total: int, share: float, least: int = SLOTS_MIN, *, keeps_share_free: bool = False) -> None:
         """With `keeps_share_free`, there is no room for excess slots once only one share is free."""
         self.total, self.each = total, Quota(total, share, least).each
-        self._room = total - self.each if keeps_share_free else total
+        # While fewer slots than this are in use, any client gets one.
+        self._unrestricted = total - self.each if keeps_share_free else total
+        # Each client's slots as an ordered set, oldest first.
         self.held: dict[str, dict[Slot, None]] = {}
         self.used = 0
 
     def can_take(self, client: str) -> bool:
         """Return whether `take` would succeed."""
-        if self.used < self._room:
+        if self.used < self._unrestricted:
             return True
         if len(self.held.get(client, ())) >= self.each and client != PROXIES:
             return False
+        # The client is within its share, so other clients' excess slots do not count against it.
         return (
             sum(len(held) if name == PROXIES else min(len(held), self.each) for name, held in self.held.items())
             < self.total
@@ -101,7 +110,7 @@ class Slots:
 
     def add(self, client: str, cut: Callable[[], None] | None) -> Slot:
         """Return a slot for a client of which `can_take` is true."""
-        if self.used >= self._room:
+        if self.used >= self._unrestricted:
             self._cut_excess()
         slot = Slot(self, client, cut)
         self.held.setdefault(client, {})[slot] = None
@@ -118,13 +127,14 @@ class Slots:
                 del self.held[slot.client]
 
     def _cut_excess(self) -> None:
+        """Evict the newest excess slot of the client that has the most. No slot is cut twice."""
         excess = (
             [slot for slot in islice(held, self.each, None) if slot.cut is not None]
             for client, held in self.held.items()
             if client != PROXIES
         )
-        if most := max(excess, key=len, default=None):
-            cut, most[-1].cut = most[-1].cut, None
+        if largest_excess := max(excess, key=len, default=None):
+            cut, largest_excess[-1].cut = largest_excess[-1].cut, None
             if cut is not None:
                 cut()
 
@@ -146,9 +156,9 @@ class Reservation:
         return self._memory.add(self, size)
 
     def count(self, size: int) -> bool:
-        """Set the total to `size` as `add` would; small increases are ignored."""
-        more = size - self.size
-        return 0 <= more <= UNCOUNTED_BYTES_MAX or self._memory.add(self, more)
+        """Resize the reservation to `size` bytes; return False if there is no room. Small increases are not counted."""
+        increase = size - self.size
+        return 0 <= increase <= UNCOUNTED_BYTES_MAX or self._memory.add(self, increase)
 
     @property
     def is_tight(self) -> bool:
@@ -176,8 +186,8 @@ class Reservation:
 class MemoryBudget:
     """Accounting of buffered request or response bytes.
 
-    A client may exceed its share while there is room. At the total it gets no more; for a client within its share, the
-    largest client loses its largest request or connection until there is room.
+    A client may exceed its share while there is room. Once the total is reached, such a client is refused. A client
+    within its share still gets its bytes: the largest client's largest reservation is cut, until there is room.
     """
 
     def __init__(self, total: int, share: float, least: int = 0) -> None:
@@ -186,7 +196,7 @@ class MemoryBudget:
         # Clients that hold more than half of their share.
         self.tight: set[str] = set()
         # Set, and removed, when a client holds less than half of its share again.
-        self._awaited: dict[str, asyncio.Event] = {}
+        self._room_events: dict[str, asyncio.Event] = {}
 
     @property
     def used(self) -> int:
@@ -200,45 +210,45 @@ class MemoryBudget:
     async def room(self, client: str) -> None:
         """Wait while the client holds more than half of its share."""
         while client in self.tight:
-            await self._awaited.setdefault(client, asyncio.Event()).wait()
+            await self._room_events.setdefault(client, asyncio.Event()).wait()
 
-    def add(self, held: Reservation, size: int) -> bool:
+    def add(self, reservation: Reservation, size: int) -> bool:
         """Implement `Reservation.add`."""
         if size <= 0:
-            self._release(held, -size)
+            self._release(reservation, -size)
             return True
         while self._quota.used + size > self._quota.total:
-            if self._quota.is_over(held.client, size) or not self._cut_largest():
+            if self._quota.is_over(reservation.client, size) or not self._cut_largest():
                 return False
-        self._quota.add(held.client, size)
-        held.size += size
-        if self._quota.held[held.client] > self._quota.each // 2:
-            self.tight.add(held.client)
-        self._holders.setdefault(held.client, set()).add(held)
+        self._quota.add(reservation.client, size)
+        reservation.size += size
+        if self._quota.held[reservation.client] > self._quota.each // 2:
+            self.tight.add(reservation.client)
+        self._holders.setdefault(reservation.client, set()).add(reservation)
         return True
 
-    def _release(self, held: Reservation, size: int) -> None:
-        size = min(size, held.size)
+    def _release(self, reservation: Reservation, size: int) -> None:
+        size = min(size, reservation.size)
         if size == 0:
             return
-        held.size -= size
-        self._quota.give_back(held.client, size)
-        if held.client in self.tight and self._quota.held.get(held.client, 0) <= self._quota.each // 2:
-            self.tight.discard(held.client)
-            if held.client in self._awaited:
-                self._awaited.pop(held.client).set()
-        if held.size == 0:
-            holders = self._holders[held.client]
-            holders.discard(held)
+        reservation.size -= size
+        self._quota.give_back(reservation.client, size)
+        if reservation.client in self.tight and self._quota.held.get(reservation.client, 0) <= self._quota.each // 2:
+            self.tight.discard(reservation.client)
+            if reservation.client in self._room_events:
+                self._room_events.pop(reservation.client).set()
+        if reservation.size == 0:
+            holders = self._holders[reservation.client]
+            holders.discard(reservation)
             if not holders:
-                del self._holders[held.client]
+                del self._holders[reservation.client]
 
     def _cut_largest(self) -> bool:
         """End the largest request or connection of the client that holds most."""
         if not self._holders:
             return False
-        most = max(self._holders, key=self._quota.held.__getitem__)
-        largest = max(self._holders[most], key=lambda held: held.size)
+        largest_client = max(self._holders, key=self._quota.held.__getitem__)
+        largest = max(self._holders[largest_client], key=lambda reservation: reservation.size)
         self._release(largest, largest.size)
         largest.cut()
         return True
@@ -265,12 +275,12 @@ class Connections:
 
     def __init__(self, total: int, share: float) -> None:
         self._total, self._each = total, Quota(total, share).each
-        self._taken = 0
+        self._count = 0
         self._open: dict[str, dict[Closable, None]] = {}
 
     def admit(self, client: str, new: Closable) -> bool:
         """Count a new connection; False if it has to be closed."""
-        if self._taken >= self._total:
+        if self._count >= self._total:
             if len(self._open.get(client, ())) >= self._each and client != PROXIES:
                 made_room = self._close_idle(client)
             else:
@@ -278,40 +288,43 @@ class Connections:
             if not made_room:
                 return False
         self._open.setdefault(client, {})[new] = None
-        self._taken += 1
+        self._count += 1
         return True
 
     def leave(self, client: str, connection: Closable) -> None:
         """Remove a closed connection. Idempotent."""
-        found = self._open.get(client, {})
-        if connection in found:
-            del found[connection]
-            self._taken -= 1
-        if not found:
+        connections = self._open.get(client, {})
+        if connection in connections:
+            del connections[connection]
+            self._count -= 1
+        if not connections:
             self._open.pop(client, None)
 
     def _close_idle(self, client: str | None = None) -> bool:
-        """Close the connection that has been idle for longest: of a client, or of the one that has most of them."""
+        """Close the longest idle connection of `client`; return whether there was one.
+
+        Without `client`, choose the client that has the most idle connections.
+        """
         idle = {
-            name: [one for one in found if one.idle_since]
-            for name, found in self._open.items()
+            name: [connection for connection in connections if connection.idle_since]
+            for name, connections in self._open.items()
             if client in (None, name)
         }
-        most = max(idle, key=lambda name: len(idle[name]), default="")
-        oldest = min(idle.get(most, ()), key=lambda one: one.idle_since, default=None)
+        largest_client = max(idle, key=lambda name: len(idle[name]), default="")
+        oldest = min(idle.get(largest_client, ()), key=lambda connection: connection.idle_since, default=None)
         if oldest is None:
             return False
-        self.leave(most, oldest)
+        self.leave(largest_client, oldest)
         oldest.close()
         return True
 
     def _abort_of_largest(self, client: str) -> bool:
-        """Abort the oldest connection of the client that has most, if it has clearly more than `client`."""
-        most = max(self._open, key=lambda one: len(self._open[one]), default="")
-        if len(self._open.get(most, ())) <= len(self._open.get(client, ())) + 1:
+        """Abort the largest client's oldest connection if it has at least two more than `client`; return whether so."""
+        largest_client = max(self._open, key=lambda name: len(self._open[name]), default="")
+        if len(self._open.get(largest_client, ())) <= len(self._open.get(client, ())) + 1:
             return False
-        oldest = next(iter(self._open[most]))
-        self.leave(most, oldest)
+        oldest = next(iter(self._open[largest_client]))
+        self.leave(largest_client, oldest)
         oldest.abort()
         return True
 
@@ -328,6 +341,7 @@ class Clients:
         self.websockets = Slots(limits.websockets_max, share)
         subscriptions = max(SUBSCRIPTIONS_PER_WEBSOCKET * limits.websockets_max, limits.subscriptions_max)
         self.subscriptions = Slots(subscriptions, share)
+        # Streams that update open web pages.
         self.viewers = Slots(limits.viewers_max, share)
         self.downloads = Slots(limits.downloads_max, share, least=2)
         # Requests on their way in; a client may always send two of the largest.

@@ -22,29 +22,33 @@ log = logging.getLogger("raclette.rpc")
 PIECE_BYTES = KIBIBYTE
 # The largest ping of a WebSocket (RFC 6455, section 5.5).
 CONTROL_FRAME_BYTES = 131
-# Line breaks of HTTP up to which a piece is cheap, whatever its size: browsers send some 25 headers. JSON has none.
+# HTTP data with at most this many line ends is cheap to parse, whatever its size. Browsers send about 25 header lines,
+# and a JSON body normally has none.
 LINES_MAX = 64
 
 _LINE_END = b"\r\n"
 
 
 class Connection(asyncio.Protocol):
-    """A protocol for the event loop, and the transport of uvicorn's protocol."""
+    """The layer between a socket and uvicorn: asyncio uses it as a protocol, and uvicorn (`_inner`) as a transport."""
 
-    def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> None:
-        """Wrap the uvicorn protocol that `make` creates."""
-        self._make, self._clients, self._loop_budget = make, clients, loop_budget
+    def __init__(
+        self, make_protocol: Callable[[], asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget
+    ) -> None:
+        """Wrap the uvicorn protocol that `make_protocol` creates."""
+        self._make_protocol, self._clients, self._loop_budget = make_protocol, clients, loop_budget
         self._inner = asyncio.Protocol()  # until the connection is admitted
         self._is_http = True
         self.client = ""
         # Loop time since which the connection is idle, or 0.
         self.idle_since = 0.0
-        self._received = self._written = 0
+        self._bytes_received = self._bytes_written = 0
         # Received data not parsed yet.
-        self._held = bytearray()
-        self._reading: asyncio.Task[None] | None = None
-        # Flags: uvicorn paused reading; the client does not read; the transport is paused.
-        self._is_unwanted = self._is_write_blocked = self._is_paused = False
+        self._unparsed = bytearray()
+        self._parse_task: asyncio.Task[None] | None = None
+        # Parsing stops while uvicorn has paused it, or while writes are blocked because the client does not read.
+        # `_is_socket_paused` is whether reading from the socket itself is paused.
+        self._is_parsing_paused = self._is_write_blocked = self._is_socket_paused = False
 
     # For the event loop
 
@@ -53,35 +57,38 @@ class Connection(asyncio.Protocol):
         self.close, self.abort = transport.close, transport.abort
         self.is_closing, self.get_extra_info = transport.is_closing, transport.get_extra_info
         peer = transport.get_extra_info("peername")
-        self._holder = self._clients.proxies.holder_of(str(peer[0])) if isinstance(peer, tuple) and peer else ""
-        self.client = self._holder
-        self._waiting = self._clients.arriving.hold(self.client, transport.abort)
-        if self._clients.connections.admit(self._holder, self):
-            self._inner = self._make()
+        # The connection always counts for `_owner`, which may be a proxy. CPU time and buffered bytes count for
+        # `client`, which `count_for` can change.
+        self._owner = self._clients.proxies.holder_of(str(peer[0])) if isinstance(peer, tuple) and peer else ""
+        self.client = self._owner
+        self._reservation = self._clients.arriving.hold(self.client, transport.abort)
+        if self._clients.connections.admit(self._owner, self):
+            self._inner = self._make_protocol()
             self._inner.connection_made(cast(asyncio.Transport, self))
         else:
             transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._clients.connections.leave(self._holder, self)
-        self._held.clear()
-        self._waiting.close()
-        if self._reading is not None:
-            self._reading.cancel()
+        self._clients.connections.leave(self._owner, self)
+        self._unparsed.clear()
+        self._reservation.close()
+        if self._parse_task is not None:
+            self._parse_task.cancel()
         self._inner.connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        self._received += len(data)
+        """Parse cheap data at once if possible. Otherwise buffer it, or abort if the memory budget has no room."""
+        self._bytes_received += len(data)
         if (
-            self._held
-            or self._is_unwanted
+            self._unparsed
+            or self._is_parsing_paused
             or self._is_write_blocked
-            or (len(data) > PIECE_BYTES and self._is_dense(data))
+            or (len(data) > PIECE_BYTES and self._is_expensive(data))
             or not self._loop_budget.has_time(self.client)
         ):
-            self._held += data
-            if self._waiting.count(len(self._held)):
-                self._go_on()
+            self._unparsed += data
+            if self._reservation.count(len(self._unparsed)):
+                self._continue_input()
             else:
                 self._transport.abort()
         else:
@@ -97,111 +104,115 @@ class Connection(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._is_write_blocked = False
         self._inner.resume_writing()
-        if self._held and not (self._is_http or self._is_unwanted):
-            # A long answer blocks writing again before `_take_apart` runs, so a ping would wait for its end.
+        if self._unparsed and not (self._is_http or self._is_parsing_paused):
+            # Parse one control frame's worth of input now. A long response would block writing again before
+            # `_parse_buffered` runs, so a client's ping would stay unanswered until the response ends.
             self._loop_budget.at_once(self.client, self._inner.data_received, self._take_piece(CONTROL_FRAME_BYTES))
-            self._waiting.count(len(self._held))
-        self._go_on()
+            self._reservation.count(len(self._unparsed))
+        self._continue_input()
 
     def count_for(self, client: str) -> None:
         """Count time and bytes for `client` from now on: a trusted proxy has passed on its WebSocket."""
         if client != self.client:
-            self._waiting.close()
+            self._reservation.close()
             self.client = client
-            self._waiting = self._clients.arriving.hold(client, self._transport.abort)
+            self._reservation = self._clients.arriving.hold(client, self._transport.abort)
 
-    # For uvicorn's protocols, beside what `connection_made` takes from the transport
+    # The transport interface for uvicorn. `connection_made` adds `close`, `abort`, `is_closing` and `get_extra_info`.
 
     def write(self, data: bytes) -> None:
         """Send data."""
-        self._written += len(data)
+        self._bytes_written += len(data)
         self._transport.write(data)
 
     def writelines(self, pieces: Sequence[bytes]) -> None:
         """Send several pieces at once."""
-        self._written += sum(map(len, pieces))
+        self._bytes_written += sum(map(len, pieces))
         self._transport.writelines(pieces)
 
     def bytes_taken(self) -> int:
         """Return how many bytes have reached the client's machine."""
         socket = self._transport.get_extra_info("socket")
         in_kernel = 0 if socket is None else unacknowledged_bytes(socket)
-        return self._written - self._transport.get_write_buffer_size() - in_kernel
+        return self._bytes_written - self._transport.get_write_buffer_size() - in_kernel
 
     def bytes_moved(self) -> int:
         """Return how many bytes have crossed the link, in both directions."""
-        return self._received + self.bytes_taken()
+        return self._bytes_received + self.bytes_taken()
 
     @property
     def is_deaf(self) -> bool:
         """Whether something that the client has sent may be unread."""
-        return self._is_paused or bool(self._held)
+        return self._is_socket_paused or bool(self._unparsed)
 
     def pause_reading(self) -> None:
         """Stop parsing."""
-        self._is_unwanted = True
-        self._pause(is_paused=True)
+        self._is_parsing_paused = True
+        self._set_socket_paused(is_paused=True)
 
     def resume_reading(self) -> None:
         """Resume parsing, buffered data first."""
-        self._is_unwanted = False
-        self._go_on()
+        self._is_parsing_paused = False
+        self._continue_input()
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
         """Switch to the WebSocket protocol."""
         self._inner, self._is_http = cast(asyncio.Protocol, protocol), False
 
-    # Inside
+    # Parsing of buffered data
 
-    def _is_dense(self, data: bytes | bytearray) -> bool:
+    def _is_expensive(self, data: bytes | bytearray) -> bool:
         """Return whether parsing `data` at once could take long."""
         return len(data) > PIECE_BYTES and not (self._is_http and data.count(_LINE_END) <= LINES_MAX)
 
-    def _go_on(self) -> None:
+    def _continue_input(self) -> None:
         """Schedule parsing of buffered data, or else resume reading."""
-        if self._reading is not None or self._transport.is_closing():
+        if self._parse_task is not None or self._transport.is_closing():
             return
-        may_read = not self._is_unwanted and not self._is_write_blocked
-        self._pause(is_paused=bool(self._held) or not may_read)
-        if self._held and may_read:
-            self._reading = asyncio.get_running_loop().create_task(self._take_apart())
+        may_read = not self._is_parsing_paused and not self._is_write_blocked
+        self._set_socket_paused(is_paused=bool(self._unparsed) or not may_read)
+        if self._unparsed and may_read:
+            self._parse_task = asyncio.get_running_loop().create_task(self._parse_buffered())
 
-    def _pause(self, *, is_paused: bool) -> None:
-        if is_paused != self._is_paused and not self._transport.is_closing():
-            self._is_paused = is_paused
+    def _set_socket_paused(self, *, is_paused: bool) -> None:
+        if is_paused != self._is_socket_paused and not self._transport.is_closing():
+            self._is_socket_paused = is_paused
             if is_paused:
                 self._transport.pause_reading()
             else:
                 self._transport.resume_reading()
 
-    async def _take_apart(self) -> None:
+    async def _parse_buffered(self) -> None:
+        """Parse the buffered data within the client's CPU budget."""
         try:
-            await self._loop_budget.run(self.client, self._feed(), is_large=len(self._held) > PIECE_BYTES)
+            await self._loop_budget.run(self.client, self._feed(), is_large=len(self._unparsed) > PIECE_BYTES)
         except Exception:
             log.exception("what a client has sent could not be read")
             self._transport.abort()
         finally:
-            self._reading = None
-            self._waiting.count(len(self._held))
-        self._go_on()
+            self._parse_task = None
+            self._reservation.count(len(self._unparsed))
+        self._continue_input()
 
     async def _feed(self) -> None:
         """Pass buffered data to uvicorn in pieces, yielding in between."""
-        is_dense = self._is_dense(self._held)
-        while self._held and not (self._is_unwanted or self._is_write_blocked or self._transport.is_closing()):
-            self._inner.data_received(self._take_piece(PIECE_BYTES if is_dense else len(self._held)))
+        is_expensive = self._is_expensive(self._unparsed)
+        while self._unparsed and not (
+            self._is_parsing_paused or self._is_write_blocked or self._transport.is_closing()
+        ):
+            self._inner.data_received(self._take_piece(PIECE_BYTES if is_expensive else len(self._unparsed)))
             await asyncio.sleep(0)
 
     def _take_piece(self, size: int) -> bytes:
-        piece = bytes(self._held[:size])
-        del self._held[:size]
+        piece = bytes(self._unparsed[:size])
+        del self._unparsed[:size]
         return piece
 
 
-def paced(make: Callable[..., asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> Any:
+def paced(make_protocol: Callable[..., asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> Any:
     """Return a uvicorn protocol factory that wraps each protocol in a `Connection`."""
 
-    def begin(**options: Any) -> Connection:
-        return Connection(partial(make, **options), clients, loop_budget)
+    def make_connection(**options: Any) -> Connection:
+        return Connection(partial(make_protocol, **options), clients, loop_budget)
 
-    return begin
+    return make_connection

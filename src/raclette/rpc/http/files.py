@@ -8,12 +8,12 @@ from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.http.site import Page, PageRequest
 from raclette.store.shared_folder import SharedFolder
 
-# Bytes read and sent at a time: the event loop is busy with a piece for half a millisecond, and with smaller ones for
-# twice as long in all.
+# Bytes read and sent at a time. One piece occupies the event loop for half a millisecond; smaller pieces would double
+# the total time.
 PIECE_BYTES = 256 * KIBIBYTE
 _PLAIN = "text/plain"
-# A browser saves the file and never runs it: it comes from the address that answers JSON-RPC.
-_SAVED = (b"content-disposition", b"attachment")
+# Make browsers save the file instead of showing it. A script in it would have the same origin as JSON-RPC.
+_AS_ATTACHMENT = (b"content-disposition", b"attachment")
 
 
 class Files:
@@ -37,7 +37,7 @@ class Files:
             return Page(b"this node has no such file\n", 404, _PLAIN)
         length = (b"content-length", str(size).encode())
         pieces = _pieces(path, 0 if visit.method == "HEAD" else size)
-        return Page(b"", kind="application/octet-stream", headers=(length, _SAVED), more=pieces)
+        return Page(b"", kind="application/octet-stream", headers=(length, _AS_ATTACHMENT), more=pieces)
 
 
 async def _pieces(path: Path, size: int) -> AsyncGenerator[bytes, None]:

@@ -12,7 +12,8 @@ from urllib.parse import urlsplit
 
 # Extensions of Chromium and its kin, of Firefox, of Safari.
 EXTENSION_SCHEMES = frozenset({"chrome-extension", "moz-extension", "safari-web-extension"})
-# A program's name: no colon, which every URL has, and no comma or "null", which a list of origins could consist of.
+# An `Origin` that is a program's name, which no browser sends. It has no colon (as in a URL), no comma (as in a list of
+# origins) and no word "null".
 _PROGRAM = re.compile(r"(?!.*\bnull\b)[a-z][^:,]*", re.IGNORECASE)
 
 
@@ -25,9 +26,9 @@ class Guard:
 
     def allows_host(self, host: str | None) -> bool:
         """Return whether the `Host` header is allowed. HTTP/1.0 clients send none."""
-        return host is None or "*" in self._vhosts or self._is_named(host)
+        return host is None or "*" in self._vhosts or self._is_ip_or_listed(host)
 
-    def _is_named(self, host: str) -> bool:
+    def _is_ip_or_listed(self, host: str) -> bool:
         """Return whether the host is an IP address or listed. "*" does not count, because of DNS rebinding."""
         try:
             name = urlsplit("//" + host).hostname
@@ -40,7 +41,7 @@ class Guard:
         if origin is None or "*" in self._origins or origin.lower() in self._origins or _PROGRAM.fullmatch(origin):
             return True
         if host is not None and origin.lower() in (f"http://{host.lower()}", f"https://{host.lower()}"):
-            return self._is_named(host)
+            return self._is_ip_or_listed(host)
         try:
             parts = urlsplit(origin)
             name = parts.hostname

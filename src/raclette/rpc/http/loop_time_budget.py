@@ -30,13 +30,13 @@ T = TypeVar("T")
 SLICE_S = 0.003
 # Seconds that one client may use in each slice without queueing: enough to parse some tens of requests.
 AT_ONCE_S = 0.001
-# CPU seconds after which a request moves to the next class. Most calls take a fifth of the first, small batches less
-# than the second.
+# For each class of requests, the CPU seconds after which a request moves on to the next class. Most single calls take a
+# fifth of the first limit, and small batches stay below the second.
 KINDS_S = (0.001, SLICE_S, math.inf)
 # While the rest of the process has work, it gets this many times what RPC got.
 OTHERS_SHARE = 3
-# A round in which others took less than this had nothing to do; after so many of them in a row the loop is idle. Two,
-# because what arrives from the network in one round is often worked on in the next.
+# A loop iteration is quiet if non-RPC work took less than QUIET_S. The loop counts as idle after QUIET_ROUNDS quiet
+# iterations in a row. One is not enough: data that arrives in one iteration is often processed in the next.
 QUIET_S = 0.0002
 QUIET_ROUNDS = 2
 
@@ -44,27 +44,28 @@ QUIET_ROUNDS = 2
 class LoopTimeBudget:
     """The CPU budget of one event loop.
 
-    `clock` returns CPU seconds; `watch` is a cheaper wall clock; `changes` counts the mempool's changes.
+    `cpu_clock` returns CPU seconds; `wall_clock` is a cheaper wall clock; `changes` counts the mempool's changes.
     """
 
     def __init__(
         self,
-        clock: Callable[[], float] = time.thread_time,
-        watch: Callable[[], float] = time.perf_counter,
+        cpu_clock: Callable[[], float] = time.thread_time,
+        wall_clock: Callable[[], float] = time.perf_counter,
         changes: Callable[[], int] = lambda: 0,
     ) -> None:
-        self._clock, self._watch = clock, watch
-        self._throttle = LoadThrottle(changes, watch)
-        # Both clocks at the start of the last rest.
-        self._rest_began = 0.0, 0.0
-        self._lines = tuple(FairQueue() for _ in KINDS_S)
+        self._cpu_clock, self._wall_clock = cpu_clock, wall_clock
+        self._throttle = LoadThrottle(changes, wall_clock)
+        # (wall clock, CPU clock) at the start of the last pause.
+        self._pause_began = 0.0, 0.0
+        self._queues = tuple(FairQueue() for _ in KINDS_S)
         # Seconds used by each class. An idle class accumulates at most one slice of credit.
-        self._had = [0.0] * len(KINDS_S)
-        self._left = SLICE_S
-        self._is_resting = False
-        self._taken = self._others = self._seen = 0.0
+        self._class_used_s = [0.0] * len(KINDS_S)
+        self._slice_left_s = SLICE_S
+        self._is_paused = False
+        # CPU seconds of RPC in this slice and of other work in this pause, and the CPU clock at the last check.
+        self._rpc_s = self._others_s = self._last_check = 0.0
         self._quiet_rounds = 0
-        # Seconds that each caller, and all together, computed without a turn since the last rest.
+        # Seconds spent in `at_once` since the last pause, by caller and in total.
         self._at_once: dict[str, float] = {}
         self._at_once_all = 0.0
 
@@ -74,37 +75,46 @@ class LoopTimeBudget:
 
     def at_once(self, caller: str, work: Callable[[bytes], None], data: bytes) -> None:
         """Call `work(data)`, and count the time as the caller's."""
-        began = self._watch()
+        began = self._wall_clock()
         try:
             work(data)
         finally:
-            spent = self._watch() - began
+            spent = self._wall_clock() - began
             self._at_once[caller] = self._at_once.get(caller, 0.0) + spent
             self._at_once_all += spent
-            self._left -= spent
-            self._taken += spent
-            if self._is_resting:
-                self._seen += spent  # do not count it as non-RPC work
-            elif self._left <= 0:
-                self._rest()
+            self._slice_left_s -= spent
+            self._rpc_s += spent
+            if self._is_paused:
+                self._last_check += spent  # do not count it as non-RPC work
+            elif self._slice_left_s <= 0:
+                self._pause()
 
     @coroutine
     def run(
         self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False, is_throttled: bool = True
     ) -> Generator[Any, Any, T]:
-        """Run `work` within the budget; waiting costs nothing. `is_large` starts it in the last class."""
-        used, kind, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
-        charged = 0.0  # `used` at the last turn in the throttle
+        """Run the coroutine `work` for the client `caller` within the budget. Await the result.
+
+        This generator stands between the asyncio task and `work`. Each pass of its loop:
+
+        1. waits for the future that `work` awaits, for the load throttle, and for a turn in its class's queue;
+        2. steps `work`, passing on any exception from those waits;
+        3. charges the CPU time used. Waiting costs nothing.
+
+        `is_large` starts the request in the last class. Without `is_throttled`, it bypasses the load throttle.
+        """
+        used_s, class_index, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
+        charged_s = 0.0  # `used_s` at the last turn in the throttle
         while True:
             thrown: BaseException | None = None
             try:
                 if awaited is not None:
                     yield awaited
-                if used - charged >= LONG_S and is_throttled:
-                    yield from self._throttle.take_turn(caller, used - charged).__await__()
-                    charged = used
-                if self._is_resting or any(self._lines):
-                    yield from self._lines[kind].join(caller).__await__()
+                if used_s - charged_s >= LONG_S and is_throttled:
+                    yield from self._throttle.take_turn(caller, used_s - charged_s).__await__()
+                    charged_s = used_s
+                if self._is_paused or any(self._queues):
+                    yield from self._queues[class_index].join(caller).__await__()
             except GeneratorExit:
                 work.close()
                 raise
@@ -112,67 +122,72 @@ class LoopTimeBudget:
                 thrown = error
                 if isinstance(error, asyncio.CancelledError):
                     is_throttled = False  # the response to a timeout must not queue again
-            began = self._clock()
+            began = self._cpu_clock()
             try:
-                awaited = self._move(work, thrown, began, KINDS_S[kind] - used)
+                awaited = self._step(work, thrown, began, KINDS_S[class_index] - used_s)
             except StopIteration as done:
-                if charged:
-                    self._throttle.charge(used - charged + self._clock() - began)
+                if charged_s:
+                    self._throttle.charge(used_s - charged_s + self._cpu_clock() - began)
                 result: T = done.value
                 return result
             finally:
-                spent = self._clock() - began
-                self._had[kind] += spent
-                used += spent
-                while used >= KINDS_S[kind]:
-                    kind += 1
+                spent = self._cpu_clock() - began
+                self._class_used_s[class_index] += spent
+                used_s += spent
+                while used_s >= KINDS_S[class_index]:
+                    class_index += 1
                 self._spend(spent)
 
-    def _move(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, most: float) -> Any:
-        """Step `work` until it blocks and return what it awaits; None after `most` seconds or at the slice's end."""
+    def _step(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, limit_s: float) -> Any:
+        """Step `work` until it awaits a future, and return that; None after `limit_s` or at the end of the slice.
+
+        `asyncio.sleep(0)` yields None, so `work` continues at once while time is left. Raises StopIteration at its end.
+        """
         awaited = work.send(None) if thrown is None else work.throw(thrown)
-        most = min(most, self._left)
-        while awaited is None and self._clock() - began < most:
+        limit_s = min(limit_s, self._slice_left_s)
+        while awaited is None and self._cpu_clock() - began < limit_s:
             awaited = work.send(None)
         return awaited
 
     def _spend(self, seconds: float) -> None:
-        self._left -= seconds
-        self._taken += seconds
-        if self._is_resting:
+        """Charge CPU time to the slice. Then wake the next request, or pause RPC if the slice is used up."""
+        self._slice_left_s -= seconds
+        self._rpc_s += seconds
+        if self._is_paused:
             return
-        if self._left > 0:
-            self._call()
+        if self._slice_left_s > 0:
+            self._wake_next()
         else:
-            self._rest()
+            self._pause()
 
-    def _rest(self) -> None:
-        """Pause RPC until `_look_round` resumes it."""
-        self._is_resting = True
-        self._others, self._quiet_rounds, self._seen = 0.0, 0, self._clock()
-        self._rest_began = self._watch(), self._seen
-        asyncio.get_running_loop().call_soon(self._look_round)
+    def _pause(self) -> None:
+        """Pause RPC until `_resume_if_due` resumes it."""
+        self._is_paused = True
+        self._others_s, self._quiet_rounds, self._last_check = 0.0, 0, self._cpu_clock()
+        self._pause_began = self._wall_clock(), self._last_check
+        asyncio.get_running_loop().call_soon(self._resume_if_due)
 
-    def _look_round(self) -> None:
+    def _resume_if_due(self) -> None:
         """Check once per loop iteration whether paused RPC may resume."""
-        now = self._clock()
-        worked, self._seen = now - self._seen, now
-        self._others += worked
-        self._quiet_rounds = self._quiet_rounds + 1 if worked < QUIET_S else 0
-        if self._quiet_rounds < QUIET_ROUNDS and self._others < OTHERS_SHARE * self._taken:
-            asyncio.get_running_loop().call_soon(self._look_round)
+        now = self._cpu_clock()
+        iteration_s, self._last_check = now - self._last_check, now
+        self._others_s += iteration_s
+        self._quiet_rounds = self._quiet_rounds + 1 if iteration_s < QUIET_S else 0
+        if self._quiet_rounds < QUIET_ROUNDS and self._others_s < OTHERS_SHARE * self._rpc_s:
+            asyncio.get_running_loop().call_soon(self._resume_if_due)
             return
-        self._throttle.observe(self._watch() - self._rest_began[0], now - self._rest_began[1])
-        self._is_resting = False
-        self._left, self._taken = SLICE_S, 0.0
+        wall_start, cpu_start = self._pause_began
+        self._throttle.observe(self._wall_clock() - wall_start, now - cpu_start)
+        self._is_paused = False
+        self._slice_left_s, self._rpc_s = SLICE_S, 0.0
         self._at_once.clear()
         self._at_once_all = 0.0
-        self._call()
+        self._wake_next()
 
-    def _call(self) -> None:
+    def _wake_next(self) -> None:
         """Wake the next request of the class that has used the least time."""
-        least = max(self._had) - SLICE_S
-        self._had = [max(had, least) for had in self._had]
-        for _, line in sorted(zip(self._had, self._lines, strict=True), key=itemgetter(0)):
-            if line.call():
+        floor_s = max(self._class_used_s) - SLICE_S
+        self._class_used_s = [max(used_s, floor_s) for used_s in self._class_used_s]
+        for _, queue in sorted(zip(self._class_used_s, self._queues, strict=True), key=itemgetter(0)):
+            if queue.call():
                 return

@@ -3,6 +3,8 @@
 If only the content length differs, parsing and access checks are skipped and the body goes straight to the dispatcher.
 That saves about 110 us a request: 40 % of the CPU time of `eth_getBalance`, 23 % of a token's `eth_call`. All other
 requests go through uvicorn.
+
+`bounded_protocols` offers the data of each new request to `FastPath.take`, and calls `learn` if uvicorn parsed it.
 """
 
 import asyncio
@@ -18,7 +20,7 @@ from raclette.rpc.table import Context
 
 log = logging.getLogger("raclette.rpc")
 
-_END = b"\r\n\r\n"
+_HEADERS_END = b"\r\n\r\n"
 _LENGTH = re.compile(rb"\r\ncontent-length: ?([0-9]{1,9})\r\n", re.IGNORECASE)
 # Seconds to wait for a body sent separately from its headers, before falling back to uvicorn.
 BODY_S = 0.02
@@ -47,90 +49,98 @@ class Responder(Protocol):
 class FastPath:
     """The fast path of one connection."""
 
-    def __init__(self, responder: Responder, line: HttpToolsProtocol, body_bytes_max: int) -> None:
-        self._responder, self._line, self._body_bytes_max = responder, line, min(body_bytes_max, BODY_BYTES_MAX)
+    def __init__(self, responder: Responder, protocol: HttpToolsProtocol, body_bytes_max: int) -> None:
+        self._responder, self._protocol, self._body_bytes_max = responder, protocol, min(body_bytes_max, BODY_BYTES_MAX)
         # Headers of the last request that uvicorn parsed, without the content length.
-        self._head = b""
+        self._known_head = b""
         self._caller: Caller | None = None
-        self._held = self._start = b""
-        self._patience: asyncio.TimerHandle | None = None
+        # Input that is not processed yet, and the status line and headers that go out with the response's first part.
+        self._buffered = self._response_head = b""
+        self._body_timer: asyncio.TimerHandle | None = None
+        # `is_busy`: a request is being answered. `is_last`: close the connection after that response.
         self.is_busy = self.is_last = False
 
     def learn(self, data: bytes, scope: dict[str, Any]) -> None:
         """Remember the headers of the request in `data`, which uvicorn has parsed."""
-        head, size, start = _split(data)
-        if len(data) in (start, start + size):
-            self._head, self._caller = head, self._responder.recognise(scope)
+        head, body_size, body_start = _split(data)
+        # Learn only from data that is exactly one request's headers, with its whole body or none of it.
+        if len(data) in (body_start, body_start + body_size):
+            self._known_head, self._caller = head, self._responder.recognise(scope)
 
     def take(self, data: bytes) -> bytes:
         """Consume data that arrived at a request boundary; return what uvicorn must parse."""
-        data, self._held = self._held + data, b""
+        data, self._buffered = self._buffered + data, b""
         if self.is_busy:
-            self._held = data
-            self._line.flow.pause_reading()  # until `on_response_complete`
+            self._buffered = data
+            self._protocol.flow.pause_reading()  # until `on_response_complete`
             return b""
-        is_second = self._stop_waiting()
-        head, size, start = _split(data)
-        if self._caller is None or head != self._head or size > self._body_bytes_max:
+        has_waited = self._stop_waiting()
+        head, body_size, body_start = _split(data)
+        if self._caller is None or head != self._known_head or body_size > self._body_bytes_max:
             return data
-        if len(data) == start and size and not is_second:
-            self._held = data
-            self._patience = self._line.loop.call_later(BODY_S, self._line.data_received, b"")
+        if len(data) == body_start and body_size and not has_waited:
+            # Only the headers have arrived. Wait once for the body; on timeout, empty data brings us back here.
+            self._buffered = data
+            self._body_timer = self._protocol.loop.call_later(BODY_S, self._protocol.data_received, b"")
             return b""
-        if len(data) != start + size:
+        if len(data) != body_start + body_size:
             return data
         self.is_busy = True
-        task = self._line.loop.create_task(self._serve(data[start:], self._caller))
-        self._line.tasks.add(task)
-        task.add_done_callback(self._line.tasks.discard)
+        task = self._protocol.loop.create_task(self._serve(data[body_start:], self._caller))
+        self._protocol.tasks.add(task)
+        task.add_done_callback(self._protocol.tasks.discard)
         return b""
 
     def _stop_waiting(self) -> bool:
         """Cancel the wait for a body; return whether there was one."""
-        if self._patience is None:
+        if self._body_timer is None:
             return False
-        self._patience.cancel()
-        self._patience = None
+        self._body_timer.cancel()
+        self._body_timer = None
         return True
 
     def close(self) -> None:
         """Drop buffered data after a disconnect."""
         self._stop_waiting()
-        self._held = b""
+        self._buffered = b""
 
     async def _serve(self, body: bytes, caller: Caller) -> None:
-        line = self._line
+        protocol = self._protocol
         try:
             await self._responder.answer(body, caller, self._send)
         except Exception:
             log.exception("a request could not be answered")
-            line.transport.close()
+            protocol.transport.close()
         finally:
             self.is_busy = False
-            line.on_response_complete()
+            protocol.on_response_complete()
             if self.is_last:
-                line.transport.close()
-            elif self._held and not line.transport.is_closing():
-                line.data_received(b"")
+                protocol.transport.close()
+            elif self._buffered and not protocol.transport.is_closing():
+                protocol.data_received(b"")
 
     async def _send(self, message: dict[str, Any]) -> None:
-        line = self._line
+        """Implement ASGI's `send` by writing directly to the transport."""
+        protocol = self._protocol
         if message["type"] == "http.response.start":
-            headers = [*line.server_state.default_headers, *message["headers"]]
+            headers = [*protocol.server_state.default_headers, *message["headers"]]
             lines = [b"%b: %b\r\n" % header for header in headers]
-            self._start = b"".join((STATUS_LINE[message["status"]], *lines, b"\r\n"))
+            self._response_head = b"".join((STATUS_LINE[message["status"]], *lines, b"\r\n"))
             return
-        if line.flow.write_paused:
-            await line.flow.drain()
-        if not line.transport.is_closing():
-            line.transport.write(self._start + message["body"])
-            self._start = b""
+        if protocol.flow.write_paused:
+            await protocol.flow.drain()
+        if not protocol.transport.is_closing():
+            protocol.transport.write(self._response_head + message["body"])
+            self._response_head = b""
 
 
 def _split(data: bytes) -> tuple[bytes, int, int]:
-    """Return the headers without content length, that length and the body's offset; empty and zeros if incomplete."""
-    start = data.find(_END) + len(_END)
-    length = _LENGTH.search(data, 0, start) if start >= len(_END) else None
+    """Return (headers without the value of Content-Length, that value, offset of the body).
+
+    Return (b"", 0, 0) if the headers are incomplete or have no Content-Length.
+    """
+    body_start = data.find(_HEADERS_END) + len(_HEADERS_END)
+    length = _LENGTH.search(data, 0, body_start) if body_start >= len(_HEADERS_END) else None
     if length is None:
         return b"", 0, 0
-    return data[: length.start(1)] + data[length.end(1) : start], int(length[1]), start
+    return data[: length.start(1)] + data[length.end(1) : body_start], int(length[1]), body_start

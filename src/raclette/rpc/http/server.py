@@ -56,7 +56,7 @@ class RpcServer:
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> tuple[str, int]:
-        """Listen; returns host and port. Raises ConfigError if the address cannot be had."""
+        """Start listening, and return (host, port). Raises ConfigError if the address cannot be bound."""
         listener = bind(
             self._config.host,
             self._config.port,
@@ -101,7 +101,7 @@ def _uvicorn_config(app: RpcApp, limits: RpcLimits, headers: list[tuple[str, str
         ws_max_size=limits.body_bytes_max,
         ws_ping_interval=PING_S,
         ws_ping_timeout=None,  # `bounded_websocket` waits for the pong while bytes move
-        ws_per_message_deflate=False,  # nothing to inflate: no bombs
+        ws_per_message_deflate=False,  # rules out decompression bombs
         interface="asgi3",
         lifespan="off",
         log_config=None,

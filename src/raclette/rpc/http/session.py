@@ -1,4 +1,9 @@
-"""WebSocket session: answers requests in order and sends notifications, with bounded queues."""
+"""WebSocket session: answers requests in order and sends notifications, with bounded queues.
+
+`app.RpcApp` creates one `Session` for each WebSocket. Requests go to the dispatcher, and notifications of
+`eth_subscribe` come from the server's `Feed`. Input arrives through ASGI, but output is framed here and written
+directly to the connection (`Wire`).
+"""
 
 import asyncio
 import logging
@@ -24,7 +29,8 @@ Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
 
-# "Try again later" (RFC 6455, section 7.4.1, for close codes): the subscriber did not keep up, or gives way.
+# The close code "try again later" (RFC 6455, section 7.4.1): the client reads too slowly, or another client needs its
+# slot.
 CLOSE_TOO_SLOW = 1013
 # Frames (RFC 6455, sections 5.2 and 5.4) are encoded here at a tenth of the library's cost, since a new head may go to
 # thousands of subscriptions.
@@ -57,16 +63,18 @@ class Session(Subscriber):
         self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
         self._context = replace(context, subscriber=self)
         # Frames that wait until the client reads, or until a long answer is out.
-        self._waiting: deque[bytes] = deque()
+        self._backlog: deque[bytes] = deque()
         self._wake = asyncio.Event()
         self._is_answering = False
+        # Set to end the session, when a limit is exceeded or the client is evicted.
         self._overrun = asyncio.Event()
-        self._memory, self._queued = memory, memory.hold(context.client, self._overrun.set)
+        self._memory, self._queued_bytes = memory, memory.hold(context.client, self._overrun.set)
         self._slots = subscriptions
         self._subscriptions: dict[str, Slot] = {}
         self._close_reason = "too slow"
-        # Notifications of a subscription may not overtake the answer that names it.
-        self._new: set[str] = set()
+        # A notification must not overtake the response that tells the client its subscription id. These are the ids
+        # that have not been sent yet, and the notifications that are held back for them.
+        self._unannounced: set[str] = set()
         self._held: list[bytes] = []
 
     def give_way(self) -> None:
@@ -78,8 +86,8 @@ class Session(Subscriber):
         """Serve until the client leaves or falls behind."""
         loop = asyncio.get_running_loop()
         tasks = [
-            loop.create_task(self._answer(dispatcher, loop_budget)),
-            loop.create_task(self._catch_up()),
+            loop.create_task(self._answer_requests(dispatcher, loop_budget)),
+            loop.create_task(self._send_backlog()),
             loop.create_task(self._overrun.wait()),
         ]
         try:
@@ -90,13 +98,13 @@ class Session(Subscriber):
             for task in tasks:
                 task.cancel()
             _log_crashes(await asyncio.gather(*tasks, return_exceptions=True))
-            self._waiting.clear()
+            self._backlog.clear()
             self._held.clear()
-            self._queued.close()
+            self._queued_bytes.close()
         if self._overrun.is_set():
-            await self._cut()
+            await self._send_close()
 
-    async def _cut(self) -> None:
+    async def _send_close(self) -> None:
         """Send the close reason if the client still reads; the server closes the connection either way."""
         try:
             async with asyncio.timeout(1):
@@ -104,7 +112,8 @@ class Session(Subscriber):
         except (TimeoutError, OSError):
             return
 
-    async def _answer(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
+    async def _answer_requests(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
+        """Answer requests one at a time. After each response, release the notifications that were held back for it."""
         while True:
             message = await self._receive()
             if message["type"] == "websocket.disconnect":
@@ -113,15 +122,15 @@ class Session(Subscriber):
                 continue
             text = message.get("text")
             body = text.encode() if text is not None else message.get("bytes") or b""
-            with self._memory.hold(self._context.client, self._overrun.set) as leaving:
-                work = dispatcher.respond(body, self._context, leaving)
+            with self._memory.hold(self._context.client, self._overrun.set) as reservation:
+                work = dispatcher.respond(body, self._context, reservation)
                 answer, _ = await loop_budget.run(self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
                 if answer:
                     await self._write(answer)
-            self._new.clear()
+            self._unannounced.clear()
             held, self._held = self._held, []
             for frame in held:
-                self._queued.add(-len(frame))
+                self._queued_bytes.add(-len(frame))
                 self._offer(frame)
 
     async def _write(self, answer: Pieces) -> None:
@@ -135,41 +144,41 @@ class Session(Subscriber):
             self._is_answering = False
             self._wake.set()
 
-    async def _catch_up(self) -> None:
-        """Send what could not be sent at once."""
+    async def _send_backlog(self) -> None:
+        """Send queued notifications whenever the connection is writable and no response is being sent."""
         while True:
             await self._wake.wait()
             await self._wire.writable.wait()
-            if self._waiting and not self._is_answering:
-                frame = self._waiting.popleft()
-                self._queued.add(-len(frame))
+            if self._backlog and not self._is_answering:
+                frame = self._backlog.popleft()
+                self._queued_bytes.add(-len(frame))
                 self._wire.write(frame)
             else:
                 self._wake.clear()
 
     def _notify(self, subscription: str, frame: bytes) -> None:
         """Deliver a notification, or hold it until the subscription's id has been sent."""
-        if subscription not in self._new:
+        if subscription not in self._unannounced:
             self._offer(frame)
         else:
             self._queue(frame, self._held)
 
     def _offer(self, frame: bytes) -> None:
-        """Send it now, or queue it; a client that has let the queue fill is cut off."""
-        if not self._waiting and not self._is_answering and self._wire.writable.is_set():
+        """Send a notification now if possible, or else queue it. A full queue ends the session."""
+        if not self._backlog and not self._is_answering and self._wire.writable.is_set():
             try:
                 self._wire.write(frame)
             except OSError:
                 return  # disconnected; `run` will notice
         else:
-            self._queue(frame, self._waiting)
+            self._queue(frame, self._backlog)
             self._wake.set()
 
     def _queue(self, frame: bytes, queue: deque[bytes] | list[bytes]) -> None:
         """Queue a frame, or end the session if the count or byte limit is reached."""
         if self._overrun.is_set():
             return
-        if len(queue) < self._limits.notifications_max and self._queued.add(len(frame)):
+        if len(queue) < self._limits.notifications_max and self._queued_bytes.add(len(frame)):
             queue.append(frame)
         else:
             self._overrun.set()
@@ -177,7 +186,7 @@ class Session(Subscriber):
     def subscribe(self, kind: str, options: Any) -> str:
         if kind not in (NEW_HEADS, PENDING_HASHES, LOGS, SYNCING):
             raise RpcError(METHOD_NOT_FOUND, f'no "{kind[:80]}" subscription in eth namespace')
-        wanted = _read_options(kind, options)
+        criteria = _read_options(kind, options)
         if len(self._subscriptions) >= self._limits.subscriptions_max:
             raise RpcError(
                 LIMIT_EXCEEDED,
@@ -194,13 +203,13 @@ class Session(Subscriber):
             self._notify(subscription, text_frame(b"%b%b}}" % (prefix, result)))
 
         if kind == LOGS:
-            self._feed.add_logs(wanted, subscription, deliver, client)
+            self._feed.add_logs(criteria, subscription, deliver, client)
         elif kind == NEW_HEADS and self._context.whole_extra_data:
             self._feed.add(WHOLE_HEADS, subscription, deliver)
         else:
             self._feed.add(PENDING_FULL if kind == PENDING_HASHES and options else kind, subscription, deliver)
         self._subscriptions[subscription] = self._slots.add(client, self.give_way)
-        self._new.add(subscription)
+        self._unannounced.add(subscription)
         return subscription
 
     def unsubscribe(self, subscription: str) -> bool:
@@ -232,7 +241,7 @@ def _log_crashes(outcomes: list[Any]) -> None:
 
 def text_frame(payload: bytes) -> bytes:
     """Encode a UTF-8 message as one frame."""
-    return _head(_FINAL | _TEXT, len(payload)) + payload
+    return _frame_header(_FINAL | _TEXT, len(payload)) + payload
 
 
 def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
@@ -240,14 +249,15 @@ def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
     parts = in_parts(pieces)
     opcode, part = _TEXT, next(parts)
     for following in parts:
-        yield _head(opcode, len(part)) + part
+        yield _frame_header(opcode, len(part)) + part
         opcode, part = _CONTINUATION, following
-    yield _head(_FINAL | opcode, len(part)) + part
+    yield _frame_header(_FINAL | opcode, len(part)) + part
 
 
-def _head(first: int, size: int) -> bytes:
+def _frame_header(first_byte: int, size: int) -> bytes:
+    """Encode a frame's header. The length bytes 126 and 127 announce a length of 16 and of 64 bits."""
     if size < 126:
-        return bytes((first, size))
+        return bytes((first_byte, size))
     if size < 1 << 16:
-        return bytes((first, 126)) + size.to_bytes(2, "big")
-    return bytes((first, 127)) + size.to_bytes(8, "big")
+        return bytes((first_byte, 126)) + size.to_bytes(2, "big")
+    return bytes((first_byte, 127)) + size.to_bytes(8, "big")

@@ -1,4 +1,9 @@
-"""HTTP transport for web pages served beside JSON-RPC, with the same host and origin checks and CPU budget."""
+"""HTTP transport for web pages served beside JSON-RPC, with the same host and origin checks and CPU budget.
+
+A `Site`, such as the explorer or the shared files, turns a `PageRequest` into a `Page`. `app.RpcApp` serves each site
+through a `SiteAdapter`. A page with `more` is a *stream*: a download, or the updates of a live page. Each open stream
+needs one of a limited number of slots.
+"""
 
 import asyncio
 import re
@@ -60,7 +65,7 @@ class PageRequest:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A page response. `more` is streamed after `body` until the client disconnects."""
+    """A page response. `kind` is its content type. `more` is streamed after `body`, while the client stays."""
 
     body: bytes
     status: int = 200
@@ -84,27 +89,28 @@ class SiteAdapter:
     """Adapter that serves a `Site` over ASGI."""
 
     def __init__(
-        self, site: Site, loop_budget: LoopTimeBudget, places: Slots, download_wait_s: float | None = None
+        self, site: Site, loop_budget: LoopTimeBudget, slots: Slots, download_wait_s: float | None = None
     ) -> None:
-        """Limit open streams by `places`. Streams of pages are cut for other clients, and `/` redirects to the site.
+        """Serve `site`, with one of `slots` for each open stream.
 
-        With `download_wait_s` the streams are downloads: they are never cut, and wait for a slot until no other has
-        advanced for so many seconds.
+        Without `download_wait_s`, this is the server's home site: `/` redirects to it, and its streams may be aborted
+        when another client needs the slot. With it, the streams are downloads, which are never aborted for others. A
+        download waits for a slot, and gives up once no other download has advanced for that many seconds.
         """
-        self._wait_s, self._line, is_home = download_wait_s or 0, FairQueue(), download_wait_s is None
+        self._wait_s, self._queue, is_home = download_wait_s or 0, FairQueue(), download_wait_s is None
         # Slots taken for waiting clients, and the loop time at which a stream last advanced.
-        self._handed: dict[str, list[Slot]] = {}
-        self._moved_at = 0.0
-        self._site, self._loop_budget, self._places, self._is_home = site, loop_budget, places, is_home
-        self._viewers: set[asyncio.Task[None]] = set()
+        self._reserved: dict[str, list[Slot]] = {}
+        self._last_progress_at = 0.0
+        self._site, self._loop_budget, self._slots, self._is_home = site, loop_budget, slots, is_home
+        self._stream_tasks: set[asyncio.Task[None]] = set()
 
     def serves(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> bool:
-        """Return whether the request is for this site. At `/` only browsers are, so load balancers get no page."""
-        path, ours = scope["path"], self._site.path
-        if not ours:  # a site at the root leaves POST to JSON-RPC
+        """Return whether the request is for this site. `/` counts only for browsers, not for load balancers' probes."""
+        path, site_path = scope["path"], self._site.path
+        if not site_path:  # a site at the root leaves POST to JSON-RPC
             return scope["method"] in ("GET", "HEAD")
-        is_lost = self._is_home and path == "/" and wants_page(scope, headers)
-        return is_lost or path == ours or path.startswith(f"{ours}/")
+        needs_redirect = self._is_home and path == "/" and wants_page(scope, headers)
+        return needs_redirect or path == site_path or path.startswith(f"{site_path}/")
 
     async def serve(
         self,
@@ -113,66 +119,69 @@ class SiteAdapter:
         context: "Context",
         receive: "Receive",
         send: "Send",
-        leaving: Reservation,
+        reservation: Reservation,
     ) -> None:
-        """Answer one request. The page's bytes are counted in `leaving`."""
-        page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, leaving))
+        """Answer one request. The page's bytes are counted in `reservation`."""
+        page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, reservation))
         if page.more is None:
             return
-        slot = self._places.take(context.client, leaving.cut if self._is_home else None) or await self._wait(
+        slot = self._slots.take(context.client, reservation.cut if self._is_home else None) or await self._wait(
             context.client, receive
         )
         if slot is not None:
             try:
-                await self._stay(page, page.more, context.client, receive, send)
+                await self._stream(page, page.more, context.client, receive, send)
             finally:
                 self._leave(slot)
         else:
             await page.more.aclose()
             what, key = ("live pages", "max_live_pages") if self._is_home else ("downloads", "max_downloads")
-            text = limit_exceeded(self._places, what, key)
+            text = limit_exceeded(self._slots, what, key)
             await _send_whole(Page(f"{text}\n".encode(), 503, "text/plain", (RETRY_AFTER,)), send)
 
     async def _wait(self, client: str, receive: "Receive") -> Slot | None:
         """Wait for a stream slot while other streams advance. Return None on timeout, or if the client has left."""
         if not self._wait_s:
             return None
-        loop, called = asyncio.get_running_loop(), self._line.join(client)
-        since, gone = loop.time(), asyncio.create_task(_until_gone(receive))
+        loop, granted = asyncio.get_running_loop(), self._queue.join(client)
+        since, disconnect = loop.time(), asyncio.create_task(_wait_for_disconnect(receive))
         try:
-            while not (called.done() or gone.done()):
-                if (left := max(since, self._moved_at) + self._wait_s - loop.time()) <= 0:
+            while not (granted.done() or disconnect.done()):
+                if (left_s := max(since, self._last_progress_at) + self._wait_s - loop.time()) <= 0:
                     break
-                await asyncio.wait((called, gone), timeout=left, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait((granted, disconnect), timeout=left_s, return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
-            if not called.cancel():
+            # `cancel` returns False if the future is done, which means that a slot was already reserved.
+            if not granted.cancel():
                 self._leave(self._claim(client))
             raise
         finally:
-            gone.cancel()
-        return None if called.cancel() else self._claim(client)
+            disconnect.cancel()
+        return None if granted.cancel() else self._claim(client)
 
     def _claim(self, client: str) -> Slot:
-        slot = self._handed[client].pop()
-        if not self._handed[client]:
-            del self._handed[client]
+        """Take a slot that `_reserve_for` has reserved for the client."""
+        slot = self._reserved[client].pop()
+        if not self._reserved[client]:
+            del self._reserved[client]
         return slot
 
-    def _hand_to(self, client: str) -> bool:
-        slot = self._places.take(client)
+    def _reserve_for(self, client: str) -> bool:
+        """Reserve a slot for a waiting client; return whether one was available."""
+        slot = self._slots.take(client)
         if slot is not None:
-            self._handed.setdefault(client, []).append(slot)
+            self._reserved.setdefault(client, []).append(slot)
         return slot is not None
 
     def _leave(self, slot: Slot) -> None:
         """Release a stream slot and pass it to a waiting client."""
         slot.close()
-        self._moved_at = asyncio.get_running_loop().time()
-        while self._line and self._line.call_if(self._hand_to):
+        self._last_progress_at = asyncio.get_running_loop().time()
+        while self._queue and self._queue.call_if(self._reserve_for):
             pass
 
     async def _answer(
-        self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", leaving: Reservation
+        self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", reservation: Reservation
     ) -> Page:
         """Render the page and send it unless it is a stream."""
         path, text = scope["path"], scope["query_string"].decode("latin-1")
@@ -185,7 +194,7 @@ class SiteAdapter:
             visit = PageRequest(path, query, context, scope["method"], body, _visitor_of(scope), _accepts_gzip(scope))
             page = await self._site.answer(visit)
         if page.more is None:
-            if not leaving.count(len(page.body)):
+            if not reservation.count(len(page.body)):
                 text = "limit exceeded: too many pages wait for this client, try again later (rpc.max_waiting_mib)\n"
                 page = Page(text.encode(), 503, "text/plain", (RETRY_AFTER,))
             await _send_whole(page, send)
@@ -193,31 +202,31 @@ class SiteAdapter:
 
     def close(self) -> None:
         """Cancel all open streams."""
-        for task in self._viewers:
+        for task in self._stream_tasks:
             task.cancel()
 
-    async def _stay(
+    async def _stream(
         self, page: Page, more: AsyncGenerator[bytes, None], client: str, receive: "Receive", send: "Send"
     ) -> None:
         """Stream until the client disconnects, the page ends or the server stops."""
 
         async def send_now(message: Any) -> None:
             await send(message)
-            self._moved_at = asyncio.get_running_loop().time()
+            self._last_progress_at = asyncio.get_running_loop().time()
 
-        async def send_in_turn(message: Any) -> None:
+        async def send_in_budget(message: Any) -> None:
             await self._loop_budget.run(client, send_now(message), is_large=True)
 
-        sending = asyncio.create_task(_send_parts(page, more, send_in_turn))
-        leaving = asyncio.create_task(_until_gone(receive))
-        self._viewers.add(sending)
+        sending = asyncio.create_task(_send_parts(page, more, send_in_budget))
+        disconnected = asyncio.create_task(_wait_for_disconnect(receive))
+        self._stream_tasks.add(sending)
         try:
-            await asyncio.wait((sending, leaving), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((sending, disconnected), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            self._viewers.discard(sending)
+            self._stream_tasks.discard(sending)
             sending.cancel()
-            leaving.cancel()
-            await asyncio.gather(sending, leaving, return_exceptions=True)
+            disconnected.cancel()
+            await asyncio.gather(sending, disconnected, return_exceptions=True)
             await more.aclose()
 
 
@@ -228,8 +237,8 @@ def wants_page(scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> bool
 
 def _visitor_of(scope: Mapping[str, Any]) -> str:
     """Return the session token of the request's cookie, or an empty string."""
-    found = _VISITOR.search(b";".join(value for name, value in scope["headers"] if name == b"cookie"))
-    return found[1].decode() if found else ""
+    match = _VISITOR.search(b";".join(value for name, value in scope["headers"] if name == b"cookie"))
+    return match[1].decode() if match else ""
 
 
 def _accepts_gzip(scope: Mapping[str, Any]) -> bool:
@@ -237,10 +246,10 @@ def _accepts_gzip(scope: Mapping[str, Any]) -> bool:
     return any(_GZIP.search(value.lower()) for name, value in scope["headers"] if name == b"accept-encoding")
 
 
-async def _begin(page: Page, send: "Send", *more: tuple[bytes, bytes]) -> None:
+async def _send_headers(page: Page, send: "Send", *extra_headers: tuple[bytes, bytes]) -> None:
     own = dict(page.headers)
     defaults = (header for header in _HEADERS if header[0] not in own)
-    headers = [(b"content-type", page.kind.encode()), *defaults, *page.headers, *more]
+    headers = [(b"content-type", page.kind.encode()), *defaults, *page.headers, *extra_headers]
     if page.visitor:
         cookie = f"{VISITOR_COOKIE}={page.visitor}; Path=/; HttpOnly; SameSite=Strict"
         headers.append((b"set-cookie", cookie.encode()))
@@ -248,18 +257,18 @@ async def _begin(page: Page, send: "Send", *more: tuple[bytes, bytes]) -> None:
 
 
 async def _send_whole(page: Page, send: "Send") -> None:
-    await _begin(page, send, (b"content-length", str(len(page.body)).encode()))
+    await _send_headers(page, send, (b"content-length", str(len(page.body)).encode()))
     await send({"type": "http.response.body", "body": page.body})
 
 
 async def _send_parts(page: Page, more: AsyncGenerator[bytes, None], send: "Send") -> None:
-    await _begin(page, send)
+    await _send_headers(page, send)
     await send({"type": "http.response.body", "body": page.body, "more_body": True})
     async for part in more:
         await send({"type": "http.response.body", "body": part, "more_body": True})
     await send({"type": "http.response.body", "body": b""})
 
 
-async def _until_gone(receive: "Receive") -> None:
+async def _wait_for_disconnect(receive: "Receive") -> None:
     while (await receive())["type"] != "http.disconnect":
         pass
