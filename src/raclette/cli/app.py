@@ -17,7 +17,18 @@ from typer.main import get_command
 
 from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
-from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, NOT_ON_WINDOWS, OLD, Words, below, examples, find
+from raclette.cli.commands import (
+    ADVICE_BY_WORD,
+    ENTRIES,
+    GROUPS_THAT_LIST,
+    NOT_ON_WINDOWS,
+    OLD,
+    SUGGESTED_COMMANDS,
+    Words,
+    below,
+    examples,
+    find,
+)
 from raclette.cli.design_options import with_own_options
 from raclette.cli.help_text import help_of
 from raclette.cli.streams import only_json_on_output
@@ -82,7 +93,7 @@ class Group(TyperGroup):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Skip the group's options if a command comes first: Typer would import pydantic to parse them."""
         if not args and not ctx.resilient_parsing:
-            if self.path not in LISTING:
+            if self.path not in GROUPS_THAT_LIST:
                 typer.echo(self.get_help(ctx))
                 raise typer.Exit(2)
             args = ["list"]
@@ -151,13 +162,13 @@ def _refuse_unknown(path: Words, word: str) -> NoReturn:
     Within a group, the candidates are its subcommands. At the root, they also include the last word of every command
     and old spelling, and words from other tools, so that "tally" can lead to "election tally".
     """
-    if not path and word in INSTEAD:
-        _exit_with_usage_error(f"unknown command {word!r}: {INSTEAD[word]}")
+    if not path and word in ADVICE_BY_WORD:
+        _exit_with_usage_error(f"unknown command {word!r}: {ADVICE_BY_WORD[word]}")
     command_by_word = {name: entry.name for name, entry in below(path).items()}
     if not path:
         command_by_word = (
             {words[-1]: " ".join(new) for words, new in (*((one, one) for one in ENTRIES), *OLD.items())}
-            | HABITS
+            | SUGGESTED_COMMANDS
             | command_by_word
         )
     # `did_you_mean` returns a sentence; take the quoted word out of it.

@@ -27,7 +27,7 @@ class Entry(NamedTuple):
 
 
 # Words that users know from other tools, and the command that an error suggests for each.
-HABITS = {
+SUGGESTED_COMMANDS = {
     "start": "up",
     "run": "up",
     "pay": "send",
@@ -37,7 +37,7 @@ HABITS = {
 }
 # Words from other tools that have no equivalent command here, and the advice that the error gives for each.
 _STOP = "Ctrl-C in its terminal stops `raclette up`, `dev` or `node`; `systemctl --user stop NAME` stops a service"
-INSTEAD = {
+ADVICE_BY_WORD = {
     "stop": _STOP,
     "down": _STOP,
     "explorer": "a node serves it, usually at http://127.0.0.1:8545/explorer; `raclette up` prints the address",
@@ -216,7 +216,7 @@ ENTRIES: Mapping[Words, Entry] = {tuple(one.name.split()): one for section in SE
 # Old spelling -> current path. A path is the tuple of a command's words.
 OLD: Mapping[Words, Words] = {tuple(entry.old.split()): path for path, entry in ENTRIES.items() if entry.old}
 # Groups that run their `list` when typed alone; the others show their help.
-LISTING = frozenset({("lab",), ("scenarios",)})
+GROUPS_THAT_LIST = frozenset({("lab",), ("scenarios",)})
 # Commands and groups that refuse on Windows. Other commands refuse single options.
 NOT_ON_WINDOWS = ("node backup", "node publish", "node restore", "db restore", "lab testbed", "lab bench")
 

@@ -12,7 +12,7 @@ HASH_DIGITS = 64
 _UNITS = (("day", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 
-def lasting(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration with its two largest units: "2 h 5 min"."""
     remaining_s, parts = max(0, int(seconds)), []
     for name, unit_s in _UNITS:
@@ -24,7 +24,7 @@ def lasting(seconds: float) -> str:
     return " ".join(parts[:2]) or "0 s"
 
 
-def moment(unix_s: int) -> str:
+def format_utc(unix_s: int) -> str:
     """Format a Unix time as a UTC date and time."""
     return format_time(unix_s)
 

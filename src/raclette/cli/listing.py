@@ -7,7 +7,7 @@ from rich.cells import cell_len
 
 from raclette.cli.command_horizon import lag_notes
 from raclette.cli.output import console, readable
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import as_text, to_csv
 
@@ -51,4 +51,4 @@ def write_rows(
     table = [columns, *(list(map(cell, columns, row)) for row in rows)]
     content = to_csv(table, ";" if decimal_comma else ",", [*notes, *lag_notes()])
     write_file(path, content, 0o600 if is_secret else None)
-    tell_summary([f"wrote {len(rows):,} row{'s' * (len(rows) != 1)} to {path}"])
+    print_notes([f"wrote {len(rows):,} row{'s' * (len(rows) != 1)} to {path}"])

@@ -122,7 +122,7 @@ class Sender:
 
         async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
             remember_destination()  # before the wait: an interrupted command must not be repeated on another chain
-            return await awaited(client, sent) if self.wait else sent
+            return await wait_for_outcome(client, sent) if self.wait else sent
 
         with Record(folder, request, self.payment_id, warn) as record:
             try:
@@ -167,7 +167,7 @@ async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keepe
     return await step(keeper)
 
 
-def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
+def gas_price_source(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
     """Return a function that gives the price in wei per gas: the option `fee`, or else the node's gas price.
 
     `fee` is parsed now, so an invalid one raises ConfigError before anything is sent.
@@ -180,7 +180,7 @@ def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
     return bid
 
 
-async def awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
+async def wait_for_outcome(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
     """Wait for a sent transaction's block, and return `sent` with the outcome or the reason why it is pending."""
     try:
         if not is_funding and await _mines_on_request(client):
@@ -212,7 +212,7 @@ async def _mines_on_request(client: RpcClient) -> bool:
     return True
 
 
-def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
+def report_outcome(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
     """Print an outcome under the description `what`, followed by `notes` unless the output is JSON.
 
     Exits with the code REFUSED if the transaction failed, and with WAITS if the wait ended without a block.

@@ -20,7 +20,7 @@ def note_sent(hashes: Iterable[str]) -> None:
     _hashes.get([]).extend(hashes)
 
 
-def with_sent(message: str) -> str:
+def mention_sent_transaction(message: str) -> str:
     """Return an error's message with the last transaction that was sent before it, unless it names that one."""
     hashes = _hashes.get([])
     if not hashes or hashes[-1] in message:

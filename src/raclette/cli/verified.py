@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 import typer
 
 from raclette.cli.connection import at_node, with_client
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.output import console, errors, print_json
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.client import RpcClient
@@ -93,6 +93,6 @@ class Reader:
     def print_block(self) -> None:
         """Print the number and time of the proven block, if there is one."""
         if (proven := self.proven) is not None:
-            block = f"block {proven['block']:,} of {moment(proven['timestamp'])}"
+            block = f"block {proven['block']:,} of {format_utc(proven['timestamp'])}"
             chain = f"chain 0x{proven['fingerprint'].hex()[:16]}…"
             console.print(f"verified at {block} on {chain}; later blocks may exist", markup=False, soft_wrap=True)

@@ -13,7 +13,7 @@ from raclette.cli.commands import examples
 from raclette.cli.keystores import signing_key
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, readable
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.values import argument_of, text_of
@@ -74,7 +74,7 @@ def do_action(
 
         return await sending.send(client, key, (action_call,), submit, asks=True)
 
-    tell(sending.run(rpc, work), action, json)
+    report_outcome(sending.run(rpc, work), action, json)
 
 
 @examples("raclette ledger query lines", "raclette ledger query lines 100 --json")

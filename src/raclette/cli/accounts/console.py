@@ -18,7 +18,7 @@ from typing import BinaryIO, TextIO
 import typer
 
 from raclette.cli.app import load
-from raclette.cli.commands import ENTRIES, LISTING, SECTIONS, Words, below, examples, find
+from raclette.cli.commands import ENTRIES, GROUPS_THAT_LIST, SECTIONS, Words, below, examples, find
 from raclette.cli.connection import at_node
 from raclette.cli.help_text import describe
 from raclette.cli.output import (
@@ -144,7 +144,7 @@ class Prompt:
             return self._report_error(
                 f"`raclette {' '.join(path)}` cannot run in the console; start it in another terminal"
             )
-        if path in LISTING and not rest:
+        if path in GROUPS_THAT_LIST and not rest:
             path = (*path, "list")
         try:
             return (

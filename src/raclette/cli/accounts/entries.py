@@ -12,7 +12,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, one_line_errors, print_table, readable, short
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.values import data_of, text_of
@@ -58,7 +58,7 @@ def add(
         text = orjson.dumps(data_of(data), option=orjson.OPT_SORT_KEYS)
         return await sending.send(client, key, (text,), lambda keep: operations.add_entry(client, key, text, keep))
 
-    tell(sending.run(rpc, work), "added", json)
+    report_outcome(sending.run(rpc, work), "added", json)
 
 
 @examples("raclette ledger entries", "raclette ledger entries --last 100 --json")

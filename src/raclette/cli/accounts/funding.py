@@ -9,7 +9,7 @@ import asyncio
 from typing import Any
 
 from raclette.cli.output import errors
-from raclette.cli.sending import awaited
+from raclette.cli.sending import wait_for_outcome
 from raclette.primitives.errors import Refused
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
@@ -39,7 +39,9 @@ async def get_funds(client: RpcClient, address: bytes, wei: int, name: str) -> d
                 raise
         else:
             try:
-                return await awaited(client, grant | {"again": grant["again"] and not is_repeating}, is_funding=True)
+                return await wait_for_outcome(
+                    client, grant | {"again": grant["again"] and not is_repeating}, is_funding=True
+                )
             except Refused as error:
                 # If the faucet returns the same dropped payment twice, give up: it does not replace a payment that a
                 # pruned block may contain.

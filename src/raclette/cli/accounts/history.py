@@ -22,7 +22,7 @@ from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
@@ -80,7 +80,7 @@ def history(
         removed = [_removal_entry(one) for one in reversed(await notices_of(client, Wallet(wallet), address))]
         if not (period.first or period.last):
             return entries + removed
-        tell_summary([str(period)])
+        print_notes([str(period)])
         seconds = period.seconds
         entries = [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
         return entries + [entry for entry in removed if seconds.start <= entry["time"] < seconds.stop]
@@ -94,7 +94,7 @@ def history(
     content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
     if csv is not None:
         write_file(csv, content)
-    tell_summary(notes)
+    print_notes(notes)
     if json:
         print_json(entries[::-1])
     elif csv is not None:
@@ -135,7 +135,7 @@ async def _warn_if_retired(client: RpcClient, address: bytes) -> None:
 
     if successors := await successors_of(client, address):
         note = f"{checksum_address(address)} is retired, so this history ends at its recovery"
-        tell_summary([f"{note}; the whole history is that of {checksum_address(successors[-1])}."])
+        print_notes([f"{note}; the whole history is that of {checksum_address(successors[-1])}."])
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -149,7 +149,7 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
     for _ in range(RECOVERIES_MAX):
         if (old := await predecessor_in(client, earlier)) is None:
             break
-        tell_summary([f"The account was recovered from {checksum_address(old)}, whose history is included."])
+        print_notes([f"The account was recovered from {checksum_address(old)}, whose history is included."])
         earlier, known_hashes = await read_entries(client, old), {entry["transaction"] for entry in entries}
         entries = [
             entry | {"kind": "recovery", "direction": "self"} if _is_recovery(entry, old) else entry

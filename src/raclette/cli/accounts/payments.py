@@ -30,10 +30,10 @@ from raclette.cli.output import (
     print_table,
     readable,
 )
-from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.account_names import Meaning, Source, ranked
@@ -109,7 +109,7 @@ def send(
             if message and len(amount) > 1:
                 raise ConfigError(f'{error}. A message of several words needs quotes: --message "…"') from None
             raise
-    bid = bidding(fee)
+    bid = gas_price_source(fee)
     key = signing_key(user_wallet, sender, rpc)
     to = at_node(rpc, partial(_recipient, user_wallet, who)) if isinstance(who, str) else who
 
@@ -122,7 +122,7 @@ def send(
         return what, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
 
     what, result = sending.run(rpc, work)
-    tell(result, what, json)
+    report_outcome(result, what, json)
 
 
 def _ask_recipient(rpc: str, user_wallet: Wallet) -> Recipient:
@@ -200,7 +200,7 @@ def register(
 
     With --fund, the node's faucet pays the account first. It pays only once, so the command is safe to repeat.
     """
-    wei, bid = None if fund is None else parse_amount(fund), bidding(fee)
+    wei, bid = None if fund is None else parse_amount(fund), gas_price_source(fee)
     name = same_text(name)
     check_name(name.encode())
     sending = Sender("register", wallet, wait, again, payment_id)
@@ -254,8 +254,10 @@ def register(
         return
     # The faucet's payment is still pending, so nothing was registered. Reporting a pending outcome exits.
     if "waits" in result and result.get("funded", {}).get("hash") == result["hash"]:
-        tell(result, "first money from the faucet", json, ["Then type this command again: the faucet pays once."])
-    tell(result, f"{name} is {checksum_address(key.address)}", json)
+        report_outcome(
+            result, "first money from the faucet", json, ["Then type this command again: the faucet pays once."]
+        )
+    report_outcome(result, f"{name} is {checksum_address(key.address)}", json)
 
 
 async def _displaced_peers(client: RpcClient, user_wallet: Wallet, name: str, address: bytes) -> list[Meaning]:
@@ -330,7 +332,7 @@ def inbox(
             line = f"block {letter.block}: {sender_name} to {receiver_name}, {show_money(letter.value, currency)}"
             console.print(line + show_depth(heights.depth(letter.block)), style="dim", soft_wrap=True, markup=False)
             console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
-    tell_summary(removal_notes)
+    print_notes(removal_notes)
 
 
 @examples("raclette balance", "raclette balance bob sample-7 --json")

@@ -15,10 +15,10 @@ import typer
 from raclette.chain.ledger import optional_members
 from raclette.chain.transaction import EthereumTransaction
 from raclette.cli.accounts.pins import Resets, read_resets
-from raclette.cli.accounts.transaction import EXAMPLE_HASH, of_outputs, read_hash
+from raclette.cli.accounts.transaction import EXAMPLE_HASH, read_hash, utxo_fields
 from raclette.cli.commands import examples
 from raclette.cli.connection import with_client
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.output import WAITS, Json, fail, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.verified import Fingerprint, proven_client, warn
@@ -121,7 +121,7 @@ def _decoded_fields(proven: "ProvenTransaction") -> dict[str, Any]:
         warn(f"the transaction is proven, but not decoded: {error}")
         return {}
     if OUTPUTS in traits.capabilities:  # a UTXO ledger
-        return {key: value for key, value in of_outputs(proven.raw, proven.rules.chain_id).items() if key != "fee"}
+        return {key: value for key, value in utxo_fields(proven.raw, proven.rules.chain_id).items() if key != "fee"}
     detail = decoded.detail
     fields = {"from": checksum_address(decoded.sender), "data": getattr(detail, "data", None) or None}
     if isinstance(detail, EthereumTransaction):
@@ -136,7 +136,7 @@ def _display_fields(fields: dict[str, Any], currency: Currency | None) -> dict[s
         "hash": fields["hash"],
         "status": fields["status"],
         "chain": f"id {fields['chainId']}, fingerprint {fields['fingerprint']}",
-        "block": f"{fields['block']:,} of {moment(fields['timestamp'])}, final",
+        "block": f"{fields['block']:,} of {format_utc(fields['timestamp'])}, final",
         "from": fields["from"],
         "to": fields["to"],
         "amount": fields["amount"] and show_money(int(fields["amount"]), currency) + " (not transferred)" * has_failed,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from raclette.cli.names import names_at
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.primitives.currency import show_money
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import height_of, status_of
@@ -67,7 +67,7 @@ async def notices_of(client: RpcClient, wallet: Wallet, address: bytes) -> list[
     if answer is None or not answer["removals"]:
         return []
     if omitted := answer["total"] - len(answer["removals"]):
-        tell_summary([f"Earlier removed transactions of this account that are not shown: {omitted:,}."])
+        print_notes([f"Earlier removed transactions of this account that are not shown: {omitted:,}."])
     names, currency = names_at(client, wallet, is_bulk=True), await currency_of(client)
 
     async def label(account: bytes) -> str:
@@ -94,6 +94,6 @@ async def _call_or_warn(client: RpcClient, method: str, subject: str) -> dict[st
         status = await status_of(client)  # both heights from one answer, so that they are consistent
         if status["finalized"]["number"] < status.get("height", 0):
             cause = "it needs a release after 0.20" if error.is_unknown_method else error
-            tell_summary([f"This node does not report payments that a fork has removed: {cause}."])
+            print_notes([f"This node does not report payments that a fork has removed: {cause}."])
         return None
     return answer

@@ -15,7 +15,7 @@ from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key, unlocked
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.primitives.errors import ConfigError, Refused
@@ -76,7 +76,7 @@ def share(
     if not file.is_file():
         raise ConfigError(f"{file}: {'is a folder' if file.is_dir() else 'no such file'}; give the path of a file")
     sending = Sender("share", wallet, wait, again, payment_id)
-    user_wallet, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
+    user_wallet, folder, bid = Wallet(wallet), SharedFolder(), gas_price_source(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
     if readers and not names:  # as from a variable that is not set: the file must not become public
@@ -123,7 +123,9 @@ def share(
     hint = "" if link else "; readers on other machines need a link (--link)"
     notes = [f"stored in {readable(result['stored'])}{hint}"] if result["stored"] else []
     notes += [f"{readable(name)} is {address}" for name, address in result["readers"].items() if name != address]
-    tell(result, f"{readable(file.name)} for {readable(', '.join(names)) if names else 'all readers'}", json, notes)
+    report_outcome(
+        result, f"{readable(file.name)} for {readable(', '.join(names)) if names else 'all readers'}", json, notes
+    )
 
 
 @examples("raclette file get 12 --out scan.dcm", "raclette file get 12 --from dr-huber --private")

@@ -21,22 +21,22 @@ import typer
 from raclette.cli.accounts.pins import Resets, read_resets
 from raclette.cli.commands import examples
 from raclette.cli.connection import with_client
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.keystores import signing_key
 from raclette.cli.output import (
     USAGE,
     WAITS,
     Json,
     console,
+    describe_os_error,
     exit_code,
     fail,
     one_line_errors,
     print_json,
     readable,
-    said_by,
 )
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify, proven_client, warn
@@ -107,7 +107,7 @@ def stamp(
 
     result = sending.run(rpc, work) | {"sha256": digest.hex(), "author": checksum_address(key.address), "receipt": None}
     if "block" not in result or not result["succeeded"]:
-        tell(result, f"stamp of {readable(file.name)}", json, ["Repeat the command later for the receipt."])
+        report_outcome(result, f"stamp of {readable(file.name)}", json, ["Repeat the command later for the receipt."])
         return
     try:
         fetch = partial(fetch_receipt, wanted=result["hash"], resets=partial(read_resets, reset))
@@ -122,7 +122,7 @@ def stamp(
     if json:
         print_json(result)
         return
-    when = f" of {moment(result['time'])}" if result["receipt"] else ""
+    when = f" of {format_utc(result['time'])}" if result["receipt"] else ""
     lines = [f"{readable(file.name)}: stamped{' before,' * ('sent_before' in result)} in block {result['block']}{when}"]
     lines += [result["hash"], *([f"receipt: {readable(result['receipt'])}"] if result["receipt"] else [])]
     console.print("\n".join(lines), markup=False, soft_wrap=True)
@@ -145,7 +145,7 @@ def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, An
         return
     if isinstance(error, RpcError) and error.code == PRUNED:
         fail(f"block {result['block']} has the stamp {result['hash']}, but no receipt: {error}", exit_code(error))
-    cause, code = (said_by(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
+    cause, code = (describe_os_error(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
     message = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
     fail(f"{message}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
 
@@ -293,7 +293,7 @@ def _print_stamps(
     wallet_names = {checksum_address(account.address): account.name for account in wallet.accounts()}
 
     def format_stamp(one: dict[str, Any]) -> str:
-        when = f"entry {one['entry']}" if "entry" in one else f"{moment(one['time'])}, block {one['block']}"
+        when = f"entry {one['entry']}" if "entry" in one else f"{format_utc(one['time'])}, block {one['block']}"
         name = wallet_names.get(one["author"]) or (one.get("name") and f"registered as {one['name']}")
         return f"  {when}, by {one['author']}" + (f" ({name})" if name else "")
 

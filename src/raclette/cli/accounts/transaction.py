@@ -159,11 +159,11 @@ def _raw_fields(raw: bytes, capabilities: tuple[str, ...] | None, chain_id: int)
     if capabilities is None:
         return {}
     if OUTPUTS in capabilities:
-        return of_outputs(raw, chain_id)
+        return utxo_fields(raw, chain_id)
     return {"from": checksum_address(decode_entry(raw, chain_id).author)}
 
 
-def of_outputs(raw: bytes, chain_id: int) -> dict[str, Any]:
+def utxo_fields(raw: bytes, chain_id: int) -> dict[str, Any]:
     """Return the fields of a `coins` transaction. Outputs to the sender are change, and no part of the amount."""
     from raclette.ledgers.coins.script import owner_of
     from raclette.ledgers.coins.transaction import decode_spend

@@ -34,7 +34,7 @@ from raclette.cli.links import page_of
 from raclette.cli.options import given, refuse
 from raclette.cli.options import typed as typed_command
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
@@ -225,7 +225,7 @@ def vote(
     result = _act(sending, sender, rpc, work)
     ending = at_node(rpc, lambda client: _ending(client, election))
     notes = [note] if (note := _after_voting(election, sealed, ending)) else []
-    tell(result | _shown(ending), f"{'sealed vote' if sealed else meant} in {election}", json, notes)
+    report_outcome(result | _shown(ending), f"{'sealed vote' if sealed else meant} in {election}", json, notes)
 
 
 def _after_voting(election: str, sealed: bool, ending: Deadline | None) -> str:
@@ -282,7 +282,7 @@ def reveal(
     result = _act(sending, sender, rpc, work)
     ending = at_node(rpc, lambda client: _ending(client, election))
     notes = [] if ending is None else [f"{ending}; then: raclette election tally {election}"]
-    tell(result | _shown(ending), f"vote in {election} revealed", json, notes)
+    report_outcome(result | _shown(ending), f"vote in {election} revealed", json, notes)
 
 
 @examples("raclette election tally sample-0", "raclette election tally sample-0 --csv tally.csv")
@@ -501,7 +501,7 @@ def open_election(
     shown, endings = (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _opened(client, election))
     what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
     abstentions = abstention_note({"answers": [*map(same_text, choices)], "max": 1})
-    tell(result | shown, what, json, [*endings, abstentions, *result.get("warnings", ())])
+    report_outcome(result | shown, what, json, [*endings, abstentions, *result.get("warnings", ())])
 
 
 @examples("raclette election add-voters lunch -v carol", "raclette election add-voters board --voters members.csv")
@@ -557,7 +557,7 @@ def add_voters(
     new, known = result["new"], result["voters"] - result["new"]
     what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
     if "hash" in result or json:
-        tell(result, what, json)
+        report_outcome(result, what, json)
     else:
         console.print(f"{what}: nothing was sent", markup=False, soft_wrap=True)
 

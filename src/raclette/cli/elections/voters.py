@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from raclette.cli.names import names_at
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare
@@ -31,7 +31,7 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
     listed = [who for several in typed or () for who in _MARKS.split(bare(several)) if who]
     if file is not None:
         found = read_table(file, voters_in)
-        tell_summary(found.summary)
+        print_notes(found.summary)
         listed += found.items
     if not listed:
         raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
@@ -52,5 +52,5 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
             repeated.append(f"{who} (as {found[address]})")
         found.setdefault(address, who)
     if repeated:
-        tell_summary([f"one account, counted once: {listing(repeated)}"])
+        print_notes([f"one account, counted once: {listing(repeated)}"])
     return list(found)

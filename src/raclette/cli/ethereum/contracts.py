@@ -14,7 +14,7 @@ from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.keystores import signing_key
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, errors, one_line_errors, readable
-from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify
@@ -127,7 +127,7 @@ def deploy(
     gas: Gas = None,
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
-    contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
+    contract, wei, bid = compiled_in(file), parse_amount(value), gas_price_source(fee)
     user_wallet, sending = Wallet(wallet), Sender("deploy", wallet, wait, again, payment_id)
     key = signing_key(user_wallet, sender, rpc)
     constructor = contract.interface.constructor
@@ -140,7 +140,7 @@ def deploy(
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
 
     result = sending.run(rpc, work)
-    tell(result, f"{contract.name} at {result['address']}", json)
+    report_outcome(result, f"{contract.name} at {result['address']}", json)
 
 
 @examples(
@@ -180,7 +180,7 @@ def call(
     """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else interface_in(abi).interface
     entry = _function_called(address, function, interface)
-    wei, bid, user_wallet = parse_amount(value), bidding(fee), Wallet(wallet)
+    wei, bid, user_wallet = parse_amount(value), gas_price_source(fee), Wallet(wallet)
     sending = Sender("call", wallet, wait, again, payment_id)
     if payment_id is not None and not send:
         raise ConfigError("--id applies only to a transaction; add --send, or remove --id")
@@ -214,7 +214,7 @@ def call(
             raise _with_custom_error(error, interface) from None
 
     if send:
-        tell(sending.run(rpc, work), entry.signature, json)
+        report_outcome(sending.run(rpc, work), entry.signature, json)
     else:
         reader = Reader(rpc, wallet, verify, fingerprint)
         _print_return_values(entry, reader.run(work), reader, json)

@@ -9,7 +9,7 @@ import typer
 
 from raclette.cli.output import USAGE, VERDICT_FAILED, errors, fail, interrupted, print_json, print_pairs, remark
 from raclette.cli.results import PAGE, report_for, write_report
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
 from raclette.system.shell import command_line
@@ -274,7 +274,7 @@ def _tell_tables(grid: Grid, plan: "Plan") -> None:
     points = dict.fromkeys(cell.values for cell in plan.cells)
     found = (table_summaries(with_values(grid.raw, dict(values)), grid.file.folder) for values in points)
     for summary in dict.fromkeys(map(tuple, found)):
-        tell_summary(summary)
+        print_notes(summary)
 
 
 def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":

@@ -12,6 +12,7 @@ from raclette.cli.output import (
     VERDICT_FAILED,
     Json,
     console,
+    describe_os_error,
     errors,
     fail,
     interrupted,
@@ -19,7 +20,6 @@ from raclette.cli.output import (
     print_json,
     print_table,
     remark,
-    said_by,
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import folder_for
@@ -213,7 +213,7 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
                     answer=[experiment.claim, _answer(result)],
                 )
     except OSError as error:
-        return files, said_by(error)
+        return files, describe_os_error(error)
     return files, ""
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from raclette.cli.formatting import lasting
+from raclette.cli.formatting import format_duration
 from raclette.cli.progress_bars import waiting_line
 from raclette.primitives.units import SECOND
 
@@ -31,4 +31,4 @@ def _described(simulation: "Simulation", seconds: float) -> str:
     virtual, done = f"{simulation.world.kernel.now / SECOND:,.1f} s of virtual time", simulation.progress
     if done == 1:
         return f"{virtual}; the network settles"
-    return f"{virtual}, {done:.0%}; about {lasting(seconds * (1 - done) / done)} left" if done else virtual
+    return f"{virtual}, {done:.0%}; about {format_duration(seconds * (1 - done) / done)} left" if done else virtual

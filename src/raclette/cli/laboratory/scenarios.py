@@ -31,7 +31,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.values import read_values
 from raclette.primitives.gc_tuning import importing
 from raclette.system.shell import command_line
@@ -148,7 +148,7 @@ def _tell_tables(file: "ScenarioFile", put: Sequence[str]) -> None:
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
 
-    tell_summary(table_summaries(with_values(file.raw, read_values(put)), file.folder))
+    print_notes(table_summaries(with_values(file.raw, read_values(put)), file.folder))
 
 
 class ScenarioRequest:

@@ -30,6 +30,7 @@ from raclette.cli.output import (
     VERDICT_FAILED,
     Json,
     console,
+    describe_os_error,
     errors,
     fail,
     non_empty,
@@ -37,7 +38,6 @@ from raclette.cli.output import (
     print_json,
     print_pairs,
     print_table,
-    said_by,
 )
 from raclette.cli.results import file_for
 from raclette.cli.values import read_parameters
@@ -328,7 +328,7 @@ def _show_film(screen: PlaybackFile | None, make: "Callable[[], Film]") -> str:
     try:
         screen.show(make())
     except OSError as error:
-        return said_by(error)
+        return describe_os_error(error)
     except Misuse as error:
         return f"--page {screen.path}: not written: {error}"
     return ""
@@ -366,7 +366,7 @@ def _write_entries(
             kept.diagram.write_text(_picture(entries, config, title, violations, kept), encoding="utf-8", newline="\n")
             errors.print(f"diagram: {kept.diagram}", markup=False, soft_wrap=True)
     except OSError as error:
-        return said_by(error)
+        return describe_os_error(error)
     return ""
 
 

@@ -13,7 +13,7 @@ from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.commands import examples
 from raclette.cli.nodes.db import Database, GenesisFile, chain_in, database_folder, matching_genesis
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.deploy.balance_lists import accounts_listed, accounts_of
 from raclette.deploy.state_import import dump_of
 from raclette.ledgers import ledgers_with, traits_of
@@ -66,10 +66,10 @@ def read_alloc(
     if path.is_dir():
         state, notes = _exported(path, None, None)
         found = accounts_of(state, cap)
-        tell_summary([f"{path}: {found.summary[0]}", *(f"  {line}" for line in (*found.summary[1:], *notes))])
+        print_notes([f"{path}: {found.summary[0]}", *(f"  {line}" for line in (*found.summary[1:], *notes))])
     else:
         found = read_table(path, partial(accounts_listed, cap=cap, currency=currency))
-        tell_summary(found.summary)
+        print_notes(found.summary)
     accounts = dict(found.items)
     contracts = [owner for owner, entry in accounts.items() if "code" in entry or "storage" in entry]
     if contracts and not traits_of(ledger, parameters).contracts:

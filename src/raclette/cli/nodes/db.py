@@ -15,7 +15,7 @@ from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.indexing import Index
 from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.commands import examples
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.nodes.check_workers import Jobs, plan_check
 from raclette.cli.nodes.inspection import ask
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
@@ -86,7 +86,7 @@ def stats(
     if found["counted_since"] is None:
         console.print("reads and writes are not known: an older version wrote to this database last")
         return
-    console.print(f"reads and writes since {moment(found['counted_since'])}")
+    console.print(f"reads and writes since {format_utc(found['counted_since'])}")
     _print_columns(tables, _COUNTS)
 
 

@@ -11,7 +11,7 @@ from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, errors, one_line_errors
-from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.live.keyfile import load_key
@@ -60,7 +60,7 @@ def enroll(
         raise ConfigError("--drain waits for a block: accepted without --no-wait")
     node = None if key_file is None else Ed25519Signer(load_key(key_file))
     sending = Sender("enroll", wallet, wait, again, payment_id)
-    key, bid = signing_key(Wallet(wallet), sender, rpc), bidding(fee)
+    key, bid = signing_key(Wallet(wallet), sender, rpc), gas_price_source(fee)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
         state = await client.call("raclette_consensusState")
@@ -86,7 +86,7 @@ def enroll(
 
     what = "no node votes for it" if node is None else f"node {node.public_key.hex()} votes for it"
     found, advice = at_node(rpc, work)
-    tell(found, what, json, advice)
+    report_outcome(found, what, json, advice)
 
 
 def _delay(state: dict[str, Any]) -> int:

@@ -11,7 +11,7 @@ from rich.text import Text
 
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
+from raclette.cli.formatting import HASH_DIGITS, format_duration, format_utc, term_in_figures, whose_turn
 from raclette.cli.names import names_at
 from raclette.cli.nodes.block_votes import account_labels, fetch_elections, print_elections
 from raclette.cli.nodes.committees import fetch_current, print_next
@@ -118,7 +118,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {found["nodeId"]: name}
     height, behind = found["height"], found["height"] - final
     shown = {
-        "node": f"{called}, up for {lasting(host.get('uptime_s', 0))}",
+        "node": f"{called}, up for {format_duration(host.get('uptime_s', 0))}",
         "version": readable(found["version"]),
         "chain": f"id {found['chainId']}, protocol {found['protocol']}, ledger {found['ledger']}",
         "head": f"block {height:,}" + (f", {_age(found['timestamp'])}" if height else ", the genesis"),
@@ -148,14 +148,14 @@ def _role(term: dict[str, Any]) -> str:
 
 def _age(timestamp: int) -> str:
     """Describe a block's age, or its date if that is well ahead."""
-    return f"dated {moment(timestamp)}" if timestamp > time() + 60 else f"{lasting(time() - timestamp)} old"
+    return f"dated {format_utc(timestamp)}" if timestamp > time() + 60 else f"{format_duration(time() - timestamp)} old"
 
 
 def _backup_age(backup: dict[str, Any]) -> str:
     place = {True: ", in the repository", False: ", only on this server", None: ""}[backup["repository"]]
     if backup["age_s"] is None:
         return "none is complete"
-    return ("dated in the future" if backup["age_s"] < 0 else f"{lasting(backup['age_s'])} old") + place
+    return ("dated in the future" if backup["age_s"] < 0 else f"{format_duration(backup['age_s'])} old") + place
 
 
 def backup_warning(backup: dict[str, Any] | None) -> str:
@@ -208,7 +208,9 @@ def _print_condition(found: dict[str, Any], word: str | None, conditions: list[d
 
 def _with_dates(found: dict[str, Any]) -> dict[str, Any]:
     """Format timestamps as dates."""
-    return found | {key: moment(found[key]) for key in ("timestamp", "started_at") if isinstance(found.get(key), int)}
+    return found | {
+        key: format_utc(found[key]) for key in ("timestamp", "started_at") if isinstance(found.get(key), int)
+    }
 
 
 def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:

@@ -29,7 +29,7 @@ from raclette.cli.nodes.currency_options import (
 )
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.deploy.compose import check_compose, containers, write_compose
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted
 from raclette.deploy.host_lists import ListedHost, has_inventory, hosts_in
@@ -277,7 +277,7 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
         return parse_machines(hosts, port, rpc_port or RPC_PORT)
     found = read_table(parse_path(hosts), _listed_hosts)
     if found.items:
-        tell_summary(found.summary)
+        print_notes(found.summary)
         machines = parse_machines(" ".join(host.word for host in found.items), port, rpc_port or RPC_PORT)
         return [
             replace(machine, ssh=f"-p {host.ssh_port} {machine.ssh}") if host.ssh_port and machine.ssh else machine

@@ -12,7 +12,7 @@ from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.ledgers.data.entry import SALT_BYTES, sign_entry
@@ -205,7 +205,7 @@ def _change(
         raise ConfigError(str(wrong)) from None
     if len(whom) > SUBJECTS_MAX:
         raise ConfigError(f"{len(whom)} accounts or nodes; accepted: at most {SUBJECTS_MAX} in one command")
-    wallet, bid, grants = Wallet(sending.wallet), bidding(fee), sending.command == "grant"
+    wallet, bid, grants = Wallet(sending.wallet), gas_price_source(fee), sending.command == "grant"
     key = signing_key(wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
@@ -232,7 +232,7 @@ def _change(
         return result | {"permissions": {format_subject(one): now for one, now in held.items()}}, notes
 
     result, notes = at_node(rpc, work)
-    tell(
+    report_outcome(
         result,
         readable(f"{sending.command} {','.join(names)} {'to' if grants else 'from'} {', '.join(whom)}"),
         json,

@@ -9,7 +9,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from raclette.cli.output import STORE, TRY_LATER, fail, said_by
+from raclette.cli.output import STORE, TRY_LATER, describe_os_error, fail
 from raclette.primitives.errors import MachineRefuses, RacletteError, SelfCheckFailed, StoreRefused
 
 # Errors of the operating system that may be temporary.
@@ -42,7 +42,7 @@ def restartable() -> Iterator[None]:
     except (RacletteError, OSError, MemoryError) as error:
         if not may_pass(error):
             raise
-        fail(said_by(error) if isinstance(error, OSError) else str(error) or "out of memory", TRY_LATER)
+        fail(describe_os_error(error) if isinstance(error, OSError) else str(error) or "out of memory", TRY_LATER)
 
 
 def may_pass(error: BaseException | None) -> bool:

@@ -7,7 +7,7 @@ from typing import Any
 
 from raclette.chain.chain import Chain
 from raclette.chain.ledger import optional_members
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.community.treasury.records import RECOVERY, TICKET
 from raclette.ledgers.permissions import ADMIN
@@ -61,11 +61,11 @@ def _running(ask: Ask) -> Iterator[dict[str, Any]]:
 
 def restored_lines(found: Mapping[str, Any]) -> Iterator[str]:
     """Describe a result of `restored_state`."""
-    yield f"The backup's last block is dated {moment(found['time'])}."
+    yield f"The backup's last block is dated {format_utc(found['time'])}."
     for one in found.get("administrators", ()):
         yield f"  Administrator: {_named(one['name'], one['address'])}"
     for one in found.get("recoveries", ()):
-        when = "at once" if one["due"] <= time.time() else f"from {moment(one['due'])}"
+        when = "at once" if one["due"] <= time.time() else f"from {format_utc(one['due'])}"
         yield (
             f"  Open recovery of {_named(one['name'], one['old'])}: the key {one['new']} can claim the account {when}, "
             "even if its owner refused after the backup."
@@ -73,7 +73,7 @@ def restored_lines(found: Mapping[str, Any]) -> Iterator[str]:
     if count := found.get("invitations"):
         yield f"  Open invitations: {count:,}. They work even if they were used or withdrawn after the backup."
     for one in found.get("elections", ()):
-        deadline = f", deadline {moment(one['closes_at'])}" if one["closes_at"] else ""
+        deadline = f", deadline {format_utc(one['closes_at'])}" if one["closes_at"] else ""
         yield f"  Election {one['name']} ({one['phase']}{deadline}): it lacks the ballots and changes after the backup."
         # An election that was closed in the backup has its last ballots and links, so counting it again is safe.
         if one["secret"] and one["phase"] != "closed":

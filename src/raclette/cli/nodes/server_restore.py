@@ -13,7 +13,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.keystores import unlocked
 from raclette.cli.nodes.backup import restore_database
 from raclette.cli.nodes.db import open_checked
@@ -215,7 +215,7 @@ def _restore_snapshot(
         )
     if decision.doubt:
         raise needs_choice(decision.doubt)
-    say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
+    say(f"Backup {chosen.id} of the series {chosen.series} was made on {format_utc(chosen.time)}.", to=errors)
     return found, decision.later
 
 

@@ -12,7 +12,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.sending import Sender
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.ledgers.community.treasury.actions import Action, words_of
 from raclette.primitives.keys import AccountKey
 from raclette.wallet.client import RpcClient
@@ -21,19 +21,19 @@ from raclette.wallet.treasury import submit_action, why_failed
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask after the preview.")]
 
 
-def named(member: Mapping[str, Any]) -> str:
+def format_member(member: Mapping[str, Any]) -> str:
     """Format the name and address in a result of the query `member`."""
     return f"{member['name']} ({member['address']})" if member["name"] else str(member["address"])
 
 
-def preview(lines: Sequence[str], question: str, *, yes: bool) -> None:
+def preview_and_confirm(lines: Sequence[str], question: str, *, yes: bool) -> None:
     """Show what a command will do. Unless `yes`, exit if the user does not agree."""
-    tell_summary(lines)
+    print_notes(lines)
     if not yes:
         prompts.confirm(question)
 
 
-async def explained(client: RpcClient, result: dict[str, Any]) -> dict[str, Any]:
+async def with_failure_reason(client: RpcClient, result: dict[str, Any]) -> dict[str, Any]:
     """Add `reason` to the outcome of an action that failed in its block."""
     return result if result.get("succeeded", True) else result | {"reason": await why_failed(client, result["hash"])}
 
@@ -48,6 +48,6 @@ def send_actions(sending: Sender, rpc: str, key: AccountKey, *actions: Action, a
 
     async def work(client: RpcClient) -> dict[str, Any]:
         steps = (partial(submit_action, client, key, action) for action in actions)
-        return await explained(client, await sending.send(client, key, contents, *steps, asks=asks))
+        return await with_failure_reason(client, await sending.send(client, key, contents, *steps, asks=asks))
 
     return sending.run(rpc, work)

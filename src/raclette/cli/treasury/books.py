@@ -18,7 +18,7 @@ from raclette.cli.output import Json, one_line_errors, print_json
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, DecimalComma, Folder, Rpc
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
@@ -66,7 +66,7 @@ def books(
 
     currency, report = at_node(rpc, work)
     summary = [f"{period}: {report['count']:,} movements", *([] if report["closed"] else [OPEN])]
-    tell_summary(summary)
+    print_notes(summary)
     if out is not None:
         _write_csv_files(out, report, period, currency, ";" if decimal_comma else ",")
     if json:
@@ -112,7 +112,7 @@ def _write_csv_files(folder: Path, report: dict[str, Any], period: Period, curre
     make_folder(folder, is_private=False)
     for name, content in files.items():
         write_file(folder / name, content)
-        tell_summary([f"wrote {folder / name}"])
+        print_notes([f"wrote {folder / name}"])
 
 
 def _party(name: str | None, address: str) -> str:

@@ -16,17 +16,17 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import lasting, moment
+from raclette.cli.formatting import format_duration, format_utc
 from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.links import page_of
 from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.results import file_for
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
-from raclette.cli.summaries import tell_summary
-from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
+from raclette.cli.summaries import print_notes
+from raclette.cli.treasury.acting import Yes, format_member, preview_and_confirm, send_actions, with_failure_reason
 from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Invite
 from raclette.primitives.currency import Currency
@@ -98,22 +98,24 @@ def invite(
             tickets = tuple(ticket.key.address for ticket in read_batch(path))
             return await submit_action(client, key, Invite(wei, int(time.time()) + days * 86_400, tickets), keep)
 
-        return await explained(client, await sending.send(client, key, (path.name,), submit))
+        return await with_failure_reason(client, await sending.send(client, key, (path.name,), submit))
 
     result: dict[str, Any] = {"sent_before": True}
     if created := at_node(rpc, fetch_existing):
         option = "--again" if payment_id is None else "another --id"
-        tell_summary([f"These invitations were made before; nothing was sent now. For new ones, use {option}."])
+        print_notes([f"These invitations were made before; nothing was sent now. For new ones, use {option}."])
     else:
         lines = [
-            f"This makes {_format_count(len(labels))} to {treasury.name}, valid for {lasting(days * 86_400)}.",
+            f"This makes {_format_count(len(labels))} to {treasury.name}, valid for {format_duration(days * 86_400)}.",
             f"Each link admits its first user, with {show(wei)} from the reserve: {show(wei * len(labels))} in all.",
         ]
-        preview(lines, "Make the links?", yes=yes)
+        preview_and_confirm(lines, "Make the links?", yes=yes)
         key = signing_key(user_wallet, sender, rpc)
         result = sending.run(rpc, lambda client: send(client, key))
         if not result.get("succeeded"):
-            tell(result, _format_count(len(labels)), json, ["The same command shows the links, and makes no others."])
+            report_outcome(
+                result, _format_count(len(labels)), json, ["The same command shows the links, and makes no others."]
+            )
             return
         created = at_node(rpc, fetch_existing)
     if csv is not None:
@@ -159,7 +161,7 @@ async def _describe_tickets(client: RpcClient, tickets: Sequence[Ticket], *, has
 
 
 def _cells(one: dict[str, Any], currency: Currency) -> tuple[object, ...]:
-    terms = (Amount(currency.number(int(one["amount"]))), moment(one["until"])) if one["until"] else (None, None)
+    terms = (Amount(currency.number(int(one["amount"]))), format_utc(one["until"])) if one["until"] else (None, None)
     return one["for"], one["status"], *terms, one["name"] or one["member"], one["ticket"], one["link"]
 
 
@@ -222,7 +224,7 @@ def uninvite(
 
     chosen = at_node(rpc, work)
     lines = [f"  {checksum_address(ticket)}  {label}".rstrip() for ticket, label in chosen.items()]
-    preview([f"This withdraws {_format_count(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
+    preview_and_confirm([f"This withdraws {_format_count(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
     tickets = tuple(chosen)
     actions = [
         Invite(amount=0, until=0, tickets=tickets[start : start + TICKETS_MAX])
@@ -234,7 +236,9 @@ def uninvite(
         found = at_node(rpc, lambda client: read_invitations(client, tickets))
         if used := [_describe_status(one) for one in found.values() if one["member"]]:
             raise Refused("invitation-used", f"{'; '.join(used)}; the other invitations are withdrawn")
-    tell(result | {"tickets": list(map(checksum_address, tickets))}, f"withdraw {_format_count(len(tickets))}", json)
+    report_outcome(
+        result | {"tickets": list(map(checksum_address, tickets))}, f"withdraw {_format_count(len(tickets))}", json
+    )
 
 
 def _tickets_of(text: str, labels: dict[bytes, str]) -> list[bytes]:
@@ -262,5 +266,5 @@ async def _withdrawable(client: RpcClient, tickets: Sequence[bytes]) -> list[byt
 
 
 def _describe_status(invitation: dict[str, Any]) -> str:
-    user = invitation["member"] and named({"name": invitation["name"], "address": invitation["member"]})
+    user = invitation["member"] and format_member({"name": invitation["name"], "address": invitation["member"]})
     return f"the ticket {invitation['ticket']} is already {invitation['status']}" + (f", by {user}" if user else "")

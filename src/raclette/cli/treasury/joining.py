@@ -12,15 +12,15 @@ from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.destination import accept_chain, check_chain
-from raclette.cli.formatting import lasting
+from raclette.cli.formatting import format_duration
 from raclette.cli.keystores import new_passphrase, signing_key
 from raclette.cli.links import node_of
 from raclette.cli.output import Json, console, one_line_errors, print_json
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.signing_commands import signs
-from raclette.cli.summaries import tell_summary
-from raclette.cli.treasury.acting import Yes, named, preview, send_actions
+from raclette.cli.summaries import print_notes
+from raclette.cli.treasury.acting import Yes, format_member, preview_and_confirm, send_actions
 from raclette.ledgers.bank.directory import check_name
 from raclette.ledgers.community.treasury.actions import Join
 from raclette.primitives.errors import Refused
@@ -69,7 +69,7 @@ def join(
     at_node(rpc, lambda client: check_chain(client, user_wallet.folder))
     treasury = at_node(rpc, read_treasury)
     invitation = at_node(rpc, lambda client: _usable_invitation(client, ticket, account, name))
-    preview(_membership_terms(treasury, invitation, name), "Join?", yes=yes)
+    preview_and_confirm(_membership_terms(treasury, invitation, name), "Join?", yes=yes)
     key = _new_key(user_wallet, name, rpc) if account is None else signing_key(user_wallet, account.name, rpc)
     sending = Sender("treasury join", wallet, wait=True, again=False, payment_id=None)
     address = checksum_address(key.address)
@@ -77,7 +77,7 @@ def join(
     if invitation["status"] == "open":
         result = send_actions(sending, rpc, ticket.key, Join(key.address))
         if not result.get("succeeded"):
-            tell(result, f"join {treasury.name}", json, ["Then repeat this command: it registers your name."])
+            report_outcome(result, f"join {treasury.name}", json, ["Then repeat this command: it registers your name."])
             return
 
     async def register(client: RpcClient) -> dict[str, Any]:
@@ -96,11 +96,11 @@ def join(
     if result.get("succeeded") is False:
         result["reason"] = f"the name {name!r} was taken meanwhile; {advice}"
     if result:  # empty if the name was already registered
-        tell(result | member, f"{named(member)} joins {treasury.name}", json)
+        report_outcome(result | member, f"{format_member(member)} joins {treasury.name}", json)
     elif json:
         print_json(member | {"sent_before": True})
     else:
-        console.out(f"{named(member)} has already joined {treasury.name}")
+        console.out(f"{format_member(member)} has already joined {treasury.name}")
 
 
 async def _usable_invitation(client: RpcClient, ticket: Ticket, account: Account | None, name: str) -> dict[str, Any]:
@@ -127,7 +127,7 @@ def _membership_terms(treasury: Treasury, invitation: dict[str, Any], name: str)
     if treasury.recovery_seconds is not None:
         recovery = (
             "One administrator alone can move your balance and name to another key, "
-            f"unless you refuse within {lasting(treasury.recovery_seconds)}."
+            f"unless you refuse within {format_duration(treasury.recovery_seconds)}."
         )
     return [
         f"You join {treasury.name} as {name}, and start with {treasury.currency.show(int(invitation['amount']))}.",
@@ -140,6 +140,6 @@ def _new_key(wallet: Wallet, name: str, rpc: str) -> AccountKey:
     """Create an account. Its keystore is durable, and known to open, before the invitation is spent."""
     passphrase = new_passphrase()
     account = wallet.create(name, passphrase)
-    tell_summary([f"Your key is in {account.path}; keep a copy."])
+    print_notes([f"Your key is in {account.path}; keep a copy."])
     at_node(rpc, lambda client: accept_chain(client, wallet.folder))
     return wallet.unlock(account, passphrase)

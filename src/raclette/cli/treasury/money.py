@@ -13,10 +13,10 @@ from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
-from raclette.cli.treasury.acting import Yes, preview, send_actions
+from raclette.cli.treasury.acting import Yes, preview_and_confirm, send_actions
 from raclette.ledgers.community.treasury.actions import RESERVE, Issue
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
@@ -50,9 +50,11 @@ def issue(
     account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
     wei = _parse_positive_amount(amount, treasury.currency)
     amount_text = treasury.currency.show(wei)
-    preview([_totals(treasury), f"This moves {amount_text} from the reserve to {account.name}."], "Issue it?", yes=yes)
+    preview_and_confirm(
+        [_totals(treasury), f"This moves {amount_text} from the reserve to {account.name}."], "Issue it?", yes=yes
+    )
     result = send_actions(sending, rpc, signing_key(Wallet(wallet), sender, rpc), Issue(wei), asks=True)
-    tell(result, f"issue {amount_text}", json)
+    report_outcome(result, f"issue {amount_text}", json)
 
 
 @examples("raclette treasury withdraw 120.50")
@@ -75,7 +77,7 @@ def withdraw(
     account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
     wei = _parse_positive_amount(amount, treasury.currency)
     amount_text = treasury.currency.show(wei)
-    preview(
+    preview_and_confirm(
         [_totals(treasury), f"This moves {amount_text} from {account.name} to the reserve."], "Withdraw it?", yes=yes
     )
     key, reserve = signing_key(Wallet(wallet), sender, rpc), operations.Recipient(RESERVE, None, "the reserve")
@@ -86,7 +88,7 @@ def withdraw(
 
         return await sending.send(client, key, (wei,), pay, asks=True)
 
-    tell(sending.run(rpc, work), f"withdraw {amount_text}", json)
+    report_outcome(sending.run(rpc, work), f"withdraw {amount_text}", json)
 
 
 def _parse_positive_amount(text: str, currency: Currency) -> int:

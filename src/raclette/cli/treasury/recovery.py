@@ -13,14 +13,14 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import lasting, moment
+from raclette.cli.formatting import format_duration, format_utc
 from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.sending import Sender, tell
+from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
 from raclette.cli.signing_commands import signs
-from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
+from raclette.cli.treasury.acting import Yes, format_member, preview_and_confirm, send_actions, with_failure_reason
 from raclette.ledgers.community.treasury.actions import Action, Cancel, Claim, Recover, Refuse, verb_of
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import checksum_address, is_like_address, parse_address
@@ -57,10 +57,10 @@ def recover(
         raise Refused("recovery-off", f"{treasury.name} was founded without recovery; restore the key from a backup")
     lines = [
         f"This proposes to move {_holdings(member, treasury)} to the key {checksum_address(successor)}.",
-        f"That key can claim the account after {lasting(seconds)}. Check in person that it is the owner's.",
+        f"That key can claim the account after {format_duration(seconds)}. Check in person that it is the owner's.",
         *_cautions(member),
     ]
-    preview(lines, "Propose it?", yes=yes)
+    preview_and_confirm(lines, "Propose it?", yes=yes)
     key, lost = signing_key(user_wallet, sender, rpc), parse_address(member["address"])
     sending = Sender("treasury recover", wallet, wait, again=False, payment_id=None)
 
@@ -71,7 +71,7 @@ def recover(
 
         result = await sending.send(client, key, (lost, successor), submit)
         if not result.get("succeeded"):
-            return await explained(client, result)
+            return await with_failure_reason(client, result)
         recovery = (await read_member(client, lost))["recovery"]
         if recovery is None or recovery.get("new") != checksum_address(successor):
             message = f"the recovery was proposed in block {result['block']}, and has ended or was replaced since"
@@ -79,8 +79,10 @@ def recover(
         return result | {"due": recovery["due"]}
 
     result = sending.run(rpc, work)
-    notes = [f"From {moment(result['due'])}, the new key can run `raclette treasury claim`."] if "due" in result else []
-    tell(result, f"propose the recovery of {named(member)}", json, notes)
+    notes = (
+        [f"From {format_utc(result['due'])}, the new key can run `raclette treasury claim`."] if "due" in result else []
+    )
+    report_outcome(result, f"propose the recovery of {format_member(member)}", json, notes)
 
 
 def _address_of(wallet: Wallet, text: str) -> bytes:
@@ -154,7 +156,7 @@ def _stop_recovery(
         _, member = _look_up(rpc, Wallet(sending.wallet), member["address"])
         if member["recovery"]:
             result = send_actions(sending, rpc, key, action)
-    tell(result, f"{verb_of(action)} the recovery of {named(member)} to {recovery['new']}", json)
+    report_outcome(result, f"{verb_of(action)} the recovery of {format_member(member)} to {recovery['new']}", json)
 
 
 @examples("raclette treasury claim", "raclette treasury claim --from bob-new")
@@ -173,20 +175,24 @@ def claim(
     account = acting_account(user_wallet, sender)
     _, new_member = _look_up(rpc, user_wallet, account.name)
     if new_member["status"] != "new":
-        raise Refused("not-new", f"{named(new_member)} is already in use on this chain; name the new key with --from")
+        raise Refused(
+            "not-new", f"{format_member(new_member)} is already in use on this chain; name the new key with --from"
+        )
     recovery = _require_open_recovery(new_member)
     if (left := math.ceil(recovery["due"] - time.time())) > 0:
-        raise Refused("too-early", f"the waiting time ends in {lasting(left)}; claim from {moment(recovery['due'])}")
+        raise Refused(
+            "too-early", f"the waiting time ends in {format_duration(left)}; claim from {format_utc(recovery['due'])}"
+        )
     treasury, member = _look_up(rpc, user_wallet, recovery["old"])
     lines = [
         f"This moves {_holdings(member, treasury)} to your account {account.name}, and retires the old key for ever.",
         "Earlier messages stay unreadable. Enrolments in elections and stamps stay with the old key.",
     ]
-    preview(lines, "Claim the account?", yes=yes)
+    preview_and_confirm(lines, "Claim the account?", yes=yes)
     key = signing_key(user_wallet, sender, rpc)
     sending = Sender("treasury claim", wallet, wait, again=False, payment_id=None)
     result = send_actions(sending, rpc, key, Claim(parse_address(recovery["old"]), key.public_key))
-    tell(result, f"claim {named(member)}", json)
+    report_outcome(result, f"claim {format_member(member)}", json)
 
 
 def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, Any]]:
@@ -207,9 +213,9 @@ def _require_open_recovery(member: dict[str, Any]) -> dict[str, Any]:
     if not (member["recovery"] and member["recovery"]["open"]):
         why = "it was refused, cancelled or replaced, or the old key has acted"
         why = why if member["recovery"] else "none was proposed, or it has ended"
-        raise Refused("no-recovery", f"{named(member)} has no open recovery: {why}")
+        raise Refused("no-recovery", f"{format_member(member)} has no open recovery: {why}")
     return dict(member["recovery"])
 
 
 def _holdings(member: dict[str, Any], treasury: Treasury) -> str:
-    return f"{named(member)} with {treasury.currency.show(int(member['balance']))}"
+    return f"{format_member(member)} with {treasury.currency.show(int(member['balance']))}"

@@ -12,12 +12,12 @@ import typer
 from raclette.cli.accounts.history import read_entries
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import lasting, moment
+from raclette.cli.formatting import format_duration, format_utc
 from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.names import names_at
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.treasury.labels import member_labels
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
@@ -66,7 +66,7 @@ def overview(
         return treasury, changes, [entry["note"] for entry in entries if "note" in entry]
 
     treasury, changes, notes = at_node(rpc, work)
-    tell_summary(notes)
+    print_notes(notes)
     if csv is not None:
         rows = [_change_cells(change, treasury.currency) for change in changes]
         write_rows(csv, _CHANGE_COLUMNS, rows, decimal_comma=decimal_comma, notes=notes)
@@ -105,7 +105,7 @@ def changes_in(entries: Sequence[dict[str, Any]], treasury: Treasury) -> list[di
 def _change_cells(change: dict[str, Any], currency: Currency) -> tuple[object, ...]:
     amount = int(change["amount"])
     return (
-        moment(change["time"]).removesuffix(" UTC"),
+        format_utc(change["time"]).removesuffix(" UTC"),
         *(change[name] for name in ("block", "transaction", "kind", "account", "name")),
         *(Amount(currency.number(wei)) for wei in (max(amount, 0), max(-amount, 0), int(change["circulation"]))),
     )
@@ -118,7 +118,7 @@ def _print_totals(treasury: Treasury) -> None:
         "currency": f"{currency.name} ({currency.symbol})",
         **{name: currency.show(int(treasury.answer[name])) for name in ("circulation", "reserve", "ceiling")},
         "accounts": f"{treasury.answer['members']:,}",
-        "recovery": "off" if wait_s is None else f"after {lasting(wait_s)}",
+        "recovery": "off" if wait_s is None else f"after {format_duration(wait_s)}",
     }
     print_pairs("", pairs)
 
@@ -128,7 +128,7 @@ def _print_changes(changes: Sequence[dict[str, Any]], currency: Currency, labels
     for change in changes[-CHANGES_SHOWN:]:
         amount, after = int(change["amount"]), currency.number(int(change["circulation"]))
         signed = ("+" if amount > 0 else "-") + currency.number(abs(amount))
-        rows.append((moment(change["time"]), change["kind"], labels[change["account"]], signed, after))
+        rows.append((format_utc(change["time"]), change["kind"], labels[change["account"]], signed, after))
     console.print()
     print_rows(("time", "kind", "account", "change", "circulation"), rows, numbers=("change", "circulation"))
     if len(changes) > CHANGES_SHOWN:
@@ -167,6 +167,6 @@ def members(
 def _member_cells(member: dict[str, Any], currency: Currency) -> tuple[object, ...]:
     note = member["successor"] and f"moved to {member['successor']}"
     if (recovery := member["recovery"]) and recovery["open"]:
-        note = f"recovery to {recovery['new']}, due {moment(recovery['due'])}"
+        note = f"recovery to {recovery['new']}, due {format_utc(recovery['due'])}"
     balance = Amount(currency.number(int(member["balance"])))
     return member["name"], member["address"], member["status"], ",".join(member["roles"]), balance, note

@@ -12,7 +12,7 @@ from raclette.cli.elections.secret.terms import Links, end_of
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc
 from raclette.cli.signing_commands import signs
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VOTING
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
@@ -35,7 +35,7 @@ async def _correctable(session: Session, key: AccountKey, *phases: str) -> dict[
 
 
 def _confirm(lines: list[str], *, yes: bool) -> None:
-    tell_summary(filter(None, lines))
+    print_notes(filter(None, lines))
     if prompts.is_terminal() and not yes:
         typer.confirm("The election's public page will show this. Continue?", err=True, abort=True)
 

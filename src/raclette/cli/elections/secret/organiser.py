@@ -20,7 +20,7 @@ from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
 from raclette.cli.signing_commands import signs
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.limits import WEIGHT_MAX
@@ -202,7 +202,7 @@ def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> 
         if row.identity != member.identity:
             warn(f"the list's {row} is the voter {member}, and gets no second link")
     if corrections:
-        tell_summary(map(str, corrections))
+        print_notes(map(str, corrections))
         if prompts.is_terminal() and not desk.yes:
             typer.confirm("Save these corrections?", err=True, abort=True)
         status = at_node(desk.rpc, lambda client: Session(client, desk.name).status())

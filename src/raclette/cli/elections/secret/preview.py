@@ -7,7 +7,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.elections.secret.voter import rule_of
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.ledgers.poll.results import abstention_note
 from raclette.wallet.secret_elections.members import Member
@@ -27,7 +27,7 @@ def ballot_lines(title: str, questions: Sequence[Question]) -> list[str]:
 def confirm_links(members: Sequence[Member], terms: Sequence[str] = (), *, yes: bool) -> None:
     """Show every new voter, then the election's `terms`. On a terminal, ask unless `yes`."""
     total = f"new voters: {len(members):,}, with a total weight of {sum(one.weight for one in members):,}"
-    tell_summary([*(f"  {member}" for member in members), total, *filter(None, terms)])
+    print_notes([*(f"  {member}" for member in members), total, *filter(None, terms)])
     if prompts.is_terminal() and not yes:
         typer.confirm(
             "The ballot cannot be changed later, nor a link that has voted. Make the links?", err=True, abort=True

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from raclette.cli import prompts
-from raclette.cli.summaries import tell_summary
+from raclette.cli.summaries import print_notes
 from raclette.primitives.spelling import quoted
 from raclette.primitives.tables import listing
 from raclette.primitives.text import TextError
@@ -58,7 +58,7 @@ def read_members(file: Path, choices: Choices, command: str = "") -> list[Member
     except TextError as error:
         raise error.within(str(file)) from None
     count = f"{len(found.kept)} voter{'s' * (len(found.kept) != 1)}"
-    tell_summary([f"{file}: {count}", *(f"  {line}" for line in (*_summary(found, len(sheets)), *notes))])
+    print_notes([f"{file}: {count}", *(f"  {line}" for line in (*_summary(found, len(sheets)), *notes))])
     return found.members()
 
 
@@ -137,7 +137,7 @@ def _answers(question: Question) -> list[str]:
 
 
 def _ask_layout(choices: Choices, question: Question) -> Choices:
-    tell_summary([question.text, *(f"  {number}: {words}" for number, words in enumerate(_answers(question), 1))])
+    print_notes([question.text, *(f"  {number}: {words}" for number, words in enumerate(_answers(question), 1))])
     number = 0
     while not 1 <= number <= len(question.answers):
         number = typer.prompt(f"Choose 1 to {len(question.answers)}", type=int, err=True)
@@ -149,7 +149,7 @@ def _ask_rows(choices: Choices, listed: Listed) -> Choices:
     first = listed.undecided[0]
     kinds = [doubt.kind for doubt in first.doubts]
     alike = [entry for entry in listed.undecided if [doubt.kind for doubt in entry.doubts] == kinds]
-    tell_summary(f"line {entry.row.line}: {_described(entry)}" for entry in alike)
+    print_notes(f"line {entry.row.line}: {_described(entry)}" for entry in alike)
     if any(doubt.is_fault for doubt in first.doubts):
         typer.confirm("Such a row cannot get a link. Continue without?", err=True, abort=True)
         return choices.with_answer(skip_lines=_ranges(alike))

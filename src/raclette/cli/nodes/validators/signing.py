@@ -8,7 +8,7 @@ from pathlib import Path
 
 from raclette.cli.command_horizon import command_horizon
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import moment
+from raclette.cli.formatting import format_utc
 from raclette.cli.nodes.validators.changes import Change, is_in_effect
 from raclette.cli.nodes.validators.display import (
     ID_DIGITS,
@@ -300,7 +300,7 @@ def _means_last_change(standing: Standing) -> bool:
 
 
 def _last_change(term: Term) -> str:
-    return f"the last change, {short_id(term.record.hash.hex())} of {moment(term.base.timestamp)}"
+    return f"the last change, {short_id(term.record.hash.hex())} of {format_utc(term.base.timestamp)}"
 
 
 def _check_in_effect(terms: Terms, digits: str) -> None:
