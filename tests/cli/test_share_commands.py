@@ -18,7 +18,7 @@ from raclette.primitives.shared_file import SharedFile
 from raclette.rpc.config import RpcConfig
 from raclette.store.shared_folder import FOLDER_VARIABLE, SharedFolder
 from raclette.wallet.folder import Wallet
-from raclette.wallet.received_files import own_name
+from raclette.wallet.received_files import safe_file_name
 from raclette.wallet.sharing import file_key, hash_of, sources, stored_bytes
 
 CONTENT = b"a scan of 320 KB" * 20_000
@@ -190,8 +190,8 @@ def test_get_ignores_an_unsafe_file_name_in_a_record(shell: Shell, node: World, 
         "..",
         "\ufffd" * 255,
     ):
-        assert own_name(name, record) == digest
-    assert own_name("Müller, 2.dcm", record) == "Müller, 2.dcm"
+        assert safe_file_name(name, record) == digest
+    assert safe_file_name("Müller, 2.dcm", record) == "Müller, 2.dcm"
     before = set(tmp_path.rglob("*"))
     assert "\x1b" not in shell("get", add_record(node, record)).out
     assert set(tmp_path.rglob("*")) - before == {here / digest}

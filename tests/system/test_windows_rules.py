@@ -21,7 +21,7 @@ from raclette.system import files, locks, shell
 from raclette.wallet import send_records
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.received_files import own_name
+from raclette.wallet.received_files import safe_file_name
 from raclette.wallet.send_records import Record, Request
 
 
@@ -83,10 +83,10 @@ def test_file_url_names_a_drive(windows):
 @pytest.mark.parametrize("name", ["D:evil.txt", "notes.txt:stream", "NUL", "con .txt", "COM1.tar.gz", "a.", "why?"])
 def test_shared_file_cannot_name_a_drive_stream_or_device(monkeypatch, name):
     record = SimpleNamespace(sha256="hash")
-    assert own_name(name, record) == name
+    assert safe_file_name(name, record) == name
     monkeypatch.setattr(files, "sys", SimpleNamespace(platform="win32"))
-    assert own_name(name, record) == "hash"
-    assert own_name("console.txt", record) == "console.txt"
+    assert safe_file_name(name, record) == "hash"
+    assert safe_file_name("console.txt", record) == "console.txt"
 
 
 def test_account_cannot_be_named_like_a_device(monkeypatch, tmp_path):

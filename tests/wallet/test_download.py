@@ -139,7 +139,7 @@ def test_download_says_why_it_failed(monkeypatch: pytest.MonkeyPatch) -> None:
         await asyncio.Event().wait()
         return hello(request)
 
-    monkeypatch.setattr(download, "EXTRA_S", 0.0)
+    monkeypatch.setattr(download, "LAG_LIMIT_S", 0.0)
     web = Web(hello)
     monkeypatch.setattr(web, "respond", drip)
     with pytest.raises(NotFetched, match="fell 0 s behind 12,500 bytes a second"):

@@ -39,7 +39,7 @@ class HaltedBackend(FakeBackend):
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pending_transactions, "PATIENCE_S", 0)
     monkeypatch.setattr(coins, "PATIENCE_S", 0)
-    monkeypatch.setattr(pending_transactions, "ON_ITS_WAY_S", 0)
+    monkeypatch.setattr(pending_transactions, "STUCK_AFTER_S", 0)
 
 
 def _serve(shell: Shell, ledger: str) -> Iterator[World]:

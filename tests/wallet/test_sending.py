@@ -65,7 +65,7 @@ class Halted(FakeBackend):
 def quick(people: Wallet, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pending_transactions, "PATIENCE_S", 0)
     monkeypatch.setattr(coins, "PATIENCE_S", 0)
-    monkeypatch.setattr(pending_transactions, "ON_ITS_WAY_S", 0)
+    monkeypatch.setattr(pending_transactions, "STUCK_AFTER_S", 0)
 
 
 @contextmanager

@@ -19,7 +19,7 @@ from raclette.primitives.spelling import bare
 from raclette.primitives.units import SECOND
 from raclette.wallet.local_http import ExchangeFailed, LocalConnections, loopback_of
 from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.rpc_retries import accept, leave_open, may_repeat, refused_copies
+from raclette.wallet.rpc_retries import accept, mark_undecided, may_repeat, refused_copies
 from raclette.wallet.verification import verify
 
 # httpx and websockets are imported lazily: many commands import this module, and few connect.
@@ -139,7 +139,7 @@ class RpcClient:
                 if await self._confirms(transaction_hash):
                     accept(transaction_hash, location)
                 else:
-                    leave_open(transaction_hash, location)
+                    mark_undecided(transaction_hash, location)
         return answer
 
     async def _confirms(self, transaction_hash: str) -> bool:

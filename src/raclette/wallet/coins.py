@@ -13,14 +13,16 @@ from raclette.ledgers.coins.wallet import largest_first, read_coin
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import LOOK_S, PATIENCE_S, POLL_S, stall_of
+from raclette.wallet.pending_transactions import PATIENCE_S, POLL_S, STALL_CHECK_S, stall_of
 from raclette.wallet.rpc_errors import RpcError
 
 # Pages of an account's coins that are read from an older node: ten thousand coins.
 PAGES_MAX = 10
 
 
-async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], bytes], patience_s: float) -> bytes:
+async def sign_with_available_coins(
+    client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], bytes], patience_s: float
+) -> bytes:
     """Call `sign` with the owner's available coins, largest first, and return the signed transaction.
 
     `sign` raises Refused if the coins do not suffice. If the owner has pending payments, wait up to `patience_s` for
@@ -37,7 +39,7 @@ async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], b
             if not being_spent:
                 raise
             stall = await stall_of(client) if now() >= next_stall_check else None
-            next_stall_check += LOOK_S if now() >= next_stall_check else 0
+            next_stall_check += STALL_CHECK_S if now() >= next_stall_check else 0
             if stall or now() > deadline:
                 message = (
                     "an earlier payment of this account waits for a block, "

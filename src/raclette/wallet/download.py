@@ -26,7 +26,7 @@ REDIRECTS_MAX = 5
 # A download fails after this many seconds without any byte.
 SILENCE_S = 30.0
 # It also fails when it is this many seconds behind a download at SLOWEST_BYTES_PER_SECOND. Redirects count too.
-EXTRA_S = 60.0
+LAG_LIMIT_S = 60.0
 _PORTS = {"http": 80, "https": 443}
 _REDIRECTS = (301, 302, 303, 307, 308)
 # This machine, and networks that a user may want to reach: RFC 1918, RFC 6598, RFC 4193.
@@ -100,7 +100,7 @@ class Downloader:
         try:
             url = _parse_untrusted_link(link)
             trusted_origin = _origin_of(url) if is_trusted else None
-            async with progress_timeout(EXTRA_S) as report_progress:
+            async with progress_timeout(LAG_LIMIT_S) as report_progress:
                 for _ in range(1 + REDIRECTS_MAX):
                     addresses = await self._allowed_addresses(url, is_trusted=_origin_of(url) == trusted_origin)
                     location = await self._download(url, addresses, write_and_count)
@@ -108,7 +108,7 @@ class Downloader:
                         return
                     url = _parse_untrusted_link(str(url.join(location)))
         except TimeoutError:
-            lag = f"the download fell {EXTRA_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
+            lag = f"the download fell {LAG_LIMIT_S:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
             raise NotFetched(f"{lag}, at {done:,} of {size:,} bytes") from None
         except (httpx.HTTPError, httpx.InvalidURL) as error:
             raise NotFetched(str(error) or type(error).__name__) from None

@@ -10,14 +10,14 @@ from typing import Any
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
-from raclette.wallet.status_reasons import say_gap
+from raclette.wallet.status_reasons import explain_gap
 
 
 async def gap_before(client: RpcClient, pooled: Mapping[str, Any]) -> str | None:
     """Return a sentence on the missing nonce that blocks the mempool transaction `pooled`; None without a gap."""
     if "input" not in pooled:
         return None
-    return say_gap(int(pooled["nonce"], 16), await _first_unused_nonce(client, pooled["from"]))
+    return explain_gap(int(pooled["nonce"], 16), await _first_unused_nonce(client, pooled["from"]))
 
 
 async def released_by_next(client: RpcClient, sender: bytes) -> list[str]:

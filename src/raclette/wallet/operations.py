@@ -34,10 +34,10 @@ from raclette.wallet.pending_transactions import (
     Equal,
     Keep,
     Sent,
-    check_new,
     equal_request,
     equal_spend,
-    equal_waiting,
+    find_stuck_duplicate,
+    refuse_stuck_duplicate,
 )
 from raclette.wallet.pruned_nodes import first_block
 from raclette.wallet.rpc_errors import FalseAnswer
@@ -170,10 +170,10 @@ async def _spend_coins(
 
     async def sign_next() -> Sent:
         if equal is not None:  # check early, since choosing coins may wait for a pending payment's change
-            await check_new(client, key.address, equal)
-        raw = await coins.signed(client, key.address, sign, INCLUSION_TIMEOUT_S)
+            await refuse_stuck_duplicate(client, key.address, equal)
+        raw = await coins.sign_with_available_coins(client, key.address, sign, INCLUSION_TIMEOUT_S)
         if equal is not None:  # check again: any duplicate after this point competes for the same coins
-            await check_new(client, key.address, equal)
+            await refuse_stuck_duplicate(client, key.address, equal)
         return Sent(raw, nonce=None)
 
     return await send_in_turn(client, key.address, sign_next, keep)
@@ -224,7 +224,7 @@ async def register(
     if OUTPUTS in capabilities:
         return await _register_with_coins(client, key, name, fee, keep)
     request = equal_request(directory.DIRECTORY_ADDRESS, 0, directory.registration(name, key.public_key))
-    if earlier := await equal_waiting(client, key.address, request):
+    if earlier := await find_stuck_duplicate(client, key.address, request):
         return {"hash": earlier, "nonce": None}
     chain = await chain_id(client)
     return await send_next(
@@ -257,7 +257,7 @@ async def enroll(
     if OUTPUTS in capabilities:
         return await _spend_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
     # ROLL_ADDRESS is the address of the validator registry.
-    if earlier := await equal_waiting(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
+    if earlier := await find_stuck_duplicate(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
         return {"hash": earlier, "nonce": None}
     gas = intrinsic_gas(data) + GAS_PER_ENTRY
 

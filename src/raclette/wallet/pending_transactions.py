@@ -26,10 +26,10 @@ Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
 # How long a command waits for its transaction to be in a block.
 INCLUSION_TIMEOUT_S = 60.0
 # Seconds after which a command asks the node why its transaction is delayed, and seconds between such questions.
-PATIENCE_S, LOOK_S = 3.0, 1.0
+PATIENCE_S, STALL_CHECK_S = 3.0, 1.0
 POLL_S = 0.1
 # Time that an equal transaction may take to be included before it counts as stuck.
-ON_ITS_WAY_S = 2.0
+STUCK_AFTER_S = 2.0
 # Conditions of a node (`node/health/condition_rules.py`) during which it sees no new blocks.
 _STALLED_STATES = (
     "damaged",
@@ -110,7 +110,7 @@ async def included(
             if receipt is not None:
                 return receipt
             if now() >= next_diagnosis:
-                next_diagnosis = now() + LOOK_S
+                next_diagnosis = now() + STALL_CHECK_S
                 if reason := await _diagnose_delay(client, transaction_hash, raw):
                     raise NotIncluded(reason)
         except Unreachable:
@@ -186,14 +186,14 @@ def condition_in(status: Mapping[str, Any], names: tuple[str, ...]) -> str | Non
     return next((str(one["detail"]) for one in status.get("conditions", ()) if one["name"] in names), None)
 
 
-async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
+async def find_stuck_duplicate(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
     """Return the hash of a stuck transaction of `sender` that matches `is_equal`, or None.
 
-    A transaction counts as stuck if it is still pending after a wait of ON_ITS_WAY_S.
+    A transaction counts as stuck if it is still pending after a wait of STUCK_AFTER_S.
     """
     from raclette.rpc.errors import METHOD_NOT_FOUND  # imported late, to keep --help fast
 
-    deadline = asyncio.get_running_loop().time() + ON_ITS_WAY_S
+    deadline = asyncio.get_running_loop().time() + STUCK_AFTER_S
     while True:
         try:
             pool = await client.call("txpool_contentFrom", checksum_address(sender))
@@ -208,9 +208,9 @@ async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> st
         await asyncio.sleep(POLL_S)
 
 
-async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
-    """Raise AlreadyPending if `equal_waiting` finds a transaction."""
-    if found := await equal_waiting(client, sender, is_equal):
+async def refuse_stuck_duplicate(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
+    """Raise AlreadyPending if `find_stuck_duplicate` finds a transaction."""
+    if found := await find_stuck_duplicate(client, sender, is_equal):
         raise AlreadyPending(found)
 
 

@@ -137,7 +137,7 @@ class ProvenClient(RpcClient):
             if header.number > base.number:
                 self.certificate = read_hex(answer["proof"]["recentCertificate"])
                 chain.verify(header, self.certificate)
-                chain.check_place(header)
+                chain.check_within_term(header)
             elif header.hash != base.hash and chain.terms.current.number == answer["term"]:
                 raise DecodeError("header", f"block {header.number} is not of term {answer['term']}")
         self.header = header if header.number > base.number else base

@@ -117,7 +117,7 @@ def check_receipt(document: Any, expect: Callable[[bytes], Pin]) -> ProvenTransa
             raise DecodeError("parent", "each must be the parent of the next")
     with _blaming_fields("certificate", "headers"):
         chain.verify(headers[-1], read_hex(document["certificate"]))
-        chain.check_place(headers[0])
+        chain.check_within_term(headers[0])
     header, index = headers[0], document["index"]
     with _blaming_fields("transactionProof", "index"):
         raw = proven_item(header.transactions_root, index, list(map(read_hex, document["transactionProof"])))

@@ -52,7 +52,7 @@ class Incoming:
     def __init__(self, record: SharedFile, key: bytes | None, destination: Destination) -> None:
         self._record, self._destination = record, destination
         self._cipher = None if key is None else PieceCipher(key, decrypts=True)
-        self._path = None if self._cipher else destination.path_for(own_name(record.name, record))
+        self._path = None if self._cipher else destination.path_for(safe_file_name(record.name, record))
         self._digest, self._size = sha256(), 0
         self._decryption_error: DecodeError | None = None
         self._temporary = temporary_in(destination.folder)
@@ -104,11 +104,11 @@ class Incoming:
     def _write_plaintext(self, data: bytes) -> None:
         if data and self._path is None:
             name, data = split_name(data)
-            self._path = self._destination.path_for(own_name(name, self._record))
+            self._path = self._destination.path_for(safe_file_name(name, self._record))
         self._file.write(data)
 
 
-def own_name(name: str, record: SharedFile) -> str:
+def safe_file_name(name: str, record: SharedFile) -> str:
     """Return the untrusted `name` if it is safe, else the file's hash.
 
     Unsafe names lead to another folder or a device, are hidden files (which programs read automatically) or

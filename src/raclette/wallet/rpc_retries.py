@@ -40,7 +40,10 @@ def is_refusal(error: RpcError) -> bool:
 
 
 def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Location]:
-    """Return the refused transactions by hash. Pass those that the node knows to `accept`, others to `leave_open`."""
+    """Return the location of each refusal, by transaction hash.
+
+    Pass the transactions that the node has to `accept`, and the others to `mark_undecided`.
+    """
     by_id = {answer.get("id"): answer for answer in answers}
     refused: dict[str, _Location] = {}
     for request in requests:
@@ -60,7 +63,7 @@ def accept(transaction_hash: str, location: _Location) -> None:
     container[key] = transaction_hash
 
 
-def leave_open(transaction_hash: str, location: _Location) -> None:
+def mark_undecided(transaction_hash: str, location: _Location) -> None:
     """Mark the refusal of a second copy: the first copy's outcome is unknown. See `RpcError.is_of_repetition`."""
     container, key = location
     error = container[key]

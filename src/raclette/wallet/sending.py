@@ -102,7 +102,7 @@ async def send_once(
     and of the steps pass through.
     """
     record.open(is_new=again)
-    if not again and not record.transactions and (legacy := record.former()) is not None:
+    if not again and not record.transactions and (legacy := record.read_legacy_transaction()) is not None:
         record.migrate(legacy, is_of_this_chain=await is_known(client, legacy))
     # A transaction that was refused earlier may have arrived all the same. If so, it returns to the record.
     refused = {} if again else {step: record.refused(step) for step in range(len(steps))}
@@ -120,7 +120,7 @@ async def send_once(
         if sent is None and step in record.transactions:
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
-            async with record.turn():
+            async with record.lock_account():
                 sent = await submit(Keeper(record, step, again or is_named, refused=refused.get(step)))
         if sent is not None:
             submitted[step] = sent

@@ -19,7 +19,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import Keep, equal_request, equal_waiting
+from raclette.wallet.pending_transactions import Keep, equal_request, find_stuck_duplicate
 from raclette.wallet.receipts import FalseReceipt, ProvenTransaction
 from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
@@ -56,7 +56,7 @@ async def submit(client: RpcClient, key: AccountKey, digest: bytes, keep: Keep) 
     """Submit a stamp and return {"hash", "nonce"}. If an equal stamp is pending, return its hash. Raises Refused."""
     if await _uses_entries(client):
         return await operations.add_entry(client, key, entry_of(digest), keep)
-    if earlier := await equal_waiting(client, key.address, equal_request(NOTARY_ADDRESS, 0, digest)):
+    if earlier := await find_stuck_duplicate(client, key.address, equal_request(NOTARY_ADDRESS, 0, digest)):
         return {"hash": earlier, "nonce": None}
     chain = await operations.chain_id(client)
     return await operations.send_next(

@@ -13,7 +13,7 @@ _OBSTACLES = {
 }
 
 
-def say_gap(nonce: int, unused: int) -> str | None:
+def explain_gap(nonce: int, unused: int) -> str | None:
     """Explain that a transaction waits for the sender's first `unused` nonce; return None if it does not."""
     if nonce <= unused:
         return None
@@ -26,7 +26,7 @@ def say_gap(nonce: int, unused: int) -> str | None:
 def say_removal(removal: Mapping[str, Any], gap: str | None) -> str:
     """Explain what became of a transaction that a reorganisation has removed from the chain.
 
-    `removal` is the answer of `raclette_removal`. `gap` is the result of `say_gap`, if it is in the mempool again.
+    `removal` is the answer of `raclette_removal`. `gap` is the result of `explain_gap`, if it is in the mempool again.
     """
     cause, reason = f"its block {removal['block']:,} was replaced by another branch", removal["reason"]
     if removal["pending"]:

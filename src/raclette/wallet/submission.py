@@ -24,7 +24,7 @@ from raclette.wallet.pending_transactions import (
     Equal,
     Keep,
     Sent,
-    check_new,
+    refuse_stuck_duplicate,
     why_halted,
 )
 from raclette.wallet.rpc_errors import RpcError, Unreachable
@@ -70,7 +70,7 @@ async def send_next(
     async def sign_next() -> Sent:
         nonce = await next_nonce(client, address)
         if equal is not None:  # check after reading the nonce, so that any later duplicate competes for it
-            await check_new(client, address, equal)
+            await refuse_stuck_duplicate(client, address, equal)
         return Sent(sign(nonce), nonce)
 
     return await send_in_turn(client, address, sign_next, keep)

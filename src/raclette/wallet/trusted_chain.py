@@ -104,7 +104,7 @@ class TrustedChain:
             raise Refused("later-rules", problem.removesuffix(" and restart the node"))
         self.terms.verify(header, certificate, self._verifier)
 
-    def check_place(self, header: Header) -> None:
+    def check_within_term(self, header: Header) -> None:
         """Check a block's hash and time against the known blocks that bound its term.
 
         This limits what former validators can forge with their old keys. Raises InvalidCertificate.

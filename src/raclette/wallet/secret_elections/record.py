@@ -139,7 +139,7 @@ def _check_proof(proof: dict[str, Any], audit: Audit, replay: Replay, pins: Pins
     # The block on which a validator set starts is already verified, and needs no certificate.
     if all(term.base.hash != header.hash for term in chain.terms.all):
         chain.verify(header, read_hex(proof["certificate"]))
-        chain.check_place(header)
+        chain.check_within_term(header)
     ledger = ledger_of(rules)
     for (path, arguments), trie_nodes in zip(_proven_queries(audit.board), proof["state"], strict=True):
         state = ProvenState(header.state_root, map(read_hex, trie_nodes))

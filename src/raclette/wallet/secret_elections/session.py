@@ -13,7 +13,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.pending_transactions import LOOK_S, stall_of
+from raclette.wallet.pending_transactions import STALL_CHECK_S, stall_of
 from raclette.wallet.proven_client import ProvenClient
 from raclette.wallet.rpc_errors import RpcError
 
@@ -127,7 +127,7 @@ class BlockWait:
         """Sleep between two polls for `what`. Raises Refused after the session's patience, or if the node stalls."""
         session = self._session
         if self._now() >= self._next_look:
-            self._next_look = self._now() + LOOK_S
+            self._next_look = self._now() + STALL_CHECK_S
             if stall := await stall_of(session.client):
                 raise Refused(reason, f"{what} is in no final block here, and may still come or be dropped: {stall}")
         if self._now() > self._deadline:
