@@ -47,7 +47,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import released_by_next
 from raclette.wallet.pending_transactions import (
-    LOOK_FIRST,
+    CHECK_BALANCE_ADVICE,
     AlreadyPending,
     NotIncluded,
     Sent,
@@ -58,7 +58,7 @@ from raclette.wallet.pending_transactions import (
 from raclette.wallet.pins import Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.send_records import IdTaken, Record
-from raclette.wallet.sending import Keeper, Step, request_of, send_once
+from raclette.wallet.sending import Step, StepRecorder, request_of, send_once
 
 R = TypeVar("R")
 
@@ -155,7 +155,7 @@ class Sender:
         return result if self.payment_id is None else result | {"id": self.payment_id}
 
 
-async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: Keeper) -> dict[str, Any] | None:
+async def _run_step(client: RpcClient, account: bytes, step: Step, keeper: StepRecorder) -> dict[str, Any] | None:
     """Run a step. If its nonce fills a gap that holds back older transactions, warn first, and ask at a terminal."""
     if released := await released_by_next(client, account):
         warn(
@@ -245,7 +245,11 @@ def _outcome_lines(result: dict[str, Any], what: str) -> list[str]:
         repeat_note = [f"It was sent before; nothing was sent now. To send a second one, use {option}."]
         return [f"{what}: {where}", result["hash"], *(repeat_note if "sent_before" in result else ())]
     if "unanswered" in result:
-        return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
+        return [
+            f"{what}: {result['waits']}",
+            result["hash"],
+            f"{CHECK_BALANCE_ADVICE[0].upper()}{CHECK_BALANCE_ADVICE[1:]}.",
+        ]
     # Without an id, a repetition pays again with --again, or in a script after a long pause.
     advice = (
         "repeat the command later, which pays once with this --id and wallet"

@@ -8,7 +8,7 @@ from raclette.explorer.reader import Reader
 from raclette.node.pool.removed_transactions import KeepsRemovals
 from raclette.node.view import Located
 from raclette.rpc.methods.removals import removal
-from raclette.wallet.status_reasons import explain_gap, say_removal
+from raclette.wallet.status_reasons import explain_gap, explain_removal
 
 
 class KnownTransaction(NamedTuple):
@@ -30,5 +30,5 @@ def find_transaction(reader: Reader, digest: bytes) -> KnownTransaction | None:
         gap = explain_gap(pooled.detail.nonce, view.next_nonce(pooled.sender))
     if isinstance(view, KeepsRemovals) and (removed := removal(reader.context, digest)) is not None:
         transaction = pooled or view.ledger.decode(view.removals()[digest].raw)
-        return KnownTransaction(transaction, None, pooled is None, say_removal(removed, gap))
+        return KnownTransaction(transaction, None, pooled is None, explain_removal(removed, gap))
     return None if pooled is None else KnownTransaction(pooled, reason=gap)

@@ -13,16 +13,16 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.rpc_errors import RpcError
-from raclette.wallet.sending import Keeper, Step
+from raclette.wallet.sending import Step, StepRecorder
 
 # Queries in one request: a tenth of a node's default `batch_max`.
 _BATCH = 100
 
 
-def action_step(client: RpcClient, key: AccountKey, choose: Callable[[Keeper], Awaitable[Action | None]]) -> Step:
+def action_step(client: RpcClient, key: AccountKey, choose: Callable[[StepRecorder], Awaitable[Action | None]]) -> Step:
     """Return a step that submits the action of `choose`, if any. A repeated command does not choose again."""
 
-    async def step(keep: Keeper) -> Sent | None:
+    async def step(keep: StepRecorder) -> Sent | None:
         action = await choose(keep)
         if action is None:
             return None
@@ -42,7 +42,7 @@ def enrolment_steps(client: RpcClient, key: AccountKey, election: str, voters: S
     """
 
     def step(part: Sequence[bytes]) -> Step:
-        async def choose(_: Keeper) -> Action | None:
+        async def choose(_: StepRecorder) -> Action | None:
             new = await not_enrolled(client, election, part)
             return Enrol(election.encode(), tuple(new)) if new else None
 

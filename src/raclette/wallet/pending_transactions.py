@@ -45,7 +45,7 @@ _STALLED_STATES = (
 
 
 # Advice for a transaction whose outcome is unknown.
-LOOK_FIRST = "before you send it again, see `raclette balance`: it may be paid"
+CHECK_BALANCE_ADVICE = "before you send it again, see `raclette balance`: it may be paid"
 
 
 class Sent(dict[str, Any]):
@@ -67,7 +67,7 @@ class Stall(NamedTuple):
 
 
 class Keep(Protocol):
-    """A durable place for one transaction: `sending.Keeper`."""
+    """A durable place for one transaction: `sending.StepRecorder`."""
 
     def keep(self, sent: Sent) -> None:
         """Record a signed transaction before a node gets it. Raises RpcError if it is another command's."""
@@ -143,9 +143,9 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
                 return None  # a block has come with it meanwhile
         if first := await first_block(client):
             message = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
-            raise Refused("dropped", f"{message}, so {LOOK_FIRST}")
+            raise Refused("dropped", f"{message}, so {CHECK_BALANCE_ADVICE}")
         message = f"no block contains {transaction_hash}, and {why}; another node may have it"
-        raise Refused("dropped", f"{message}, so {LOOK_FIRST}")
+        raise Refused("dropped", f"{message}, so {CHECK_BALANCE_ADVICE}")
     if transaction["blockNumber"] is not None:
         return None
     if halted := await why_halted(client):

@@ -17,6 +17,6 @@ def first_in(status: Mapping[str, Any]) -> int:
     return int(status.get("first", 0))
 
 
-def unless_pruned(first: int) -> str:
+def pruning_note(first: int) -> str:
     """Return a note on pruning to append to a "transaction not found" message; empty if `first` is 0."""
     return f"; the node has pruned the blocks below {first:,}, so ask one that keeps them" if first else ""

@@ -19,7 +19,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import genesis_of, height_of, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import AlreadyPending, Sent, condition_in
-from raclette.wallet.pruned_nodes import first_block, first_in, unless_pruned
+from raclette.wallet.pruned_nodes import first_block, first_in, pruning_note
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND
 from raclette.wallet.send_records import Record, Request
@@ -31,7 +31,7 @@ _STATUS_CALL: tuple[str, list[Any]] = ("raclette_status", [])
 
 
 @dataclass
-class Keeper:
+class StepRecorder:
     """Writes one step's transaction into the command's record. A step passes it on as the argument `keep`."""
 
     record: Record
@@ -68,7 +68,7 @@ class Keeper:
 
 
 # Signs and submits one transaction and returns its hash and nonce, or None if nothing is left to do.
-Step: TypeAlias = Callable[[Keeper], Awaitable[dict[str, Any] | None]]
+Step: TypeAlias = Callable[[StepRecorder], Awaitable[dict[str, Any] | None]]
 # Adds `block` and `succeeded`, or `waits`, to a submitted transaction; or nothing, if the command does not wait.
 Outcome: TypeAlias = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 
@@ -108,7 +108,7 @@ async def send_once(
     refused = {} if again else {step: record.refused(step) for step in range(len(steps))}
     for step, earlier in refused.items():
         if earlier is not None and await is_known(client, earlier):
-            Keeper(record, step, again).keep(earlier)
+            StepRecorder(record, step, again).keep(earlier)
     is_named = record.name is not None  # the command has an --id
     included = {step: await in_block(client, sent) for step, sent in record.transactions.items()}
     if may_be_new and record.is_old and not is_named and len(included) == len(steps) and all(included.values()):
@@ -121,7 +121,7 @@ async def send_once(
             sent = await _resume(client, record, step, refuses_pending and not is_named)
         if sent is None:
             async with record.lock_account():
-                sent = await submit(Keeper(record, step, again or is_named, refused=refused.get(step)))
+                sent = await submit(StepRecorder(record, step, again or is_named, refused=refused.get(step)))
         if sent is not None:
             submitted[step] = sent
             if "waits" in sent:
@@ -160,7 +160,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
             if not await is_known(client, sent):
                 why = str(error).partition(":")[0]
                 advice = "it may be paid: repeat the command when the node has caught up"
-                advice += unless_pruned(await first_block(client))
+                advice += pruning_note(await first_block(client))
                 if await is_superseded(client, record.request.account, sent, needs_final=False):
                     advice = (
                         "a block that is not final has given its nonce or coins to another transaction, "

@@ -31,9 +31,9 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, as_url
 from raclette.wallet.download import Absent, Downloader, NotFetched, parse_link
 from raclette.wallet.names import Names
-from raclette.wallet.pruned_nodes import first_block, unless_pruned
+from raclette.wallet.pruned_nodes import first_block, pruning_note
 from raclette.wallet.received_files import Destination, Incoming
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 from raclette.wallet.verification import is_impersonated
 
 # Capabilities with which a transaction carries arbitrary data.
@@ -81,7 +81,9 @@ async def reader_key(names: Names, name: str) -> bytes:
     return reader.public_key
 
 
-async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: int, keep: Keeper) -> dict[str, Any]:
+async def publish(
+    client: RpcClient, key: AccountKey, record: SharedFile, fee: int, keep: StepRecorder
+) -> dict[str, Any]:
     """Put a record on the chain in a transaction from `key`'s account to itself. Returns {"hash", "nonce"}.
 
     The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
@@ -120,7 +122,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
         )
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
-        where = "here" + unless_pruned(first) if (first := await first_block(client)) else "on this chain"
+        where = "here" + pruning_note(first) if (first := await first_block(client)) else "on this chain"
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} {where}")
     if is_impersonated(transaction):
         raise Refused("unsigned", f"0x{digits[1]} is of an impersonated sender; expected a signed transaction")

@@ -23,7 +23,7 @@ def explain_gap(nonce: int, unused: int) -> str | None:
     )
 
 
-def say_removal(removal: Mapping[str, Any], gap: str | None) -> str:
+def explain_removal(removal: Mapping[str, Any], gap: str | None) -> str:
     """Explain what became of a transaction that a reorganisation has removed from the chain.
 
     `removal` is the answer of `raclette_removal`. `gap` is the result of `explain_gap`, if it is in the mempool again.

@@ -17,8 +17,8 @@ from raclette.primitives.keys import checksum_address
 from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import (
+    CHECK_BALANCE_ADVICE,
     INCLUSION_TIMEOUT_S,
-    LOOK_FIRST,
     PATIENCE_S,
     POLL_S,
     Equal,
@@ -109,7 +109,7 @@ async def hand_over(
     try:
         await _submit(client, sent, sender)
     except asyncio.CancelledError as interrupt:
-        interrupt.add_note(f"{sent['hash']} may be sent: {LOOK_FIRST}")
+        interrupt.add_note(f"{sent['hash']} may be sent: {CHECK_BALANCE_ADVICE}")
         raise
     except RpcError as error:
         if keep is not None and is_refusal(error):

@@ -31,7 +31,7 @@ from raclette.wallet.currency import currency_in
 from raclette.wallet.pending_transactions import Sent, equal_request
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20
@@ -135,7 +135,7 @@ async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, 
     return [member for page in pages for member in page["members"]]
 
 
-async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: Keeper) -> Sent:
+async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: StepRecorder) -> Sent:
     """Sign and submit an action. Raises as `operations.send_next`."""
     data, chain = encode_action(*words_of(action)), await operations.chain_id(client)
     # Omit `from`: a node refuses the estimate for an account without the permission `send`, such as an invitation's

@@ -15,7 +15,7 @@ from raclette.primitives.keys import checksum_address, parse_address
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
-from raclette.wallet.pruned_nodes import first_block, unless_pruned
+from raclette.wallet.pruned_nodes import first_block, pruning_note
 from raclette.wallet.send_records import IdTaken, Request
 from raclette.wallet.sending import in_block
 from raclette.wallet.signed_payments import payments_in
@@ -62,7 +62,7 @@ async def _is_same_by_recovery(client: RpcClient, request: Request, taken: IdTak
 async def _describe(client: RpcClient, transaction_hash: str, outcome: dict[str, Any] | None) -> str:
     sent = await client.call(_BY_HASH, transaction_hash)
     if sent is None:
-        pruned = unless_pruned(await first_block(client))
+        pruned = pruning_note(await first_block(client))
         return f"{transaction_hash}, which this node lacks and which may have been paid{pruned}"
     currency = await currency_of(client)
     payments = await payments_in(client, sent, _BY_HASH)

@@ -27,7 +27,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
 _ADDRESS_ARGUMENT_INDEX = {
@@ -62,7 +62,7 @@ def do_action(
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
         chain_id = await operations.chain_id(client)
 
-        async def submit(keep: Keeper) -> Sent:
+        async def submit(keep: StepRecorder) -> Sent:
             return await operations.send_next(
                 client,
                 key.address,

@@ -49,9 +49,9 @@ from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.names import Recipient, describe
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.pruned_nodes import unless_pruned
+from raclette.wallet.pruned_nodes import pruning_note
 from raclette.wallet.rpc_errors import Unreachable
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 _NUMBER_START = re.compile(r"(?!0[xX])[-+.]?\d")
 
@@ -116,7 +116,7 @@ def send(
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
         what = f"{show_money(wei, await currency_of(client))} to {readable(bare(to.name))}"
 
-        async def pay(keep: Keeper) -> Sent:
+        async def pay(keep: StepRecorder) -> Sent:
             return await operations.send(client, key, to, wei, message, await bid(client), again=keep.again, keep=keep)
 
         return what, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
@@ -232,7 +232,7 @@ def register(
         return await publish(client) | {"funded": funded}
 
     async def publish(client: RpcClient) -> dict[str, Any]:
-        async def submit(keep: Keeper) -> dict[str, Any]:
+        async def submit(keep: StepRecorder) -> dict[str, Any]:
             return await operations.register(client, key, name, await bid(client), keep)
 
         return await sending.send(client, key, (name,), submit)
@@ -319,7 +319,7 @@ def inbox(
     memos, heights = at_node(rpc, work, user_wallet.folder)
     if first_blocks:
         errors.print(
-            f"Only messages from block {first_blocks[-1]:,} on{unless_pruned(first_blocks[-1])}.", soft_wrap=True
+            f"Only messages from block {first_blocks[-1]:,} on{pruning_note(first_blocks[-1])}.", soft_wrap=True
         )
     if json:
         print_json([one._asdict() | {"value": str(one.value), "depth": heights.depth(one.block)} for one in memos])

@@ -18,7 +18,7 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.signed_payments import payments_in
-from raclette.wallet.status_reasons import say_removal
+from raclette.wallet.status_reasons import explain_removal
 
 _ACCOUNT_METHOD = "raclette_removalsOf"
 
@@ -53,7 +53,7 @@ def show_depth(depth: int | None) -> str:
 
 async def explain(client: RpcClient, removal: Mapping[str, Any]) -> str:
     """Say what became of a removed transaction, and whether it can still be executed."""
-    return say_removal(removal, await gap_before(client, removal["transaction"]) if removal["pending"] else None)
+    return explain_removal(removal, await gap_before(client, removal["transaction"]) if removal["pending"] else None)
 
 
 async def removal_of(client: RpcClient, transaction_hash: str) -> dict[str, Any] | None:

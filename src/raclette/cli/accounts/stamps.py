@@ -49,7 +49,7 @@ from raclette.wallet.client import RpcClient, RpcError, Unreachable
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pins import OtherChain, Pin, Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import FalseAnswer
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 File = Annotated[Path, typer.Argument(help="The file, of any size.")]
 # Authors whose names are asked from the node.
@@ -99,7 +99,7 @@ def stamp(
         if out is not None and not _may_write_receipt(out, earlier["hash"] if earlier else None):
             raise ConfigError(f"{out} exists and is not this stamp's receipt; choose another file with --out")
 
-        async def submit(keep: Keeper) -> dict[str, Any] | None:
+        async def submit(keep: StepRecorder) -> dict[str, Any] | None:
             return None if earlier else await stamps.submit(client, key, digest, keep)
 
         sent = await sending.send(client, key, (digest,), submit)

@@ -29,7 +29,7 @@ from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.nonce_gaps import gap_before
 from raclette.wallet.operations import capabilities_in
-from raclette.wallet.pruned_nodes import first_in, unless_pruned
+from raclette.wallet.pruned_nodes import first_in, pruning_note
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
 from raclette.wallet.status_reasons import UNRECORDED
 
@@ -66,7 +66,7 @@ def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: b
     if json:
         print_json(fields)
     if fields["status"] == "unknown":
-        pruned = unless_pruned(fields.get("first", 0))
+        pruned = pruning_note(fields.get("first", 0))
         fail(f"unknown transaction {tx_hash}: it is neither in the node's chain nor in its mempool{pruned}", REFUSED)
     if not json:
         print_pairs("", _display_fields(fields, names, at_node(rpc, currency_of)))

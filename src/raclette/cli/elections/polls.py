@@ -59,7 +59,7 @@ from raclette.wallet.secret_elections.electorate import with_electorate
 from raclette.wallet.secret_elections.links import VOTER
 from raclette.wallet.secret_elections.lists.choices import Choices
 from raclette.wallet.secret_elections.session import Session
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 # Of voters that have nothing to reveal.
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
@@ -210,7 +210,7 @@ def vote(
         sealed, meant = asked["secret"], asked["choices"][number]
         chain = await operations.chain_id(client)
 
-        async def choose(_: Keeper) -> Action:
+        async def choose(_: StepRecorder) -> Action:
             if not sealed:
                 return Vote(name, number)
             seed = new_seed()
@@ -484,7 +484,7 @@ def open_election(
         await _ask(client, "elections")
         addresses = await addresses_of(client, Wallet(wallet), listed)
 
-        async def choose(keep: Keeper) -> Action:
+        async def choose(keep: StepRecorder) -> Action:
             if await _ask(client, "election", election) is not None:
                 said = f"there is an election {election} already; to add voters: raclette election add-voters"
                 raise Refused("election-exists", f"{said} {election} …")

@@ -31,7 +31,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 # The state may change after a gas estimate, so a margin is added: a quarter of the estimate, up to a cap.
 SPARE_GAS_DIVISOR, SPARE_GAS_MAX = 4, 1_000_000
@@ -86,7 +86,7 @@ async def _transact(
     if to is not None:
         request["to"] = checksum_address(to)
 
-    async def send(keep: Keeper) -> Sent:
+    async def send(keep: StepRecorder) -> Sent:
         fee = await bid(client)
         gas = given_gas or await _gas_with_margin(client, request, fee)
 

@@ -22,7 +22,7 @@ from raclette.protocols import declaration_of, find_protocol
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 # Seconds between two polls of the last final block.
 LOOK_S = 0.5
@@ -68,7 +68,7 @@ def enroll(
         if not find_protocol(protocol).enrolls:
             raise Refused("no-stake", f"the protocol of this chain is {protocol}, which does not use stake")
 
-        async def submit(keep: Keeper) -> dict[str, Any]:
+        async def submit(keep: StepRecorder) -> dict[str, Any]:
             return await operations.enroll(client, key, node, await bid(client), keep)
 
         found = await sending.send(client, key, (None if node is None else node.public_key,), submit)

@@ -41,7 +41,7 @@ from raclette.wallet import recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import explain_stall, stall_in
-from raclette.wallet.pruned_nodes import first_in, unless_pruned
+from raclette.wallet.pruned_nodes import first_in, pruning_note
 from raclette.wallet.rpc_errors import RpcError
 
 ELECTIONS_SHOWN = 5
@@ -322,7 +322,7 @@ def block(
         is_transaction = method == "eth_getBlockByHash" and ask(rpc, "eth_getTransactionByHash", reference)
         advice = f"; that is a transaction: `raclette chain tx {reference}`" if is_transaction else ""
         if method == "eth_getBlockByHash" and not advice:
-            advice = unless_pruned(first_in(ask(rpc, "raclette_status")))
+            advice = pruning_note(first_in(ask(rpc, "raclette_status")))
         fail(f"there is no block {which}{advice}", REFUSED)
 
 

@@ -39,7 +39,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.rpc_errors import RpcError
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 
 Subjects = Annotated[
     list[str], typer.Argument(metavar="WHO...", help="Accounts, by name or address; for connect, node ids.")
@@ -214,7 +214,7 @@ def _change(
         subjects = tuple([await _subject(client, wallet, who, is_node=CONNECT in names) for who in whom])
         data = Change(grants, names, subjects).encode()
 
-        async def submit(keep: Keeper) -> Sent:
+        async def submit(keep: StepRecorder) -> Sent:
             return await _submit(client, key, data, await bid(client), keep)
 
         async def is_in_effect() -> bool:
@@ -240,7 +240,7 @@ def _change(
     )
 
 
-async def _submit(client: RpcClient, key: AccountKey, data: bytes, fee: int, keep: Keeper) -> Sent:
+async def _submit(client: RpcClient, key: AccountKey, data: bytes, fee: int, keep: StepRecorder) -> Sent:
     """Sign the change in the format of the chain's ledger, and submit it."""
     chain = await operations.chain_id(client)
     if has_own_entries(await operations.capabilities_of(client)):

@@ -47,7 +47,7 @@ from raclette.wallet.invitations import (
     read_tickets,
 )
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 from raclette.wallet.treasury import read_treasury, submit_action
 
 DAYS_MAX = 3_660
@@ -93,7 +93,7 @@ def invite(
         return await _describe_tickets(client, [ticket._replace(page=page_url) for ticket in tickets], has_links=True)
 
     async def send(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        async def submit(keep: Keeper) -> Sent:
+        async def submit(keep: StepRecorder) -> Sent:
             create_batch(path, labels, page_url)
             tickets = tuple(ticket.key.address for ticket in read_batch(path))
             return await submit_action(client, key, Invite(wei, int(time.time()) + days * 86_400, tickets), keep)

@@ -30,7 +30,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.invitations import Ticket, parse_link, read_invitations
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 from raclette.wallet.treasury import Treasury, read_member, read_treasury
 
 _WHY_UNUSABLE = {
@@ -81,7 +81,7 @@ def join(
             return
 
     async def register(client: RpcClient) -> dict[str, Any]:
-        async def submit(keep: Keeper) -> dict[str, Any] | None:
+        async def submit(keep: StepRecorder) -> dict[str, Any] | None:
             if await operations.is_registered(client, key.address, name):
                 return None
             return await operations.register(client, key, name, keep=keep)

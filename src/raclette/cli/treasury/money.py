@@ -24,7 +24,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 from raclette.wallet.treasury import Treasury, read_treasury
 
 Amount = Annotated[str, typer.Argument(help="Amount in the community's currency, such as 2.50.")]
@@ -83,7 +83,7 @@ def withdraw(
     key, reserve = signing_key(Wallet(wallet), sender, rpc), operations.Recipient(RESERVE, None, "the reserve")
 
     async def work(client: RpcClient) -> dict[str, Any]:
-        async def pay(keep: Keeper) -> Sent:
+        async def pay(keep: StepRecorder) -> Sent:
             return await operations.send(client, key, reserve, wei, again=keep.again, keep=keep)
 
         return await sending.send(client, key, (wei,), pay, asks=True)

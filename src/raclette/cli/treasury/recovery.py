@@ -27,7 +27,7 @@ from raclette.primitives.keys import checksum_address, is_like_address, parse_ad
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.sending import Keeper
+from raclette.wallet.sending import StepRecorder
 from raclette.wallet.treasury import Treasury, read_member, read_treasury, submit_action
 
 Old = Annotated[str, typer.Argument(help="The account whose key is lost, by name or address.")]
@@ -65,7 +65,7 @@ def recover(
     sending = Sender("treasury recover", wallet, wait, again=False, payment_id=None)
 
     async def work(client: RpcClient) -> dict[str, Any]:
-        async def submit(keep: Keeper) -> Sent:
+        async def submit(keep: StepRecorder) -> Sent:
             not_before = math.ceil(time.time()) + seconds  # a block with an old time cannot shorten the wait
             return await submit_action(client, key, Recover(lost, successor, not_before), keep)
 

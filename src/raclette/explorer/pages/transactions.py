@@ -26,7 +26,7 @@ from raclette.rpc.lookup import has_contracts
 from raclette.rpc.methods.traces import trace_transaction
 from raclette.rpc.render import gas_used
 from raclette.rpc.traces.options import read_tracer
-from raclette.wallet.pruned_nodes import unless_pruned
+from raclette.wallet.pruned_nodes import pruning_note
 from raclette.wallet.status_reasons import UNRECORDED
 
 # Most blocks searched for one page of the list.
@@ -87,7 +87,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     digest = as_bytes(name, 32)
     found = None if digest is None else find_transaction(reader, digest)
     if found is None:
-        raise NotFound(f"This node knows no transaction {name[:80]}{unless_pruned(reader.view.first)}.")
+        raise NotFound(f"This node knows no transaction {name[:80]}{pruning_note(reader.view.first)}.")
     transaction, where = found.transaction, found.where
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     outcome = None if where is None else await _outcome(reader, where, transaction)
