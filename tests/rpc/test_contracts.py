@@ -400,7 +400,7 @@ def test_failed_call_names_its_unknown_opcode_and_the_fork(method: str) -> None:
     genesis = Genesis("pbft", "evm", CHAIN_ID, ledger_parameters={"fork": "cancun"})
     with contextmanager(serve)(backend=FakeBackend(genesis)) as world:
         said = [error(world, method, {"data": code})["message"] for code in ("0x5f4b", "0x5f1e", "0x5ffe")]
-    remedy = "; this chain follows the fork cancun, so compile with no later evmVersion"
+    remedy = "; this chain follows the fork cancun, so compile with this or an older evmVersion"
     assert said == [
         f"invalid opcode: {name}" for name in (f"opcode 0x4b not defined{remedy}", f"CLZ{remedy}", "INVALID")
     ]

@@ -92,7 +92,7 @@ def test_coins_answer_balances_outputs_and_the_supply(coins: World) -> None:
     ],
 )
 def test_account_methods_are_refused_on_the_coins_ledger(coins: World, method: str, params: list[Any]) -> None:
-    assert error(coins, method, *params) == "the coins ledger has no accounts and transactions as Ethereum's"
+    assert error(coins, method, *params) == "the coins ledger does not support Ethereum accounts and transactions"
 
 
 def test_a_ballot_is_sent_as_any_wallet_would_and_the_tally_is_read(poll: World) -> None:

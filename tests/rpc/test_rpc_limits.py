@@ -82,7 +82,7 @@ def test_a_large_body_is_refused_by_its_length_and_by_its_bytes(tight: World) ->
 
 
 def test_wide_bodies_and_batches_are_refused_before_they_cost(tight: World) -> None:
-    assert "objects and arrays, at most 40" in error_of(tight, [[]] * 45)["message"]
+    assert "objects and arrays, but the limit is 40" in error_of(tight, [[]] * 45)["message"]
     assert error_of(tight, [CHAIN_ID_CALL] * 6) == {"code": -32600, "message": "batch too large"}
 
 

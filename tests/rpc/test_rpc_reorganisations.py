@@ -83,7 +83,7 @@ def test_failed_filter_poll_loses_no_changes(monkeypatch: pytest.MonkeyPatch) ->
     block = chain.log()
     with monkeypatch.context() as away:
         away.setattr(chain, "receipts", lambda block_hash: None)
-        with pytest.raises(RpcError, match="receipts of block 1 are not here"):
+        with pytest.raises(RpcError, match="does not have the receipts of block 1;"):
             asyncio.run(logs.changes(chain.context))
     assert hashes(asyncio.run(logs.changes(chain.context))) == [hex_data(block.hash)]
     assert asyncio.run(logs.changes(chain.context)) == []

@@ -36,7 +36,7 @@ def test_dispatcher_refuses_answers_past_the_bytes_of_the_server():
             pieces, _ = await Dispatcher(methods, LIMITS).respond(body, context, waiting)
             answers = json.loads(b"".join(pieces))
             assert [len(answer.get("result", "")) for answer in answers] == [60_000, 0, 0]
-            assert "too many answers wait for this client" in answers[2]["error"]["message"]
+            assert "this client has too many unread responses" in answers[2]["error"]["message"]
             with memory.hold("a", print) as second:  # nothing more is begun until the client has read
                 late = json.loads(b"".join((await Dispatcher(methods, LIMITS).respond(body, context, second))[0]))
                 assert late[0]["error"]["message"] == "request timed out"

@@ -72,7 +72,9 @@ class Books:
         base = view.canonical(view.first) or view.genesis
         if base.number and start <= base.timestamp:
             date = format_time(base.timestamp)
-            raise server_error(f"this node has pruned its blocks up to {date}; begin later, or ask another node")
+            raise server_error(
+                f"this node has pruned its blocks up to {date}; choose a period that begins later, or ask another node"
+            )
         if journal is None or journal.top.number < base.number or view.canonical(journal.top.number) != journal.top:
             journal = self._journal = Journal(base)
         return journal

@@ -104,7 +104,7 @@ class TooManyUnread(RpcError):
     def __init__(self) -> None:
         super().__init__(
             LIMIT_EXCEEDED,
-            "limit exceeded: too many answers wait for this client, try again later (rpc.max_waiting_mib)",
+            "limit exceeded: this client has too many unread responses, try again later (rpc.max_waiting_mib)",
         )
 
 
@@ -169,7 +169,8 @@ class Dispatcher:
         containers = body.count(b"{") + body.count(b"[")
         if containers > self._limits.nodes_max:
             raise RpcError(
-                INVALID_REQUEST, f"request has {containers} objects and arrays, at most {self._limits.nodes_max}"
+                INVALID_REQUEST,
+                f"request has {containers} objects and arrays, but the limit is {self._limits.nodes_max}",
             )
         if body.count(b",") >= self._limits.values_max:
             raise RpcError(INVALID_REQUEST, f"request has more than {self._limits.values_max} values")

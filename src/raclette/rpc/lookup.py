@@ -197,7 +197,7 @@ class Lookup:
         if receipts is None:
             receipts = view.receipts(block.hash)
         if receipts is None or len(receipts) != len(block.transactions):
-            raise server_error(f"the receipts of block {block.number} are not here")
+            raise server_error(f"this node does not have the receipts of block {block.number}; ask another node")
         return receipts
 
     def waiting_json(self, transaction: Transaction) -> bytes:
@@ -319,7 +319,7 @@ def state_not_kept(view: NodeView, header: Header) -> Exception:
     if header.number < view.oldest_state:
         why = f"is no longer kept; this node has states from block {view.oldest_state} on (node.toml: history)"
     else:
-        why = "can be read, but too much has changed since to prove anything of it"
+        why = "can be read, but too many values have changed since then to build a proof; ask for a newer block"
     return server_error(f"missing trie node {header.state_root.hex()}: the state of block {header.number} {why}")
 
 
@@ -423,7 +423,7 @@ def require_accounts(view: NodeView) -> Callable[[bytes | None, bytes, AccessLis
     """Return the ledger's function (to, data, access list) -> gas. Raises RpcError if it has no Ethereum accounts."""
     gas_for = optional_members(view.ledger).gas_for
     if gas_for is None:
-        raise server_error(f"the {view.ledger.name} ledger has no accounts and transactions as Ethereum's")
+        raise server_error(f"the {view.ledger.name} ledger does not support Ethereum accounts and transactions")
     return gas_for
 
 

@@ -100,7 +100,9 @@ class Journal:
             if header is None or (block := view.block(header.hash)) is None:
                 raise server_error(f"block {number} was pruned while the books were read; try again")
             if len(self.movements) > MOVEMENTS_MAX:
-                raise server_error(f"the node has more than {MOVEMENTS_MAX:,} movements, the limit of its books")
+                raise server_error(
+                    f"the books are limited to {MOVEMENTS_MAX:,} movements of money, and this chain has more"
+                )
             transactions = []
             for raw in block.transactions:
                 await asyncio.sleep(0)

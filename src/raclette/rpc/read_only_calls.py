@@ -249,7 +249,8 @@ def _unknown_opcode(number: int, fork: Fork) -> str:
         return "invalid opcode: INVALID"
     in_newest_fork, fork_name = opcodes_of(NEWEST)[number], fork.name.lower()
     name = f"opcode {number:#x} not defined" if in_newest_fork is None else in_newest_fork.name
-    return f"invalid opcode: {name}; this chain follows the fork {fork_name}, so compile with no later evmVersion"
+    remedy = "compile with this or an older evmVersion"
+    return f"invalid opcode: {name}; this chain follows the fork {fork_name}, so {remedy}"
 
 
 def words_of(error: str) -> str:

@@ -289,7 +289,9 @@ class Upload:
                 return await self._next_part()
             self._has_ended = True
             lag = f"{self._limits.delivery_s:g} s behind {SLOWEST_BYTES_PER_SECOND:,} bytes a second"
-            raise BadRequest(408, f"the body fell {lag}; send it faster (rpc.delivery_timeout_s)") from None
+            raise BadRequest(
+                408, f"the request body arrived too slowly: it fell {lag}; send it faster (rpc.delivery_timeout_s)"
+            ) from None
         self._has_ended = not message.get("more_body", False)
         if message["type"] == "http.disconnect":
             raise BadRequest(400, "disconnected")
@@ -320,7 +322,7 @@ def _check_rpc_headers(method: str, headers: dict[bytes, bytes], body_bytes_max:
         raise BadRequest(415, "invalid content type, only application/json is supported")
     encoding = headers.get(b"content-encoding", b"identity").strip().lower().decode("latin-1")
     if encoding not in ("", "identity"):
-        raise BadRequest(415, f"content encoding {encoding[:40]} is not supported: send the body as it is")
+        raise BadRequest(415, f"content encoding {encoding[:40]} is not supported: send the body uncompressed")
     length = headers.get(b"content-length", b"0")
     if length.isdigit() and int(length) > body_bytes_max:
         raise BadRequest(413, f"content length too large ({int(length)}>{body_bytes_max})")

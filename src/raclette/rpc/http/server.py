@@ -73,7 +73,7 @@ class RpcServer:
             await asyncio.sleep(0)
             if self._task.done():
                 self._task.result()
-                raise ConfigError(f"rpc: the server on {host}:{port} ended at once")
+                raise ConfigError(f"rpc: the server on {host}:{port} stopped while it was starting")
         return host, port
 
     @property

@@ -195,7 +195,7 @@ class SiteAdapter:
             page = await self._site.answer(visit)
         if page.more is None:
             if not reservation.count(len(page.body)):
-                text = "limit exceeded: too many pages wait for this client, try again later (rpc.max_waiting_mib)\n"
+                text = "limit exceeded: this client has too many unread pages, try again later (rpc.max_waiting_mib)\n"
                 page = Page(text.encode(), 503, "text/plain", (RETRY_AFTER,))
             await _send_whole(page, send)
         return page
