@@ -13,7 +13,7 @@ from eth_account import Account
 from eth_account.messages import encode_defunct
 
 from raclette.chain.impersonation import stamp
-from raclette.cli.ethereum.dev_screen import Screen, shown, told
+from raclette.cli.ethereum.dev_screen import Screen, block_event, block_segments
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of
@@ -345,7 +345,7 @@ def test_dumped_state_can_be_loaded_after_a_reset(world):
 
 def read(mined):
     """Return the printed text of a mined block."""
-    return "".join(part.text for part in shown(mined))
+    return "".join(part.text for part in block_segments(mined))
 
 
 @pytest.mark.slow
@@ -377,7 +377,7 @@ def test_dev_log_shows_created_contracts_and_revert_reasons(world):
     assert "execution reverted: only the owner mints" in said
     assert address in said.lower()
     assert max(map(len, said.splitlines())) <= 80
-    assert told(failed)["transactions"][0]["failure"] == "execution reverted: only the owner mints"
+    assert block_event(failed)["transactions"][0]["failure"] == "execution reverted: only the owner mints"
 
 
 def test_dev_rolls_back_and_reorganises_the_newest_blocks(world):
@@ -475,7 +475,7 @@ def test_console_log_is_printed_with_its_transaction(world):
     said = "".join(map(read, world.told))
     assert f"{SOMEBODY} has 7" in said.lower()
     assert "\\x1b[2J true" in said
-    assert told(world.told[-1])["transactions"][0]["console"] == ["\x1b[2J true"]
+    assert block_event(world.told[-1])["transactions"][0]["console"] == ["\x1b[2J true"]
 
 
 def test_console_log_is_printed_once_for_an_estimate_and_a_call(world):

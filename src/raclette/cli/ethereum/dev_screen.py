@@ -68,7 +68,7 @@ class Screen:
         if self._quiet:
             return
         if self._json:
-            print_json(told(mined))
+            print_json(block_event(mined))
             return
         if not self._buffered:
             asyncio.get_running_loop().call_later(PRINT_S, self._print_soon)
@@ -89,7 +89,7 @@ class Screen:
         """Print the buffered lines."""
         if self._buffered:
             blocks, self._buffered = self._buffered, []
-            lines = [part for mined, codes in blocks for part in shown(mined, self._functions.of(codes))]
+            lines = [part for mined, codes in blocks for part in block_segments(mined, self._functions.of(codes))]
             console.print(Segments(lines), soft_wrap=True, end="")
 
     def print_console_log(self, lines: Sequence[str]) -> None:
@@ -177,7 +177,7 @@ def is_loopback_url(url: str) -> bool:
 # Blocks
 
 
-def told(mined: Mined) -> dict[str, Any]:
+def block_event(mined: Mined) -> dict[str, Any]:
     """Return a block's line of --json."""
     header, transactions = mined.executed.header, mined.executed.transactions
     console_logs = mined.said or [()] * len(transactions)
@@ -202,7 +202,7 @@ def told(mined: Mined) -> dict[str, Any]:
     }
 
 
-def shown(mined: Mined, interfaces: Sequence[Interface | None] = ()) -> Iterator[Segment]:
+def block_segments(mined: Mined, interfaces: Sequence[Interface | None] = ()) -> Iterator[Segment]:
     """Yield a block's text lines. `interfaces` has the ABI of the contract that each transaction calls, or None."""
     header = mined.executed.header
     count = len(mined.executed.transactions)
