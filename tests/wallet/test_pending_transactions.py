@@ -95,7 +95,7 @@ def test_send_prints_a_doubt_that_begins_while_it_waits(shell: Shell, halted: Wo
 @pytest.mark.slow
 def test_send_refuses_an_equal_payment_while_the_first_waits(shell: Shell, halted: World) -> None:
     first = shell("send", "bob", "3", "--json").json["hash"]
-    assert f"waits for a block: {first}; accepted: --again" in shell.refusal(REFUSED, "send", "bob", "3.0")
+    assert f"waits for a block: {first}; add --again" in shell.refusal(REFUSED, "send", "bob", "3.0")
     assert _waiting(halted) == 1
     halted.mine()
     # A script that repeats the command until it succeeds pays once.

@@ -91,7 +91,7 @@ class Sender:
             return at_node(rpc, work)
         except AlreadyPending as earlier:
             if not prompts.is_terminal():
-                raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
+                raise Refused("waits-already", f"{earlier}; add --again to send a second one") from None
             errors.print(str(earlier), markup=False, soft_wrap=True)
             if not typer.confirm("Send a second one?", err=True):
                 raise typer.Exit(WAITS) from None
