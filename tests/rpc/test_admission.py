@@ -6,13 +6,13 @@ import pytest
 from waiting import PATIENCE_S
 
 from raclette.rpc.config import RpcLimits
-from raclette.rpc.http.admission import Admission, QueueFull, leave_place
+from raclette.rpc.http.admission import Admission, QueueFull, release_request_slot
 
 
 async def hold(admission, caller, until, *, is_slow=False):
-    async with admission.place(caller, 0):
+    async with admission.slot(caller, 0):
         if is_slow:
-            leave_place()
+            release_request_slot()
         await until.wait()
 
 
@@ -21,13 +21,13 @@ def test_admission_keeps_places_for_other_clients():
         admission, done = Admission(RpcLimits(in_flight_max=32, waiting_max=12)), asyncio.Event()
         busy = [asyncio.create_task(hold(admission, "a", done)) for _ in range(20)]
         await asyncio.sleep(0)
-        async with asyncio.timeout(PATIENCE_S), admission.place("b", 0):
+        async with asyncio.timeout(PATIENCE_S), admission.slot("b", 0):
             with pytest.raises(QueueFull):  # 8 are in flight (a quarter) and 12 wait: both limits are reached
-                async with admission.place("a", 0):
+                async with admission.slot("a", 0):
                     pass
         done.set()
         await asyncio.gather(*busy)
-        async with asyncio.timeout(PATIENCE_S), admission.place("a", 0):
+        async with asyncio.timeout(PATIENCE_S), admission.slot("a", 0):
             pass
 
     asyncio.run(run())
@@ -60,7 +60,7 @@ def test_admission_frees_the_slot_of_a_slow_request():
         admission, done = Admission(RpcLimits(in_flight_max=1)), asyncio.Event()
         slow = [asyncio.create_task(hold(admission, "a", done, is_slow=True)) for _ in range(3)]
         await asyncio.sleep(0)
-        async with asyncio.timeout(PATIENCE_S), admission.place("a", 0):
+        async with asyncio.timeout(PATIENCE_S), admission.slot("a", 0):
             done.set()
             await asyncio.gather(*slow)
             assert not admission.take("b", is_large=False)

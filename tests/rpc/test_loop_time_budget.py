@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from raclette.rpc.http.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, LoopTimeBudget
+from raclette.rpc.http.loop_time_budget import CLASS_LIMITS_S, OTHERS_SHARE, SLICE_S, LoopTimeBudget
 
 MS = 0.001
 
@@ -96,7 +96,9 @@ def test_short_request_does_not_queue_behind_hundreds_of_new_batches() -> None:
         batches = [asyncio.ensure_future(turns.run("indexer", steps(1_000))) for _ in range(300)]
         await asyncio.sleep(0)
         await turns.run("indexer", steps(3))
-        assert clock.now < 4 * 300 * KINDS_S[0], "each batch looks like a question at first; other kinds had as much"
+        assert clock.now < 4 * 300 * CLASS_LIMITS_S[0], (
+            "each batch looks like a question at first; other kinds had as much"
+        )
         more = [asyncio.ensure_future(turns.run("indexer", steps(1_000), is_large=True)) for _ in range(300)]
         await asyncio.sleep(0)
         asked = clock.now

@@ -122,7 +122,7 @@ def test_eth_capabilities_reports_the_oldest_available_blocks(world: World) -> N
 
 
 def test_syncing_subscription_reports_start_and_end(world: World, monkeypatch) -> None:
-    monkeypatch.setattr(feed, "SYNCING_LOOK_S", 0.01)
+    monkeypatch.setattr(feed, "SYNCING_POLL_S", 0.01)
 
     async def run() -> None:
         async with connect(world.ws_url) as client:
@@ -154,7 +154,7 @@ def test_a_receipt_of_many_logs_is_written_beside_the_event_loop(world: World) -
         elsewhere.append(work)
         return work()
 
-    lookup.elsewhere = count
+    lookup.run_in_helper = count
     for logs, beside in ((10, 0), (1_000, 1)):
         receipts = [Receipt(True, 21_000, 2, (Log(MINER, (bytes(32),), b"!"),) * logs)]
         shown = json.loads(asyncio.run(encode_receipt(lookup, transaction, block, receipts, 0, 4)))

@@ -108,10 +108,10 @@ def test_websockets_through_a_proxy_are_counted_for_their_clients():
 def test_client_behind_a_proxy_cannot_hold_all_its_connections():
     clients = Clients(RpcConfig(limits=RpcLimits(connections_max=12), proxies=("10.0.0.5",)))
     with ExitStack() as requests:
-        held = [requests.enter_context(clients.passage("10.0.0.5", "a")) for _ in range(9)]
+        held = [requests.enter_context(clients.proxy_slot("10.0.0.5", "a")) for _ in range(9)]
         assert held == [True] * 8 + [False]
-        assert requests.enter_context(clients.passage("10.0.0.5", "b"))
-        assert requests.enter_context(clients.passage("192.0.2.1", "a"))
+        assert requests.enter_context(clients.proxy_slot("10.0.0.5", "b"))
+        assert requests.enter_context(clients.proxy_slot("192.0.2.1", "a"))
     assert not clients.forwarded.held
 
 
@@ -119,7 +119,7 @@ def test_refused_browser_gets_a_page_that_asks_again():
     for world in serve(RpcConfig(port=0, limits=RpcLimits(connections_max=12), proxies=("127.0.0.1",))):
         with ExitStack() as requests:
             for _ in range(8):
-                requests.enter_context(world.server._app.clients.passage("127.0.0.1", "203.0.113.0/24"))
+                requests.enter_context(world.server._app.clients.proxy_slot("127.0.0.1", "203.0.113.0/24"))
             headers = {"accept": "text/html", "x-forwarded-for": "203.0.113.1"}
             answer = httpx.get(f"http://{world.host}:{world.port}/", headers=headers, trust_env=False)
         assert (answer.status_code, answer.headers["content-type"]) == (503, "text/html; charset=utf-8")

@@ -406,7 +406,7 @@ def test_what_is_in_progress_is_finished_when_the_server_stops() -> None:
         async def think(context: Context) -> str:
             asked.set()
             await may_go_on.wait()
-            return await context.lookup.elsewhere(lambda: "thought")
+            return await context.lookup.run_in_helper(lambda: "thought")
 
         methods.add("think", Reads.NODE, returns="text")(think)
         server = RpcServer(FakeBackend(), RpcConfig(port=0), methods)

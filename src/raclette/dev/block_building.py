@@ -23,7 +23,7 @@ from raclette.rpc.parameter_types import (
     read_quantity,
 )
 from raclette.rpc.render import header_json, hex_data
-from raclette.rpc.simulation import why_unfit
+from raclette.rpc.simulation import refusal_message
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Transactions in one such block.
@@ -86,7 +86,7 @@ class Drafting:
             account = read_account(dev.state, unfit.sender)
             earlier = sum(each.sender == unfit.sender for each in inside)
             account = account._replace(nonce=account.nonce + earlier)
-            raise server_error(why_unfit(Refused(reason), unfit.sender, unfit.detail, account, base_fee))
+            raise server_error(refusal_message(Refused(reason), unfit.sender, unfit.detail, account, base_fee))
         if chosen is not None and len(inside) < len(chosen):
             raise server_error("the block has no room for all of them")
         for each, result in zip(inside, results, strict=True):

@@ -321,7 +321,7 @@ class Reader:
         if not code:
             return None
         artifacts = self.kept.artifacts
-        known = artifacts.recall(code) or await self.context.lookup.elsewhere(lambda: artifacts.find(code))
+        known = artifacts.recall(code) or await self.context.lookup.run_in_helper(lambda: artifacts.find(code))
         if known is not None and known.interface.entries:
             return known
         return self.kept.visitors.find(self.visit.visitor, code) or known

@@ -39,7 +39,7 @@ class Explorer:
         """Return a page. The first request waits while a worker thread loads the explorer."""
         if self._answer is None:
             if self._loading is None:
-                self._loading = asyncio.ensure_future(visit.context.lookup.elsewhere(self._load))
+                self._loading = asyncio.ensure_future(visit.context.lookup.run_in_helper(self._load))
             try:
                 self._answer = await asyncio.shield(self._loading)
             except OSError:  # such as too many open files: the next visitor tries again

@@ -8,7 +8,7 @@ from raclette.ledgers.evm.abi import Interface
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import DecodeError
 from raclette.rpc.errors import RpcError
-from raclette.rpc.read_only_calls import make_question
+from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.table import Context
 
 # The standard token ABI: that of the bundled Token contract, which adds only the common `mint`.
@@ -81,7 +81,7 @@ async def _ask(context: Context, address: bytes, function: str) -> Any:
     """Call a function without arguments at the head; return None if that fails."""
     fields = {"to": address, "input": STANDARD.call(function), "gas": GAS}
     try:
-        question = await make_question(context, fields, context.view.head, {}, {})
+        question = await prepare_call(context, fields, context.view.head, {}, {})
         result = await question.ask()
         return STANDARD.answer(function, result.output) if result.succeeded else None
     except (RpcError, DecodeError):

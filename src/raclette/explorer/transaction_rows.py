@@ -126,7 +126,7 @@ async def _decode(reader: Reader, block: Block, places: slice) -> Sequence[Trans
     raws = block.transactions[places]
     if len(raws) <= DECODE_IN_PLACE_MAX:
         return [decode(raw) for raw in raws]
-    return await reader.context.lookup.elsewhere(lambda: [decode(raw) for raw in raws])
+    return await reader.context.lookup.run_in_helper(lambda: [decode(raw) for raw in raws])
 
 
 async def rows_of(reader: Reader, block: Block, first: int, end: int) -> list[TransactionRow]:

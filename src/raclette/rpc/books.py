@@ -49,10 +49,10 @@ class Books:
             raise server_error("this chain burns fees, which the books do not cover")
         async with self._lock:
             journal = self._journal_covering(context, start)
-            if not await journal.read_on(context):
+            if not await journal.catch_up(context):
                 first = journal.base.number
                 return {"progress": [journal.top.number - first, context.view.finalized.number - first]}
-            period = range(journal.place_of(start), journal.place_of(end))
+            period = range(journal.index_at(start), journal.index_at(end))
             shown = (journal.movements[index] for index in period[skipped : skipped + PAGE])
             return {
                 "block": journal.top.number,

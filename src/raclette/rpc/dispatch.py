@@ -134,8 +134,8 @@ class Dispatcher:
             async with asyncio.timeout(self._limits.request_s):
                 while not draft.items:  # until the body has been parsed and answered
                     if reservation is not None:
-                        await reservation.room()
-                    async with self._admission.place(context.client, len(body)):
+                        await reservation.wait_for_room()
+                    async with self._admission.slot(context.client, len(body)):
                         # Responses may have piled up during the wait for the slot.
                         if reservation is None or not reservation.is_tight:
                             draft.read(self._parse(body))

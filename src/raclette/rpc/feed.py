@@ -40,7 +40,7 @@ PENDING_FULL = "newPendingTransactions, full"
 LOGS = "logs"
 SYNCING = "syncing"
 # Seconds between two checks of the sync state.
-SYNCING_LOOK_S = 1.0
+SYNCING_POLL_S = 1.0
 # Delay of the first sync notification in seconds: some clients poll for their subscription id every 10 ms and drop
 # earlier notifications.
 SYNCING_FIRST_S = 0.1
@@ -126,7 +126,7 @@ class Feed:
     async def _poll_sync_state(self, last_sent: Any) -> None:
         """Notify subscribers when sync starts or ends."""
         while True:
-            await asyncio.sleep(SYNCING_LOOK_S)
+            await asyncio.sleep(SYNCING_POLL_S)
             current = self._sync_state()
             if bool(current) != bool(last_sent):
                 last_sent = current

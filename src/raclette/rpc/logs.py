@@ -21,7 +21,7 @@ from raclette.node.view import SkimsHeaders
 from raclette.rpc.encoding import encode_to_keep
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
 from raclette.rpc.index_queries import blocks_mentioning, index_of
-from raclette.rpc.lookup import Lookup, has_contracts, movable_from, on_branch, require_header
+from raclette.rpc.lookup import Lookup, first_reorganisable, has_contracts, on_branch, require_header
 from raclette.rpc.parameter_types import (
     LATEST,
     BlockRef,
@@ -202,7 +202,7 @@ async def _candidate_headers(context: Context, wanted: LogCriteria, first: int, 
     Raises RpcError if parts 2 and 3 together exceed the range limit.
     """
     view, index = context.view, index_of(context) if wanted.addresses else None
-    recent_from = movable_from(view, first, last)
+    recent_from = first_reorganisable(view, first, last)
     remaining = on_branch(view, recent_from, last)
     # Scanning a short range is faster than an index seek for each address.
     is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
@@ -274,7 +274,7 @@ async def encode_receipt(
         return receipt_text(transaction, receipt, block.header, index, gas_used(receipts, index), logs)
 
     if len(receipt.logs) > LOGS_IN_PLACE_MAX:
-        return await lookup.elsewhere(encode)
+        return await lookup.run_in_helper(encode)
     await asyncio.sleep(0)
     return encode()
 

@@ -30,12 +30,12 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json, ResultCache, encode_to_keep
 from raclette.rpc.errors import server_error
-from raclette.rpc.http.admission import Admission, leave_place
+from raclette.rpc.http.admission import Admission, release_request_slot
 from raclette.rpc.http.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.parameter_types import BlockRef
-from raclette.rpc.pending import NextBlock, Pending
+from raclette.rpc.pending import Pending, PendingBlocks
 from raclette.rpc.render import transaction_text
-from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot, fits, remembers
+from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot, fits, has_snapshots
 
 if TYPE_CHECKING:
     from raclette.ledgers.evm.plain.tracing import ExecutionObserver
@@ -68,8 +68,8 @@ class _Worker:
 
     async def run(self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the thread. The request releases its admission slot meanwhile."""
-        leave_place()
-        async with self._admission.place(caller, size=0):
+        release_request_slot()
+        async with self._admission.slot(caller, size=0):
             return await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
     def close(self) -> None:
@@ -97,7 +97,7 @@ class Lookup:
         self._mempool_json: dict[bytes, bytes] = {}
         self._past: SnapshotCache[PastState] = SnapshotCache()
         self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
-        self._pending_blocks = NextBlock()
+        self._pending_blocks = PendingBlocks()
         # One thread: several would only compete with each other and the loop for the GIL.
         self._helper = None if has_one_caller else ThreadPoolExecutor(1, "rpc-helper")
         # Contract calls take up to a second, mostly without the GIL, and traces several seconds: each has its own
@@ -115,11 +115,11 @@ class Lookup:
         self._traces.close()
         self._throttled.close()
 
-    async def elsewhere(self, work: Callable[[], T]) -> T:
+    async def run_in_helper(self, work: Callable[[], T]) -> T:
         """Run `work` in the helper thread. It must read only immutable data."""
         return work() if self._helper is None else await asyncio.get_running_loop().run_in_executor(self._helper, work)
 
-    async def ask_contract(self, caller: str, work: Callable[[], T]) -> T:
+    async def run_contract_work(self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the contract thread, with callers taking turns. It may read a `StateSnapshot`."""
         return await self._contracts.run(caller, work)
 
@@ -146,11 +146,11 @@ class Lookup:
         """Return the pending block."""
 
         return await self._pending_blocks.get(
-            view, lambda head: self.snapshot(view, head), lambda work: self.ask_contract(caller, work)
+            view, lambda head: self.snapshot(view, head), lambda work: self.run_contract_work(caller, work)
         )
 
     async def snapshot(self, view: NodeView, header: Header) -> StateSnapshot:
-        """Return a snapshot of a block's state for `ask_contract`. Raises RpcError if it is no longer kept.
+        """Return a snapshot of a block's state for `run_contract_work`. Raises RpcError if it is no longer kept.
 
         The head's state is a snapshot too (0.5 ms per requested block). Running on the live state and retrying after a
         new block would double the work under load.
@@ -158,10 +158,10 @@ class Lookup:
         if (pending := self._pending_blocks.find(header.hash)) is not None:
             return pending.snapshot
         if (past := self._past_of(view, header)) is not None:
-            state = await self.elsewhere(past.state)
+            state = await self.run_in_helper(past.state)
             if state is not None:
                 return StateSnapshot(state, past.block_hash)
-        elif remembers(view) and (frozen := self._frozen.get(header.hash, view.frozen)) is not None:
+        elif has_snapshots(view) and (frozen := self._frozen.get(header.hash, view.frozen)) is not None:
             return StateSnapshot(frozen.state(), frozen.block_hash)
         raise state_not_kept(view, header)
 
@@ -173,13 +173,13 @@ class Lookup:
             return executed.transactions
 
         def decode() -> tuple[Transaction, ...]:
-            decode_one = view.decode if remembers(view) else view.ledger.decode
+            decode_one = view.decode if has_snapshots(view) else view.ledger.decode
             return tuple(map(decode_one, block.transactions))
 
         async def make() -> tuple[Transaction, ...]:
             if len(block.transactions) <= DECODE_IN_PLACE_MAX:
                 return decode()
-            return await self.elsewhere(decode)
+            return await self.run_in_helper(decode)
 
         return await self._decoded.recall(block.hash, make)
 
@@ -192,8 +192,8 @@ class Lookup:
         receipts = None
         if block.header.gas_used > RECEIPTS_IN_PLACE_GAS:
             head = view.head.hash
-            frozen = self._frozen.get(head, view.frozen) if remembers(view) else None
-            receipts = None if frozen is None else await self.elsewhere(lambda: frozen.receipts(block.hash))
+            frozen = self._frozen.get(head, view.frozen) if has_snapshots(view) else None
+            receipts = None if frozen is None else await self.run_in_helper(lambda: frozen.receipts(block.hash))
         if receipts is None:
             receipts = view.receipts(block.hash)
         if receipts is None or len(receipts) != len(block.transactions):
@@ -214,7 +214,7 @@ class Lookup:
         if (pending := self._pending_blocks.find(header.hash)) is not None:
             return pending.snapshot.state
         past = self._past_of(view, header)
-        return view.state(header.hash) if past is None else await self.elsewhere(past.state)
+        return view.state(header.hash) if past is None else await self.run_in_helper(past.state)
 
     async def require_state(self, view: NodeView, ref: BlockRef) -> tuple[Header, StateReader]:
         """Return a block's header and state. Raises RpcError if it is unknown or its state is not kept."""
@@ -227,7 +227,7 @@ class Lookup:
     async def prove(self, view: NodeView, header: Header, key: bytes) -> list[bytes] | None:
         """Return the trie nodes from the block's state root to `key`, or None if they are no longer kept."""
         past = self._past_of(view, header)
-        return view.prove(header.hash, key) if past is None else await self.elsewhere(lambda: past.prove(key))
+        return view.prove(header.hash, key) if past is None else await self.run_in_helper(lambda: past.prove(key))
 
     async def prove_slots(
         self, view: NodeView, header: Header, address: bytes, slots: Sequence[int]
@@ -235,7 +235,7 @@ class Lookup:
         """Return proofs from an account's storage root to each slot, or None if they are no longer kept."""
         past = self._past_of(view, header)
         if past is not None:
-            return await self.elsewhere(lambda: past.prove_slots(address, slots))
+            return await self.run_in_helper(lambda: past.prove_slots(address, slots))
         proofs: list[list[bytes]] = []
         for start in range(0, len(slots), SLOTS_PER_TURN):
             more = view.prove_slots(header.hash, address, slots[start : start + SLOTS_PER_TURN])
@@ -247,7 +247,7 @@ class Lookup:
 
     def _past_of(self, view: NodeView, header: Header) -> PastState | None:
         """Return the block's state as a `PastState`, or None if it need not or cannot be rebuilt from the history."""
-        if header.number >= view.head.number or not remembers(view):
+        if header.number >= view.head.number or not has_snapshots(view):
             return None
         return self._past.get(header.hash, view.past)
 
@@ -262,7 +262,7 @@ class Lookup:
 
 def in_memory(view: NodeView, block: Block) -> Executed | None:
     """Return the block's receipts and decoded transactions if the chain still holds them."""
-    return view.in_memory(block.hash) if remembers(view) else None
+    return view.in_memory(block.hash) if has_snapshots(view) else None
 
 
 def find_header(view: NodeView, ref: BlockRef) -> Header | None:
@@ -287,14 +287,14 @@ def find_header(view: NodeView, ref: BlockRef) -> Header | None:
             return view.head
 
 
-def movable_from(view: NodeView, first: int, last: int) -> int:
+def first_reorganisable(view: NodeView, first: int, last: int) -> int:
     """Return the first number in the range that a reorganisation may replace; `last` + 1 if none."""
     return min(last + 1, max(first, view.finalized.number + 1, last + 1 - MOVABLE_MAX))
 
 
 def on_branch(view: NodeView, first: int, last: int, *, newest_first: bool = False) -> Iterator[Header]:
     """Iterate over the canonical headers `first` to `last` as of now, even if the chain reorganises meanwhile."""
-    movable = movable_from(view, first, last)
+    movable = first_reorganisable(view, first, last)
     newest = [view.canonical(number) for number in range(movable, last + 1)]
     if newest_first:
         return filter(None, chain(newest[::-1], map(view.canonical, range(movable - 1, first - 1, -1))))

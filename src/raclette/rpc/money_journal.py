@@ -89,7 +89,7 @@ class Journal:
         self.base = self.top = base
         self.movements: list[Movement] = []
 
-    async def read_on(self, context: Context) -> bool:
+    async def catch_up(self, context: Context) -> bool:
         """Read further final blocks for a while; return whether all are read. Raises RpcError."""
         view, deadline = context.view, time.monotonic() + READING_SECONDS
         for number in range(self.top.number + 1, view.finalized.number + 1):
@@ -112,6 +112,6 @@ class Journal:
             self.top = header
         return True
 
-    def place_of(self, seconds: int) -> int:
+    def index_at(self, seconds: int) -> int:
         """Return the index of the first movement at or after this Unix time. Block timestamps never decrease."""
         return bisect_left(self.movements, seconds, key=lambda movement: movement.time)

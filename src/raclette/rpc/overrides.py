@@ -91,7 +91,7 @@ def read_block_fields(value: Any) -> dict[str, Any]:
     return _read_fields(value, _BLOCK_READERS)
 
 
-def rearranged(fork: Fork, accounts: Mapping[bytes, AccountOverride]) -> Mapping[bytes, bytes] | None:
+def overridden_precompiles(fork: Fork, accounts: Mapping[bytes, AccountOverride]) -> Mapping[bytes, bytes] | None:
     """Return the precompiles after the overrides, as {address in the call: original address}; None if unchanged.
 
     Overriding a precompile's account removes the precompile, unless `moved_to` gives it a new address. Raises RpcError.

@@ -38,7 +38,7 @@ class Pending(NamedTuple):
     snapshot: StateSnapshot
 
 
-class NextBlock:
+class PendingBlocks:
     """Builder and cache of recent pending blocks."""
 
     def __init__(self) -> None:

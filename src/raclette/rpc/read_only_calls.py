@@ -2,7 +2,7 @@
 
 Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and search algorithm).
 
-`make_question` prepares a `ReadOnlyCall` from a request. Handlers execute it once (`eth_call`), or pass it to
+`prepare_call` prepares a `ReadOnlyCall` from a request. Handlers execute it once (`eth_call`), or pass it to
 `estimate` or `find_accesses`, which execute it repeatedly.
 
 Calls normally run in the ledger's fast EVM. With a `watcher` (an observer of the execution) they run in the slower
@@ -39,7 +39,7 @@ from raclette.primitives.errors import Refused
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
 from raclette.rpc.lookup import ContractLedger, Lookup, require_contracts
-from raclette.rpc.overrides import rearranged
+from raclette.rpc.overrides import overridden_precompiles
 from raclette.rpc.render import hex_data
 from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
@@ -127,7 +127,7 @@ class ReadOnlyCall:
         if context.precompiles is None:
             if (result := ledger.call_at_once(message, context, state)) is not None:
                 return result
-            return await self.lookup.ask_contract(self.caller, lambda: ledger.call(message, context, state))
+            return await self.lookup.run_contract_work(self.caller, lambda: ledger.call(message, context, state))
 
         # Overrides have moved or removed precompiles, which only the Python EVM supports.
         def run_in_python() -> Result:
@@ -137,7 +137,7 @@ class ReadOnlyCall:
         return await self.lookup.trace(self.caller, run_in_python)
 
 
-async def make_question(
+async def prepare_call(
     context: Context,
     fields: Mapping[str, Any],
     header: Header,
@@ -158,14 +158,16 @@ async def make_question(
     unsigned = unsigned_transaction(fields, nonce, min(fields.get("gas", gas_max), gas_max))
     try:
         if unsigned.authorizations:  # recovering their signers is slow
-            message = await context.lookup.ask_contract(context.client, lambda: ledger.message(sender, unsigned))
+            message = await context.lookup.run_contract_work(context.client, lambda: ledger.message(sender, unsigned))
         else:
             message = ledger.message(sender, unsigned)
     except Refused as refused:
         raise impossible(refused) from None
     block_context = replace(SimulatedContext.of(header, snapshot.block_hash), **block)
     if accounts:
-        block_context = replace(block_context, precompiles=rearranged(ledger.fork_of(block_context, state), accounts))
+        block_context = replace(
+            block_context, precompiles=overridden_precompiles(ledger.fork_of(block_context, state), accounts)
+        )
     return ReadOnlyCall(context.client, context.lookup, ledger, message, block_context, state, context.limits)
 
 

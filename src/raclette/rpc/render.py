@@ -75,7 +75,7 @@ def header_json(header: Header, *, whole: bool = False) -> dict[str, Any]:
     return out
 
 
-def without_author(rendered: dict[str, Any]) -> dict[str, Any]:
+def as_pending(rendered: dict[str, Any]) -> dict[str, Any]:
     """Set the fields that a pending block lacks to null."""
     return {**rendered, "hash": None, "miner": None, "nonce": None}
 

@@ -29,7 +29,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import INTERNAL_ERROR, INVALID_PARAMETERS, TOO_MANY, RpcError, invalid_parameters
 from raclette.rpc.lookup import ContractLedger
-from raclette.rpc.overrides import read_accounts, read_block_fields, rearranged
+from raclette.rpc.overrides import overridden_precompiles, read_accounts, read_block_fields
 from raclette.rpc.parameter_types import Kind, read_boolean, read_call, read_list, read_object
 from raclette.rpc.pending import draft
 from raclette.rpc.read_only_calls import failure_of, unsigned_transaction
@@ -83,7 +83,7 @@ class Plan(NamedTuple):
     @property
     def is_watched(self) -> bool:
         """Whether it needs the Python EVM, which alone traces transfers and can move precompiles."""
-        return self.transfers or any(rearranged(NEWEST, step.accounts) is not None for step in self.steps)
+        return self.transfers or any(overridden_precompiles(NEWEST, step.accounts) is not None for step in self.steps)
 
 
 class _CallOutcome(NamedTuple):
@@ -117,7 +117,7 @@ class Simulation:
         """Apply the step's overrides, execute its calls and return the block as JSON. It becomes the next parent."""
         context = self._context(step, plan)
         if step.accounts:
-            moved = rearranged(self._ledger.fork_of(context, self._state), step.accounts)
+            moved = overridden_precompiles(self._ledger.fork_of(context, self._state), step.accounts)
             context = replace(context, precompiles=moved)
             self._state = suppose(self._state, step.accounts)
         self._ledger.advance((), context, self._state)  # begins the block, without any transaction
@@ -179,7 +179,8 @@ class Simulation:
             message = self._ledger.message(sender, detail)
             result = self._ledger.play(message, context, self._state, strict=plan.strict, watcher=watcher)
         except Refused as refused:
-            text = f"err: {why_unfit(refused, sender, detail, account, context.base_fee)} (supplied gas {detail.gas})"
+            problem = refusal_message(refused, sender, detail, account, context.base_fee)
+            text = f"err: {problem} (supplied gas {detail.gas})"
             raise RpcError(_CODES.get(refused.reason, INTERNAL_ERROR), text) from None
         self._gas_left -= result.gas_used
         raw = encode_transaction(detail)
@@ -221,7 +222,7 @@ def in_order(steps: Sequence[Step], head: Header) -> list[Step]:
     return numbered
 
 
-def why_unfit(
+def refusal_message(
     refused: Refused, sender: bytes, detail: EthereumTransaction, account: AccountRecord, base_fee: int
 ) -> str:
     """Return geth's error message for a refused call, including the account's values."""

@@ -52,7 +52,7 @@ def fits(thing: object, protocol: Any) -> bool:
     return known
 
 
-def remembers(view: object) -> TypeGuard[SnapshotView]:
+def has_snapshots(view: object) -> TypeGuard[SnapshotView]:
     """Return whether the view implements `SnapshotView`."""
     return fits(view, SnapshotView)
 

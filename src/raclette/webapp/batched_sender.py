@@ -9,7 +9,7 @@ import asyncio
 from raclette.primitives.errors import Refused
 from raclette.rpc.backend import Backend
 from raclette.rpc.errors import refusal
-from raclette.rpc.http.admission import leave_place
+from raclette.rpc.http.admission import release_request_slot
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 
@@ -35,7 +35,7 @@ class BatchedSender:
         if self._batch is None:
             self._batch = asyncio.create_task(self._submit(context.backend))
         if place < UNCOUNTED_MAX:
-            leave_place()
+            release_request_slot()
         outcome = (await asyncio.shield(self._batch))[place]  # a client that leaves must not cancel the others'
         if isinstance(outcome, Refused):
             raise refusal(outcome)

@@ -19,7 +19,7 @@ from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.text import STEERING
 from raclette.rpc.errors import RpcError
-from raclette.rpc.read_only_calls import failure_of, make_question
+from raclette.rpc.read_only_calls import failure_of, prepare_call
 
 # Most unspent outputs shown.
 PIECES_MAX = 100
@@ -187,7 +187,7 @@ async def _find(reader: Reader, who: str) -> bytes:
 
 async def _ask(reader: Reader, address: bytes, known: KnownContract, entry: Entry, data: bytes) -> Sequence[NamedValue]:
     """Call a read-only function. Raises Refused with the revert reason if there is one, else RpcError."""
-    question = await make_question(reader.context, {"to": address, "input": data}, reader.view.head, {}, {})
+    question = await prepare_call(reader.context, {"to": address, "input": data}, reader.view.head, {}, {})
     result = await question.ask()
     if result.error is not None:
         reason = known.interface.reason(result.output)

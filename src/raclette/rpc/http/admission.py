@@ -61,7 +61,7 @@ class RequestSlot:
 _CURRENT_SLOT: ContextVar[RequestSlot | None] = ContextVar("place", default=None)
 
 
-def leave_place() -> None:
+def release_request_slot() -> None:
     """Release the current request's slot, before it waits for something other than the event loop."""
     slot = _CURRENT_SLOT.get()
     if slot is not None:
@@ -84,7 +84,7 @@ class Admission:
         self._small, self._large = FairQueue(), FairQueue()
         self.turned_away = 0
 
-    def place(self, caller: str, size: int) -> RequestSlot:
+    def slot(self, caller: str, size: int) -> RequestSlot:
         """Return a slot for a body of `size` bytes. Entering it raises QueueFull if the queue is full."""
         return RequestSlot(self, caller, is_large=size > SMALL_BODY_BYTES)
 
@@ -138,7 +138,7 @@ class Admission:
         self._places.give_back(caller)
         self._free_for_large += is_large
         # Each successful call takes a slot for one queued request and wakes it.
-        while self._small and self._small.call_if(partial(self.take, is_large=False)):
+        while self._small and self._small.wake_next_if(partial(self.take, is_large=False)):
             pass
-        while self._large and self._large.call_if(partial(self.take, is_large=True)):
+        while self._large and self._large.wake_next_if(partial(self.take, is_large=True)):
             pass

@@ -104,7 +104,7 @@ class RpcApp:
         origin = headers.get(b"origin")
         context = self._context_for(scope, headers)
         cut = scope["state"][CUT]
-        with self.clients.passage(_peer_of(scope), context.client, cut) as has_slot:
+        with self.clients.proxy_slot(_peer_of(scope), context.client, cut) as has_slot:
             if not has_slot and wants_page(scope, headers):
                 await self._respond_in_budget(context, send, 503, BUSY_PAGE, _BUSY_HEADERS)
                 return

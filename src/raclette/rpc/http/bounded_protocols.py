@@ -169,7 +169,7 @@ class _CoalescingTransport:
 
 def _response_timer(loop: asyncio.AbstractEventLoop, seconds: float, connection: Connection) -> _StallTimer:
     """Return the timer for a client that reads a response. Two thirds of the slowest link's rate are enough."""
-    return _StallTimer(loop, seconds, connection.abort, lambda: connection.bytes_taken() * 3 // 2)
+    return _StallTimer(loop, seconds, connection.abort, lambda: connection.bytes_delivered() * 3 // 2)
 
 
 def _awaits_answer(cycle: RequestResponseCycle) -> bool:
@@ -221,7 +221,7 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
             if self._half_close_timer is None:  # a streamed page would not notice that its client has left
                 seconds = limits.request_s + limits.delivery_s
                 self._half_close_timer = _StallTimer(
-                    self.loop, seconds, self._connection.abort, self._connection.bytes_taken
+                    self.loop, seconds, self._connection.abort, self._connection.bytes_delivered
                 )
                 self._half_close_timer.start()
             return True
@@ -316,7 +316,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
             super().connection_made(transport)
             connection = self._connection = cast(Connection, transport)
             self._write_timer = _response_timer(self.loop, limits.delivery_s, connection)
-            self._linger_timer = _StallTimer(self.loop, LINGER_S, connection.abort, connection.bytes_taken)
+            self._linger_timer = _StallTimer(self.loop, LINGER_S, connection.abort, connection.bytes_delivered)
             # Traffic in either direction extends this timer: a ping can queue behind a long response, and its pong
             # behind a long request.
             self._pong_timer = _StallTimer(self.loop, PING_S, self._on_pong_timeout, connection.bytes_moved)
@@ -345,7 +345,7 @@ def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
         def _on_pong_timeout(self) -> None:
             """Close with code 1011 for a missing pong, unless the pong may be in input that is still unread."""
             self._pong_timer.reset()
-            if not self._connection.is_deaf:
+            if not self._connection.may_have_unread_input:
                 self.keepalive_timeout()
                 self._linger_timer.start()
 

@@ -165,10 +165,10 @@ class Reservation:
         """Whether its client holds more than half of its share."""
         return self.client in self._memory.tight
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Wait while `is_tight`."""
         if self.is_tight:
-            await self._memory.room(self.client)
+            await self._memory.wait_for_room(self.client)
 
     def close(self) -> None:
         """Release all bytes."""
@@ -207,7 +207,7 @@ class MemoryBudget:
         """Start counting for a request or connection, which `cut` aborts."""
         return Reservation(self, client, cut)
 
-    async def room(self, client: str) -> None:
+    async def wait_for_room(self, client: str) -> None:
         """Wait while the client holds more than half of its share."""
         while client in self.tight:
             await self._room_events.setdefault(client, asyncio.Event()).wait()
@@ -350,7 +350,7 @@ class Clients:
         self.leaving = MemoryBudget(limits.leaving_bytes_max, share)
 
     @contextmanager
-    def passage(self, peer: str, client: str, cut: Callable[[], None] | None = None) -> Iterator[bool]:
+    def proxy_slot(self, peer: str, client: str, cut: Callable[[], None] | None = None) -> Iterator[bool]:
         """Hold a slot for a forwarded request if `peer` is a trusted proxy. Yields False if none is left."""
         if self.proxies.holder_of(peer) != PROXIES:
             yield True

@@ -130,7 +130,7 @@ class Connection(asyncio.Protocol):
         self._bytes_written += sum(map(len, pieces))
         self._transport.writelines(pieces)
 
-    def bytes_taken(self) -> int:
+    def bytes_delivered(self) -> int:
         """Return how many bytes have reached the client's machine."""
         socket = self._transport.get_extra_info("socket")
         in_kernel = 0 if socket is None else unacknowledged_bytes(socket)
@@ -138,10 +138,10 @@ class Connection(asyncio.Protocol):
 
     def bytes_moved(self) -> int:
         """Return how many bytes have crossed the link, in both directions."""
-        return self._bytes_received + self.bytes_taken()
+        return self._bytes_received + self.bytes_delivered()
 
     @property
-    def is_deaf(self) -> bool:
+    def may_have_unread_input(self) -> bool:
         """Whether something that the client has sent may be unread."""
         return self._is_socket_paused or bool(self._unparsed)
 

@@ -42,7 +42,7 @@ class FairQueue:
     def _on_done(self, _: "asyncio.Future[None]") -> None:
         self._count -= 1
 
-    def call(self) -> bool:
+    def wake_next(self) -> bool:
         """Complete the next caller's first future. Return False if all queues are empty."""
         while self._queues:
             caller, queue = next(iter(self._queues.items()))
@@ -56,7 +56,7 @@ class FairQueue:
                 return True
         return False
 
-    def call_if(self, admit: Callable[[str], bool]) -> bool:
+    def wake_next_if(self, admit: Callable[[str], bool]) -> bool:
         """Complete the first future of the next caller for which `admit` is true; return whether there was one.
 
         `admit` may reserve a resource: whenever it returns True, that caller is woken.

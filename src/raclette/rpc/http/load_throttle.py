@@ -70,7 +70,7 @@ class LoadThrottle:
 
     def _grant_turn(self) -> None:
         """Wake one queued request if a turn is due. Repeat on a timer, until a due turn finds the queue empty."""
-        self._is_timer_set = self._wall_clock() < self._next_turn_at or self._queue.call()
+        self._is_timer_set = self._wall_clock() < self._next_turn_at or self._queue.wake_next()
         if self._is_timer_set:
             asyncio.get_running_loop().call_later(
                 max(LONG_S, self._next_turn_at - self._wall_clock()), self._grant_turn

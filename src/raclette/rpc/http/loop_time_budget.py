@@ -32,7 +32,7 @@ SLICE_S = 0.003
 AT_ONCE_S = 0.001
 # For each class of requests, the CPU seconds after which a request moves on to the next class. Most single calls take a
 # fifth of the first limit, and small batches stay below the second.
-KINDS_S = (0.001, SLICE_S, math.inf)
+CLASS_LIMITS_S = (0.001, SLICE_S, math.inf)
 # While the rest of the process has work, it gets this many times what RPC got.
 OTHERS_SHARE = 3
 # A loop iteration is quiet if non-RPC work took less than QUIET_S. The loop counts as idle after QUIET_ROUNDS quiet
@@ -57,9 +57,9 @@ class LoopTimeBudget:
         self._throttle = LoadThrottle(changes, wall_clock)
         # (wall clock, CPU clock) at the start of the last pause.
         self._pause_began = 0.0, 0.0
-        self._queues = tuple(FairQueue() for _ in KINDS_S)
+        self._queues = tuple(FairQueue() for _ in CLASS_LIMITS_S)
         # Seconds used by each class. An idle class accumulates at most one slice of credit.
-        self._class_used_s = [0.0] * len(KINDS_S)
+        self._class_used_s = [0.0] * len(CLASS_LIMITS_S)
         self._slice_left_s = SLICE_S
         self._is_paused = False
         # CPU seconds of RPC in this slice and of other work in this pause, and the CPU clock at the last check.
@@ -103,7 +103,7 @@ class LoopTimeBudget:
 
         `is_large` starts the request in the last class. Without `is_throttled`, it bypasses the load throttle.
         """
-        used_s, class_index, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
+        used_s, class_index, awaited = 0.0, len(CLASS_LIMITS_S) - 1 if is_large else 0, None
         charged_s = 0.0  # `used_s` at the last turn in the throttle
         while True:
             thrown: BaseException | None = None
@@ -124,7 +124,7 @@ class LoopTimeBudget:
                     is_throttled = False  # the response to a timeout must not queue again
             began = self._cpu_clock()
             try:
-                awaited = self._step(work, thrown, began, KINDS_S[class_index] - used_s)
+                awaited = self._step(work, thrown, began, CLASS_LIMITS_S[class_index] - used_s)
             except StopIteration as done:
                 if charged_s:
                     self._throttle.charge(used_s - charged_s + self._cpu_clock() - began)
@@ -134,7 +134,7 @@ class LoopTimeBudget:
                 spent = self._cpu_clock() - began
                 self._class_used_s[class_index] += spent
                 used_s += spent
-                while used_s >= KINDS_S[class_index]:
+                while used_s >= CLASS_LIMITS_S[class_index]:
                     class_index += 1
                 self._spend(spent)
 
@@ -189,5 +189,5 @@ class LoopTimeBudget:
         floor_s = max(self._class_used_s) - SLICE_S
         self._class_used_s = [max(used_s, floor_s) for used_s in self._class_used_s]
         for _, queue in sorted(zip(self._class_used_s, self._queues, strict=True), key=itemgetter(0)):
-            if queue.call():
+            if queue.wake_next():
                 return

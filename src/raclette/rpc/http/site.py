@@ -177,7 +177,7 @@ class SiteAdapter:
         """Release a stream slot and pass it to a waiting client."""
         slot.close()
         self._last_progress_at = asyncio.get_running_loop().time()
-        while self._queue and self._queue.call_if(self._reserve_for):
+        while self._queue and self._queue.wake_next_if(self._reserve_for):
             pass
 
     async def _answer(

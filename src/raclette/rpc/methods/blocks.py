@@ -10,13 +10,13 @@ from raclette.rpc.lookup import find_block
 from raclette.rpc.parameter_types import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
 from raclette.rpc.render import (
     EXTRA_DATA_SHOWN_MAX,
+    as_pending,
     block_json,
     gas_used,
     hex_data,
     receipt_text,
     transaction_json,
     transaction_text,
-    without_author,
 )
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
@@ -46,7 +46,7 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
         return block_json(block, await encode_each(shown), whole=whole)
 
     if ref.made is not None:
-        return Json(orjson.dumps(without_author(await (with_transactions() if full else with_hashes()))))
+        return Json(orjson.dumps(as_pending(await (with_transactions() if full else with_hashes()))))
     kind = "whole block" if whole else "block"
     if full:
         return await context.lookup.json(f"{kind} with transactions", block, with_transactions)

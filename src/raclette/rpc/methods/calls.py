@@ -18,7 +18,7 @@ from raclette.rpc.methods.fees import bid
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
-from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, find_accesses, make_question, suffices, words_of
+from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, find_accesses, prepare_call, suffices, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import StateSnapshot
@@ -36,7 +36,7 @@ async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accoun
     if not has_contracts(context.view.ledger):
         await _check_without_contracts(context, fields, ref, accounts, block)
         return "0x"
-    question = await make_question(context, fields, require_header(context.view, ref), accounts, block)
+    question = await prepare_call(context, fields, require_header(context.view, ref), accounts, block)
     result = await question.ask()
     if result.error is not None:
         raise await question.failure(result)
@@ -54,7 +54,7 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
     high = min(asked, most) if asked >= GAS_TRANSACTION else most
     if ref == NEXT:
         return hex(await _estimate_next(context, fields, accounts, block, high))
-    question = await make_question(context, fields, require_header(view, ref), accounts, block)
+    question = await prepare_call(context, fields, require_header(view, ref), accounts, block)
     least = await _estimate_with_fees(context, fields, question, high)
     if ref.made is not None and ref.made.transactions and not view.pending_is_exact:
         # A network may put the pending transactions, and the work that they save this one, into another block.
@@ -105,7 +105,7 @@ async def _ask_first_in_next(context: Context, fields: Fields, accounts: Account
     after_head = StateSnapshot(
         state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
-    return await make_question(context, fields, head, accounts, surroundings, after_head)
+    return await prepare_call(context, fields, head, accounts, surroundings, after_head)
 
 
 async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
@@ -118,7 +118,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     except RpcError:
         least = 0
     pending = await context.lookup.pending(context.view, context.client)
-    later = await make_question(context, fields, pending.block.header, accounts, block, pending.snapshot)
+    later = await prepare_call(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
         if least and await suffices(later, least, high):
             return least
@@ -144,7 +144,7 @@ async def create_access_list(context: Context, fields: Fields, ref: BlockRef, ac
     """Return the transaction's `accessList` and the gas used with it, plus `error` if it fails."""
     if not has_contracts(context.view.ledger):
         return {"accessList": [], "gasUsed": hex(await _gas_without_contracts(context, fields, ref, accounts, {}))}
-    question = await make_question(context, fields, require_header(context.view, ref), accounts, {})
+    question = await prepare_call(context, fields, require_header(context.view, ref), accounts, {})
     accesses, result = await find_accesses(question)
     found: dict[str, Any] = {"accessList": access_list_json(accesses), "gasUsed": hex(result.gas_used)}
     return found if result.error is None else {**found, "error": words_of(result.error)}
@@ -160,7 +160,7 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
     snapshot = await context.lookup.snapshot(view, header)
     run = Simulation(ledger, view.chain_id, snapshot, header, context.limits)
     # Traced execution is slow and must not delay ordinary calls.
-    desk = context.lookup.trace if plan.is_watched else context.lookup.ask_contract
+    desk = context.lookup.trace if plan.is_watched else context.lookup.run_contract_work
     return await encode_each(await desk(context.client, lambda: run.run(plan)))
 
 

@@ -24,7 +24,7 @@ from raclette.rpc.account_history import entries_of, events_of, notes_of
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.index_queries import IndexHit, find, first_block, first_of, short_receipt, transfers_json, up_to_date
 from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
-from raclette.rpc.read_only_calls import make_question
+from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter
 
@@ -140,7 +140,7 @@ async def _balance(context: Context, token: bytes, holder: bytes, token_id: byte
     """Call `balanceOf`; return 0 if the call fails or the contract is gone."""
     data = (_BALANCE_OF_ID if token_id else _BALANCE) + holder.rjust(32, b"\0") + token_id
     fields = {"to": token, "input": data, "gas": BALANCE_GAS_MAX}
-    question = await make_question(context, fields, context.view.head, {}, {})
+    question = await prepare_call(context, fields, context.view.head, {}, {})
     result = await question.ask()
     return int.from_bytes(result.output) if result.succeeded and len(result.output) == 32 else 0
 

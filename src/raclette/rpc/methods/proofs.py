@@ -68,7 +68,7 @@ async def _genesis_part(context: Context, offset: int) -> tuple[int, bytes]:
             return size, opened.read(GENESIS_PART_BYTES)
 
     try:
-        return await context.lookup.elsewhere(read)
+        return await context.lookup.run_in_helper(read)
     except OSError as error:
         raise Refused("no-genesis", f"this node cannot read its genesis file: {error.strerror}") from None
 

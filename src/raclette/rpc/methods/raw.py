@@ -8,7 +8,7 @@ from raclette.rpc.errors import server_error
 from raclette.rpc.lookup import find_block, find_header, require_header
 from raclette.rpc.methods.transactions import raw_by_hash
 from raclette.rpc.parameter_types import BLOCK, HASH, INDEX, BlockRef
-from raclette.rpc.render import header_json, hex_data, without_author
+from raclette.rpc.render import as_pending, header_json, hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
@@ -16,7 +16,7 @@ def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     """Return the block's header."""
     header = find_header(context.view, ref)
     if ref.made is not None:
-        return without_author(header_json(ref.made.header, whole=context.whole_extra_data))
+        return as_pending(header_json(ref.made.header, whole=context.whole_extra_data))
     return None if header is None else header_json(header, whole=context.whole_extra_data)
 
 
@@ -60,7 +60,7 @@ def raw_block(context: Context, ref: BlockRef) -> str:
 async def raw_receipts(context: Context, ref: BlockRef) -> list[str]:
     """Return the encoded receipts, to which `receiptsRoot` commits."""
     receipts = await context.lookup.receipts(context.view, _require_block(context, ref))
-    return await context.lookup.elsewhere(lambda: [hex_data(receipt.encode()) for receipt in receipts])
+    return await context.lookup.run_in_helper(lambda: [hex_data(receipt.encode()) for receipt in receipts])
 
 
 def _require_block(context: Context, ref: BlockRef) -> Block:

@@ -22,7 +22,7 @@ from raclette.rpc.parameter_types import (
     read_list,
     read_object,
 )
-from raclette.rpc.read_only_calls import make_question
+from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.traces.budget import Budget
@@ -98,7 +98,7 @@ async def _trace_block(context: Context, header: Header, trace: Any, budget: Bud
 
 async def trace_call(context: Context, fields: Mapping[str, Any], wanted: Sequence[str], ref: BlockRef) -> Json:
     """Trace a call in the format of `trace_replayTransaction`."""
-    question = await make_question(context, fields, require_header(context.view, ref), {}, {})
+    question = await prepare_call(context, fields, require_header(context.view, ref), {}, {})
     return Json(await trace_question(context, question, replayer(wanted)))
 
 

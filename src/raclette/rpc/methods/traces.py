@@ -6,7 +6,7 @@ from typing import Any
 from raclette.rpc.encoding import Json
 from raclette.rpc.lookup import not_found, require_header
 from raclette.rpc.parameter_types import BLOCK, CALL, HASH, LATEST, BlockRef
-from raclette.rpc.read_only_calls import make_question
+from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.rpc.traces.options import CALL_OPTIONS, STEPS, TRACER, CallOptions
 from raclette.rpc.traces.replay import (
@@ -52,7 +52,7 @@ async def trace_call(context: Context, fields: Mapping[str, Any], ref: BlockRef,
     header, snapshot = require_header(context.view, ref), None
     if index is not None:
         snapshot = await snapshot_within(context, require_block(context, BlockRef(hash=header.hash)), index)
-    question = await make_question(context, fields, header, accounts, fields_of_block, snapshot)
+    question = await prepare_call(context, fields, header, accounts, fields_of_block, snapshot)
     return Json(await trace_question(context, question, tracer))
 
 

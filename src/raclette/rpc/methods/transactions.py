@@ -8,7 +8,7 @@ from raclette.primitives.errors import Refused
 from raclette.rpc.backend import NoticeStream
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, refusal, server_error
-from raclette.rpc.http.admission import leave_place
+from raclette.rpc.http.admission import release_request_slot
 from raclette.rpc.http.clients import Slots, limit_exceeded
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.parameter_types import COUNT, DATA, HASH, Kind, read_data, read_list
@@ -50,7 +50,7 @@ class SyncSender:
         slot = self._slots.add(context.client, None)
         try:
             sent = await send_raw(context, raw)
-            leave_place()
+            release_request_slot()
             async with asyncio.timeout(patience):
                 return await self._wait(context, bytes.fromhex(sent[2:]), blocks)
         except TimeoutError:
