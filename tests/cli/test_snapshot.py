@@ -37,10 +37,11 @@ from raclette.live.transport import snapshot_source
 from raclette.live.transport.bootstrap import Bootstrap, SnapshotPart
 from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.node import snapshot
+from raclette.node import snapshot_verification
 from raclette.node.consensus.lost_record import LOST_KEY
 from raclette.node.database_check import open_subject
-from raclette.node.snapshot import Known, Moment, verify_snapshot
+from raclette.node.snapshot import Moment
+from raclette.node.snapshot_verification import Known, verify_snapshot
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives import rlp
 from raclette.primitives.errors import PeerFault
@@ -97,7 +98,7 @@ class Source:
 
 
 def file_of(manifest: dict, rows: dict) -> bytes:
-    order = {table: place for place, table in enumerate(snapshot._ORDER)}
+    order = {table: place for place, table in enumerate(snapshot_verification._ORDER)}
     kept = sorted(
         ((*at, value) for at, value in rows.items() if value is not None), key=lambda row: order.get(row[0], 9)
     )
@@ -105,7 +106,7 @@ def file_of(manifest: dict, rows: dict) -> bytes:
     return file.getvalue()
 
 
-def verified(data: bytes, known: Known, bytes_max: int = 1 << 30) -> snapshot.Snapshot:
+def verified(data: bytes, known: Known, bytes_max: int = 1 << 30) -> snapshot_verification.Snapshot:
     return verify_snapshot(RowReader(io.BytesIO(data), "file", "snapshot"), known, bytes_max)
 
 
@@ -566,8 +567,8 @@ app(sys.argv[4:])
 SWAP = "raclette.live.database_swap"
 STEPS = {
     "download": ("raclette.live.transport.snapshot_source:Download", "_take", 3),
-    "verification": ("raclette.node.snapshot", "nodes_of_state", 1),
-    "state": ("raclette.node.snapshot", "put_genesis", 1),
+    "verification": ("raclette.node.snapshot_verification", "nodes_of_state", 1),
+    "state": ("raclette.node.snapshot_install", "put_genesis", 1),
     "before-renames": (SWAP, "sync_folder", 1),
     "between-renames": (SWAP, "sync_folder", 2),
     "after-renames": (SWAP, "sync_folder", 3),

@@ -10,8 +10,9 @@ from raclette.chain.archive import decode_receipts, encode_receipts
 from raclette.chain.receipt import Move
 from raclette.exams.store import batch_of
 from raclette.live.backup import belongs
-from raclette.node.snapshot import KIND, Moment, verify_snapshot
+from raclette.node.snapshot import KIND, Moment
 from raclette.node.snapshot_install import install_snapshot, read_known
+from raclette.node.snapshot_verification import verify_snapshot
 from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 from raclette.store.row_file import RowReader, write_rows

@@ -32,8 +32,9 @@ from raclette.live.transport.genesis_source import GenesisSource
 from raclette.live.transport.limits import SNAPSHOT_PEERS_MAX
 from raclette.live.transport.snapshot_source import Download, discard_downloads
 from raclette.node.consensus.lost_record import RANDOM_BYTES, is_new, mark_lost
-from raclette.node.snapshot import KIND, Known, Snapshot, check_manifest, verify_snapshot
+from raclette.node.snapshot import KIND
 from raclette.node.snapshot_install import install_snapshot, read_known
+from raclette.node.snapshot_verification import Known, Snapshot, check_manifest, verify_snapshot
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import ConfigError, PeerFault, StoreRefused
 from raclette.primitives.signing import Ed25519Signer

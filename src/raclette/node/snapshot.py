@@ -9,49 +9,25 @@ A snapshot is a row file (`store/row_file.py`) whose tables come in this order:
     receipts      hash -> RLP list of receipts in their consensus encoding, likewise
     state         key -> value
 
-No row is copied into a database: each is verified, and the database's rows are made from the result.
+This module produces the rows at the sender. The receiver uses `snapshot_verification.py` and `snapshot_install.py`.
 
-`Moment` produces the rows at the sender. The receiver calls `verify_snapshot` and then `write_chain`.
-
-A *term* is the period of one validator set, and begins above its *base* block. A *border* is a term's last block with
-the proof of the next set, so the borders prove the current validators from genesis. A *reset* is a border that the
-operators imposed: it has no proof, so the receiver must know it already. The *trusted block* is one that the receiver's
-operator knows to be final.
+A *term* is the period of one validator set. A *border* is a term's last block with the proof of the next set, so the
+borders prove the current validators from genesis. A *reset* is a border that the operators imposed, without a proof.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 from raclette.chain import archive as records
-from raclette.chain.archive import Kept, number_key
-from raclette.chain.block import Block
+from raclette.chain.archive import number_key
 from raclette.chain.chain import Chain
-from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT, Header
-from raclette.chain.limits import RETENTION, Retention
-from raclette.chain.opening import put_genesis, write_state
-from raclette.chain.receipt import Receipt
-from raclette.chain.roots import ordered_root
-from raclette.chain.storage_keys import code_key, is_account, is_code, is_slot, lacks_root, with_root
-from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
-from raclette.chain.verify import verify_beyond_root
-from raclette.node.host import FRAME_BYTES_MAX
-from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives import rlp
-from raclette.primitives.errors import PeerFault, StoreRefused
-from raclette.primitives.hashing import HASH_BYTES
-from raclette.primitives.signing import Ed25519Verifier, Verifier
-from raclette.primitives.units import MEBIBYTE
-from raclette.protocols.terms import Border, Terms
-from raclette.protocols.terms.engine import RESETS, TERMS_BEGUN
-from raclette.protocols.terms.record import BORDER
+from raclette.primitives.errors import StoreRefused
+from raclette.protocols.terms import Terms
 from raclette.store.contract import Reader, Store, Table
-from raclette.store.row_file import Row, RowReader
+from raclette.store.row_file import Row
 
 KIND, FORMAT = "snapshot", 1
-# The bytes of memory that a row is assumed to need beyond its key and value, for its objects and dictionary entry.
-ROW_OVERHEAD = 160
-_ORDER = (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES, Table.BODIES, Table.RECEIPTS, Table.STATE)
-_VERIFIER = Ed25519Verifier()
 
 
 class Moment:
@@ -116,212 +92,3 @@ def _read(reader: Reader, table: Table, key: bytes) -> bytes:
     if value is None:
         raise records.damaged(table, key, "missing")
     return value
-
-
-class Known(NamedTuple):
-    """What the receiver knows already: its terms, its last final block, and its operator's resets and trusted block."""
-
-    terms: Terms
-    final: Header
-    resets: Collection[Border] = ()
-    trusted: TrustedBlock | None = None
-
-
-class Snapshot(NamedTuple):
-    """The verified content of a snapshot. `headers` and `blocks` are newest first."""
-
-    terms: Terms
-    headers: list[Header]
-    certificates: dict[bytes, bytes]
-    blocks: list[tuple[Block, list[Receipt]]]
-    state: dict[bytes, bytes]
-    # The nodes of the state's trie, computed from `state`.
-    nodes: list[tuple[bytes, bytes]]
-
-    @property
-    def kept(self) -> Kept:
-        """The numbers of the lowest whole block and the lowest header. 1 becomes 0, since every node has block 0."""
-        return Kept(*(lowest.number if lowest.number > 1 else 0 for lowest in (self.blocks[-1][0], self.headers[-1])))
-
-
-def check_manifest(manifest: dict[str, Any], genesis_hash: bytes) -> None:
-    """Raise PeerFault if the snapshot has an unknown format or names another chain."""
-    if (value := manifest.get("snapshot_format")) != FORMAT:
-        raise PeerFault("format", f"it has snapshot format {value!r:.20}; this version reads {FORMAT}")
-    if (value := manifest.get("genesis")) != f"0x{genesis_hash.hex()}":
-        raise PeerFault("foreign", f"it is of a chain with block 0 {value!r:.68}; expected 0x{genesis_hash.hex()}")
-
-
-def verify_snapshot(
-    reader: RowReader, known: Known, bytes_max: int, verifier: Verifier = _VERIFIER, windows: Retention = RETENTION
-) -> Snapshot:
-    """Read a snapshot that takes at most `bytes_max` in memory, and verify all of it; the state is read last.
-
-    Raises PeerFault if it is unacceptable, and passes on the reader's StoreRefused or OSError.
-    """
-    genesis = known.terms.all[0].base
-    check_manifest(reader.manifest, genesis.hash)
-    tables = _TableReader(reader, bytes_max)
-    borders = (Border.decode(value) for _, value in tables.rows(Table.CONSENSUS))
-    # Verify each border in turn, from term 0 on. A reset passes only if the receiver knows it.
-    terms = Terms(known.terms.all[:1]).verified(borders, verifier, {*known.resets, *known.terms.borders})
-    headers = _decode_header_chain(tables.rows(Table.HEADERS, windows.snapshot_headers + 1), genesis)
-    _check_past(terms, headers, known)
-    certificates, bodies, receipts = (dict(tables.rows(table, windows.snapshot_blocks)) for table in _ORDER[2:5])
-    recent = headers[: len(bodies)]
-    hashes = [header.hash for header in recent]
-    # The top block needs a certificate. Bodies and receipts must be those of the newest headers, in order, and every
-    # certificate must belong to one of these blocks.
-    if headers[0].hash not in certificates or not [*bodies] == [*receipts] == hashes or {*certificates} - {*hashes}:
-        raise _forged("its certificates, bodies and receipts are not those of its last blocks")
-    if headers[-1].number > max(1, headers[0].number - windows.snapshot_headers):
-        raise _forged(f"it lacks the headers below {headers[-1].number}")
-    for header in recent:
-        if header.hash in certificates:
-            terms.verify(header, certificates[header.hash], verifier)
-    blocks = [_decode_block(header, bodies[header.hash], receipts[header.hash]) for header in recent]
-    state = dict(tables.rows(Table.STATE))
-    tables.check_end()
-    # Check what a correct state root would not reveal: faults in contract code, storage slots and empty values.
-    if problem := next(verify_beyond_root(state), None):
-        raise _forged(problem)
-    _drop_unproven(state)
-    nodes = nodes_of_state(state)
-    if root_of_nodes(nodes) != headers[0].state_root:
-        raise _forged(f"its state does not have the root of block {headers[0].number}")
-    return Snapshot(terms, headers, certificates, blocks, state, nodes)
-
-
-def _forged(what: str) -> PeerFault:
-    return PeerFault("forged", what)
-
-
-class _TableReader:
-    """A file's rows, table by table, within a limit on their memory."""
-
-    def __init__(self, rows: Iterable[Row], bytes_max: int) -> None:
-        self._rows, self._bytes_max, self._bytes = iter(rows), bytes_max, 0
-        self._next = next(self._rows, None)
-
-    def rows(self, table: Table, count_max: int | None = None) -> Iterator[tuple[bytes, bytes]]:
-        count = 0
-        while self._next is not None and self._next[0] is table:
-            _, key, value = self._next
-            count += 1
-            self._bytes += len(key) + len(value) + ROW_OVERHEAD
-            if self._bytes > self._bytes_max:
-                raise PeerFault("too-large", f"its rows need more than {self._bytes_max // MEBIBYTE:,} MiB")
-            if count_max is not None and count > count_max:
-                raise _forged(f"it has more than {count_max:,} {table.value}")
-            # Borders, headers and certificates are decoded before anything proves them, so their size is bounded.
-            if table in (Table.CONSENSUS, Table.HEADERS, Table.CERTIFICATES) and len(value) > FRAME_BYTES_MAX:
-                raise _forged(f"table {table.value} has a row of {len(value):,} bytes")
-            yield key, value
-            self._next = next(self._rows, None)
-
-    def check_end(self) -> None:
-        if self._next is not None:
-            raise _forged(f"it has rows of table {self._next[0].value} where no snapshot has")
-
-
-def _decode_header_chain(rows: Iterable[tuple[bytes, bytes]], genesis: Header) -> list[Header]:
-    """Decode headers of which each is the parent of the one before."""
-    headers = [Header.decode(value) for _, value in rows]
-    if not headers or headers[-1].number < 1:
-        raise _forged("it has no headers above block 0")
-    for child, parent in zip(headers, [*headers[1:], genesis], strict=True):
-        is_linked = (child.parent_hash, child.number) == (parent.hash, parent.number + 1)
-        # The lowest header must link to genesis only if it is block 1.
-        if not is_linked and (parent is not genesis or child.number == 1):
-            raise _forged(f"header {child.number} does not follow the header below it")
-    return headers
-
-
-def _check_past(terms: Terms, headers: Sequence[Header], known: Known) -> None:
-    """Check that borders and headers are of one chain, which continues the known one and has the trusted block."""
-    top, lowest = headers[0].number, headers[-1].number
-    bases = {term.base.number: term.base.hash for term in terms.all}
-    hashes = bases | {header.number: header.hash for header in headers}
-    border_hashes = {border.header.hash for border in terms.borders if not border.is_reset}
-    # The nonce BORDER marks a term's last block. The snapshot must list each such header among its borders.
-    all_listed = all(header.hash in border_hashes for header in headers if header.nonce == BORDER)
-    if not all_listed or max(bases) > top or any(hashes[term.base.number] != term.base.hash for term in terms.all):
-        raise _forged("its borders and its headers are not of one chain")
-    if top <= known.final.number:
-        raise PeerFault("old", f"it ends at block {top:,}, and the node has {known.final.number:,} already")
-    # Removed validators can certify another past, so the terms that the node has seen must all be there.
-    ids = {term.id for term in terms.all}
-    if known.terms.current.id not in ids or hashes.get(known.final.number, known.final.hash) != known.final.hash:
-        raise PeerFault("other-past", f"it does not continue the node's block {known.final.number:,}")
-    for reset in known.resets:
-        if reset.header.number < top and reset not in terms.borders:
-            raise PeerFault("other-past", f"it lacks the reset of term {reset.record.number}")
-    trusted = known.trusted
-    if trusted is None or trusted.number <= known.final.number:
-        return
-    if hashes.get(trusted.number, trusted.hash) != trusted.hash:
-        raise PeerFault("other-past", f"its block {trusted.number} is not the trusted {trusted}")
-    # The trusted block must also vouch for the validators, but a header does not name its term. So it must be a term's
-    # base, or the snapshot must have all headers from its term's base up to it, which rules out a hidden border.
-    if trusted.number not in bases and not lowest - 1 <= terms.at(trusted.number).base.number < trusted.number <= top:
-        raise PeerFault(
-            "not-trusted",
-            f"it cannot be checked against the trusted block {trusted.number}; trust a block at which the validators "
-            "changed, such as the one that `raclette validators` prints for a long chain",
-        )
-
-
-def _decode_block(header: Header, body: bytes, receipts: bytes) -> tuple[Block, list[Receipt]]:
-    """Return a block with its receipts, which are decoded only after their root is right."""
-    transactions, encoded = Block.decode_body(body), Block.decode_body(receipts)
-    if ordered_root(transactions) != header.transactions_root or ordered_root(encoded) != header.receipts_root:
-        raise _forged(f"block {header.number} has other transactions or receipts than its header names")
-    return Block(header, transactions), list(map(Receipt.decode, encoded))
-
-
-def _drop_unproven(state: dict[bytes, bytes]) -> None:
-    """Remove what the state root does not cover, though an honest state may have it.
-
-    That is code which no account uses, and the "has storage" placeholder of an account without storage slots. An
-    account's key is its address, and its value ends with its code hash. A slot's key has the address after one byte.
-    """
-    owners = {key[1 : 1 + ADDRESS_BYTES] for key in state if is_slot(key)}
-    unused = set(filter(is_code, state))
-    for key, value in state.items():
-        if len(key) == ADDRESS_BYTES:
-            if lacks_root(value) and key not in owners:
-                state[key] = with_root(value, EMPTY_ROOT)
-            if unused and (code := code_key(value[-HASH_BYTES:])) in unused and is_account(value):
-                unused.remove(code)
-    for key in unused:
-        del state[key]
-
-
-def write_chain(store: Store, snapshot: Snapshot) -> None:
-    """Fill a store that has no chain yet, as pruning would have left it (`chain/pruning.py`)."""
-    terms, top = snapshot.terms, snapshot.headers[0]
-    batch = write_state(store, snapshot.state, snapshot.nodes)
-    # The `domain` of term 0 is the chain id.
-    put_genesis(batch, Block(terms.all[0].base), terms.all[0].domain)
-    for header in (*(border.header for border in terms.borders), *snapshot.headers):
-        batch.put(Table.HEADERS, header.hash, header.encoded)
-        batch.put(Table.CANONICAL, number_key(header.number), header.hash)
-    batch.put_all(Table.CERTIFICATES, snapshot.certificates.items())
-    for border in terms.borders:
-        batch.put(Table.CONSENSUS, TERMS_BEGUN, b"\x01")
-        if border.is_reset:
-            batch.put(Table.CONSENSUS, RESETS + border.record.number.to_bytes(4), border.encode())
-        else:
-            batch.put(Table.CERTIFICATES, border.header.hash, border.certificate)
-    for block, receipts in snapshot.blocks:
-        batch.put(Table.BODIES, block.hash, block.encoded_body)
-        batch.put(Table.RECEIPTS, block.hash, records.encode_receipts(receipts))
-        locations = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
-        batch.put_all(Table.INDEX, locations)
-    # The top block is the head, the last final block, and the block whose state is on disk (BASE_KEY). No block up to
-    # it has an undo record, so none can be reverted.
-    for key in (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
-        batch.put(Table.META, key, top.hash)
-    batch.put(Table.META, records.UNDO_FROM_KEY, number_key(top.number + 1))
-    records.put_kept(batch, store, snapshot.kept)
-    store.write(batch)

@@ -1,22 +1,25 @@
 """Replacement of a stopped node's blocks by a verified snapshot, for `raclette join` and the simulator.
 
 A snapshot is a recent state with its proof from genesis. The caller runs `read_known` on the old database, verifies the
-snapshot against the result (`snapshot.verify_snapshot`), and builds a new database with `install_snapshot`. Only
+snapshot against the result (`verify_snapshot`), and builds a new database with `install_snapshot`. Only
 protocols with *terms*, periods of one validator set that each prove the next, have snapshots.
 """
 
 from collections.abc import Collection
 
-from raclette.chain.archive import FINALIZED_KEY, TREE_PREFIX
+from raclette.chain import archive as records
+from raclette.chain.archive import FINALIZED_KEY, TREE_PREFIX, number_key
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.indexing import REACHED_KEY
+from raclette.chain.opening import put_genesis, write_state
 from raclette.node.database_check import open_subject
-from raclette.node.snapshot import Known, Snapshot, write_chain
+from raclette.node.snapshot_verification import Known, Snapshot
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.protocols.terms import Border, TermsEngine
+from raclette.protocols.terms.engine import RESETS, TERMS_BEGUN
 from raclette.store.contract import Batch, Reader, Store, Table
 
 # Key prefixes of the rows in table META that describe the replaced blocks, and so are not copied. The last three are
@@ -55,3 +58,33 @@ def install_snapshot(old: Reader, new: Store, snapshot: Snapshot, known: Known) 
         )
         new.write(batch)
     write_chain(new, snapshot)
+
+
+def write_chain(store: Store, snapshot: Snapshot) -> None:
+    """Fill a store that has no chain yet, as pruning would have left it (`chain/pruning.py`)."""
+    terms, top = snapshot.terms, snapshot.headers[0]
+    batch = write_state(store, snapshot.state, snapshot.nodes)
+    # The `domain` of term 0 is the chain id.
+    put_genesis(batch, Block(terms.all[0].base), terms.all[0].domain)
+    for header in (*(border.header for border in terms.borders), *snapshot.headers):
+        batch.put(Table.HEADERS, header.hash, header.encoded)
+        batch.put(Table.CANONICAL, number_key(header.number), header.hash)
+    batch.put_all(Table.CERTIFICATES, snapshot.certificates.items())
+    for border in terms.borders:
+        batch.put(Table.CONSENSUS, TERMS_BEGUN, b"\x01")
+        if border.is_reset:
+            batch.put(Table.CONSENSUS, RESETS + border.record.number.to_bytes(4), border.encode())
+        else:
+            batch.put(Table.CERTIFICATES, border.header.hash, border.certificate)
+    for block, receipts in snapshot.blocks:
+        batch.put(Table.BODIES, block.hash, block.encoded_body)
+        batch.put(Table.RECEIPTS, block.hash, records.encode_receipts(receipts))
+        locations = ((key, block.hash + index.to_bytes(4)) for index, key in enumerate(block.transaction_hashes))
+        batch.put_all(Table.INDEX, locations)
+    # The top block is the head, the last final block, and the block whose state is on disk (BASE_KEY). No block up to
+    # it has an undo record, so none can be reverted.
+    for key in (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY):
+        batch.put(Table.META, key, top.hash)
+    batch.put(Table.META, records.UNDO_FROM_KEY, number_key(top.number + 1))
+    records.put_kept(batch, store, snapshot.kept)
+    store.write(batch)

@@ -21,8 +21,9 @@ from raclette.chain.block import Block
 from raclette.chain.indexing import Index
 from raclette.chain.opening import begin
 from raclette.node.node import Node
-from raclette.node.snapshot import KIND, Known, Moment, Snapshot, verify_snapshot
+from raclette.node.snapshot import KIND, Moment
 from raclette.node.snapshot_install import install_snapshot, read_known
+from raclette.node.snapshot_verification import Known, Snapshot, verify_snapshot
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import PeerFault, StoreRefused
 from raclette.primitives.units import MEBIBYTE, SECOND

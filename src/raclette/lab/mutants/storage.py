@@ -11,7 +11,7 @@ from collections.abc import Container
 from raclette.chain.chain import Chain
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, do_nothing, mutant
-from raclette.node import block_reads, snapshot, trusted_block
+from raclette.node import block_reads, snapshot_verification, trusted_block
 from raclette.node.outbound import Outbound
 from raclette.node.pruning_handler import PruningHandler
 from raclette.node.trusted_block import PastProof
@@ -44,7 +44,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R122", "storage", "a read of a pruned block looks like absence",
          Swap(block_reads, "require_kept", lambda first, low, high: None)),
     _bug("R123", "snapshots", "a snapshot is not compared with the node's own blocks, terms and trusted block",
-         Swap(snapshot, "_check_past", lambda terms, headers, known: None)),
+         Swap(snapshot_verification, "_check_past", lambda terms, headers, known: None)),
     _bug("R124", "trust", "sync imports certified blocks that the proof of the past has not seen",
          Swap(PastProof, "allows", lambda proof, header: True)),
     _bug("R125", "trust", "consensus messages bring blocks to a node that awaits its trusted block",

@@ -21,8 +21,9 @@ from raclette.chain.indexing import REACHED_KEY
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, is_account, root_in, with_root
 from raclette.node.host import NewFinal, NewHead, Notice
 from raclette.node.node import Node
-from raclette.node.snapshot import ROW_OVERHEAD, Known, Moment, Snapshot, verify_snapshot
+from raclette.node.snapshot import Moment
 from raclette.node.snapshot_install import install_snapshot, read_known
+from raclette.node.snapshot_verification import ROW_OVERHEAD, Known, Snapshot, verify_snapshot
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives import rlp
