@@ -464,7 +464,7 @@ def test_node_above_a_reset_is_advised_to_keep_its_final_blocks(tmp_path, shell)
         advice = refusal(net, 0, 5, "reset", "--file", str(file), "--yes")
         assert ("would abandon final blocks" in advice, "delete" in advice) == (True, False)
         shutil.copytree(file.parent, net.settings(0).node.data_dir / "resets")
-        with pytest.raises(ConfigError, match="keep it, since the chain loses the final blocks"):
+        with pytest.raises(ConfigError, match="keep it, because it may hold the only copy of some final blocks"):
             net.start(0)
 
 

@@ -33,7 +33,7 @@ def test_machines_are_read_from_every_kind_of_list(text: str, hosts: list[str]) 
 
 
 def test_list_that_is_not_clear_names_the_line() -> None:
-    with pytest.raises(ConfigError, match="line 2: 2 words and no address; accepted: one host a line"):
+    with pytest.raises(ConfigError, match="line 2: 2 words and no address; write one host per line"):
         hosts_in("anna\notto otto.example\n")
     with pytest.raises(ConfigError, match="has no hosts"):
         hosts_in("# none yet\n")

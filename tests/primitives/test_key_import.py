@@ -84,7 +84,7 @@ def test_a_recovery_phrase_gives_its_first_account() -> None:
         ("5" + "J" * 50, "a key of Bitcoin's wallets"),
         ("xprv" + "9" * 107, "an extended key"),
         ("```\n{}\n```", "line 1: not JSON: remove the Markdown fence"),
-        ('["a"]', "JSON, but no keystore"),
+        ('["a"]', "JSON, but has no keystore"),
         pytest.param(pem(ed25519.Ed25519PrivateKey.generate(), NoEncryption()), "accepted: secp256k1", id="ed25519"),
         ("-----BEGIN PRIVATE KEY-----", "not a private key in PEM form"),
         ('{"encseed": 5}', "not a usable presale wallet"),

@@ -82,7 +82,7 @@ def test_an_amount_is_read_as_people_write_it(typed: str, wei: int) -> None:
         ("1." + "0" * 18 + "1", "more decimals"),
         ("٣", "digits are 0 to 9"),
         ("５", "digits are 0 to 9"),
-        ("1.5 wei", "no whole number of wei"),
+        ("1.5 wei", "not a whole number of wei"),
         ("5 florin", "unknown unit 'florin'"),
     ],
 )

@@ -101,7 +101,7 @@ def test_missing_synced_vote_is_reported_as_damage(tmp_path: Path, lost: str) ->
         case "CURRENT":
             (db / "CURRENT").unlink()
     for _ in range(2):  # and refusing changes nothing, so that it is refused again
-        with pytest.raises(StoreDamaged, match=r"missing.*A validator would forget its votes"):
+        with pytest.raises(StoreDamaged, match=r"missing.*A validator loses the record of its votes"):
             RocksStore(db)
 
 

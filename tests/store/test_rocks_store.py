@@ -235,7 +235,9 @@ def test_damage_in_a_synced_place_of_the_log_is_refused_because_a_vote_could_be_
     db, log = crashed_copy(tmp_path, 50, synced=True)
     flip(log, 0.5)
     for _ in range(2):  # and refusing changes nothing, so that it is refused again
-        with pytest.raises(StoreDamaged, match=rf"{log.name}: .*checksum mismatch.*A validator would forget its votes"):
+        with pytest.raises(
+            StoreDamaged, match=rf"{log.name}: .*checksum mismatch.*A validator loses the record of its votes"
+        ):
             open_store(db, 7, GENESIS)
 
 

@@ -23,7 +23,7 @@ _HINTS = (
     (rf"[0-9]*\.[0-9]{{{DECIMALS + 1},}}", "it has more decimals than that"),
     (
         r"[0-9]+(?:[.,_'’\s][0-9]+){2}|[0-9.]+[,_'’\s][0-9]",
-        "decimals follow a point, as in 1.5, and thousands stand together, as in 1500",
+        "write decimals after a point, as in 1.5, and do not separate thousands, as in 1500",
     ),
     (r"[0-9.]+[eE][+-]?[0-9]+\b", "write it without an exponent"),
     (r"0[xX]", "write it without 0x, in decimal digits"),
@@ -50,7 +50,7 @@ def parse_amount(text: str, *, unit: str = "coin") -> int:
     denominator: int = 10 ** len(fraction)
     wei, remainder = divmod(int(match["whole"] + fraction) * wei_per_unit, denominator)
     if remainder:
-        raise ConfigError(f"{text[:80]!r} is not an amount: no whole number of wei")
+        raise ConfigError(f"{text[:80]!r} is not an amount: it is not a whole number of wei, the smallest unit")
     if wei > WEI_MAX:
         raise ConfigError(f"{text[:80]!r} is not an amount; accepted: at most 2**256 - 1 wei")
     return wei

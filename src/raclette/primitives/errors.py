@@ -7,7 +7,7 @@ asserts.
 
 # Shared wording of all error messages that advise starting without the database. It warns against deletion, because the
 # database may hold the only copy of finalised blocks.
-GIVE_UP_DATABASE = "move the database away and keep it, since the chain loses the final blocks that only it has"
+GIVE_UP_DATABASE = "move the database away and keep it, because it may hold the only copy of some final blocks"
 
 
 class RacletteError(Exception):
@@ -94,8 +94,9 @@ class StoreDamaged(RacletteError):
 
     # The recovery advice that ends every message.
     HELPS = (
-        f"To restore a backup or fetch the chain again, {GIVE_UP_DATABASE}. A validator would forget its votes with "
-        "it, and then does not sign: keep the folder's other files, and run the command that `raclette status` names"
+        f"Restore a backup, or let the node download the chain again. Before either, {GIVE_UP_DATABASE}. "
+        "Leave the node's other files in place. A validator loses the record of its votes with the database, "
+        "and stops signing until you run the command that `raclette status` shows"
     )
 
     def __init__(self, what: str) -> None:

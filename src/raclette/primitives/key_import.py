@@ -106,13 +106,16 @@ def _from_text(text: str) -> AccountKey:
     candidates += map(_from_phrase, phrases)
     distinct_secrets = {key.secret for key in candidates}
     if len(distinct_secrets) > 1:
-        raise Misuse(f"has {len(distinct_secrets)} different keys; accepted: one key per file")
+        raise Misuse(f"has {len(distinct_secrets)} different keys; put each key into a file of its own")
     if not distinct_secrets:
         return _from_digits(text)
     key = candidates[0]
     stated_addresses = {address.lower() for address in _ADDRESS.findall(text)}
     if stated_addresses and key.address.hex() not in stated_addresses:
-        raise Misuse(f"has the key of 0x{key.address.hex()}, not of the address in it: import that one's private key")
+        raise Misuse(
+            f"has the key of 0x{key.address.hex()}, but names a different address; "
+            "import the private key of the address that you want"
+        )
     if phrases and not stated_addresses:
         # No address confirms the key, so reject a text whose path, index or passphrase selects another account.
         check_first_account(text)
@@ -146,7 +149,7 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     """Read a keystore or presale wallet, or else search the JSON's values for an unencrypted key or phrase."""
     if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js: a list of keystores
         if len(wallet) != 1:
-            raise Misuse(f"a list of {len(wallet)}; accepted: one keystore per file")
+            raise Misuse(f"has a list of {len(wallet)} entries; save exactly one keystore per file")
         wallet = wallet[0]
     if isinstance(wallet, dict):
         if "encseed" in wallet:
@@ -157,7 +160,7 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     if set(re.findall(r"\w+", text)) >= _VAULT:
         raise Misuse("MetaMask's own vault, which only MetaMask opens; export the account's private key there")
     if not _digits_in(text) and not phrases_in(text):
-        raise Misuse("JSON, but no keystore")
+        raise Misuse("the file is JSON, but has no keystore, private key or recovery phrase")
     return _from_text(text)
 
 
@@ -198,9 +201,9 @@ def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
     try:
         key = load_pem_private_key(text.encode(), password)
     except (ValueError, TypeError, UnsupportedAlgorithm):
-        raise Misuse("not a private key in PEM form, or another passphrase") from None
+        raise Misuse("not a private key in PEM form, or the passphrase is wrong") from None
     if not isinstance(key, EllipticCurvePrivateKey) or not isinstance(key.curve, SECP256K1):
-        raise Misuse("a private key of another kind; accepted: secp256k1, as accounts have it")
+        raise Misuse("accounts cannot use this type of private key; accepted: secp256k1")
     return AccountKey(key.private_numbers().private_value.to_bytes(SECRET_BYTES))
 
 

@@ -280,5 +280,5 @@ def _from_icap(text: str) -> bytes:
         raise DecodeError("address", f"{text!r} fails the check digits of ICAP")
     number = int(text[4:], 36)
     if number >> 8 * ADDRESS_BYTES:
-        raise DecodeError("address", f"{text!r} holds more than an address")
+        raise DecodeError("address", f"{text!r} is an ICAP account whose number is too large for an address")
     return number.to_bytes(ADDRESS_BYTES)

@@ -94,7 +94,10 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     key = AccountKey(secret)
     stated_address = bare(str(_field(keystore, "address") or "")).lower().removeprefix("0x")
     if stated_address and stated_address.zfill(2 * ADDRESS_BYTES) != key.address.hex():
-        raise Misuse(f"the keystore says {quoted(stated_address)} but holds the key of {checksum_address(key.address)}")
+        raise Misuse(
+            f"the keystore names the address {quoted(stated_address)}, "
+            f"but holds the key of {checksum_address(key.address)}"
+        )
     return key
 
 
@@ -132,7 +135,7 @@ def _decrypted(parsed: _ParsedKeystore, derived: bytes) -> bytes:
         try:
             return decrypt_blocks(key, parsed.vector, parsed.ciphertext)
         except ValueError:
-            raise Misuse("not a usable keystore: its ciphertext is no whole number of blocks") from None
+            raise Misuse("not a usable keystore: its ciphertext has an invalid length or padding") from None
     return Cipher(AES(key), CTR(parsed.vector)).decryptor().update(parsed.ciphertext)
 
 
@@ -202,7 +205,7 @@ def _hex_field(section: Any, name: str) -> bytes:
     try:
         return parse_hex(text)
     except (AttributeError, TypeError, ValueError):
-        raise Misuse(f"not a usable keystore: {name} is missing, or no hexadecimal text") from None
+        raise Misuse(f"not a usable keystore: {name} is missing or is not hexadecimal text") from None
 
 
 def _positive_int(parameters: Mapping[str, Any], name: str, default: int | None = None) -> int:

@@ -56,8 +56,8 @@ def check_first_account(text: str) -> None:
         cause = "a passphrase"
     if cause:
         raise Misuse(
-            f"has a recovery phrase with {cause}; accepted: a phrase alone, for its first account. Of another account, "
-            "export the private key from its wallet, and import that"
+            f"has a recovery phrase with {cause}; only the first account of a plain phrase can be imported. "
+            "For any other account, export its private key from your wallet program and import that key"
         )
 
 
@@ -150,9 +150,9 @@ def _by_number(tokens: Sequence[str]) -> list[str]:
     if [len(run) for run in number_runs] != [len(run) for run in word_runs] or sorted(positions) != list(
         range(first, first + len(positions))
     ):
-        raise Misuse("not a recovery phrase: its numbers do not give each word one place; accepted: 1, 2, 3 and so on")
+        raise Misuse("not a recovery phrase: the words are numbered wrongly; number them 1, 2, 3 and so on")
     if first > 1:
-        raise Misuse(f"not a recovery phrase: it begins with word {first}; accepted: all words, from the first")
+        raise Misuse(f"not a recovery phrase: it begins with word {first}; include all words, from word 1")
     return [word for _, word in sorted(zip(positions, (word for run in word_runs for word in run), strict=True))]
 
 
@@ -203,8 +203,8 @@ def _phrase_error(words: Sequence[str]) -> Misuse:
     if 2 * len(unknown) > len(words):
         languages = ", ".join(name.replace("_", " ").title() for name in _word_lists())
         return Misuse(
-            f"not a recovery phrase of a known language; known: {languages}. Of a phrase in another one, export the "
-            "account's private key from its wallet, and import that"
+            f"not a recovery phrase of a known language; known: {languages}. For any other language, export the "
+            "account's private key from your wallet program and import that key"
         )
     if unknown:
         positions = ", ".join(str(index + 1) for index in unknown)

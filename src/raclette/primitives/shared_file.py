@@ -98,11 +98,11 @@ class SharedFile(NamedTuple):
         link, name, keys = record.get("link", ""), record.get("name", ""), record.get("keys", [])
         digest, size, key_hash = record.get("sha256"), record.get("size", -1), record.get("keyHash", "")
         _check(_is_hash(digest), "sha256", "64 hexadecimal digits")
-        _check(_is_hash(key_hash) if keys else not key_hash, "keyHash", "64 hexadecimal digits, beside keys")
+        _check(_is_hash(key_hash) if keys else not key_hash, "keyHash", "64 hexadecimal digits if the record has keys")
         _check(type(size) is int and 0 <= size <= SIZE_MAX, "size", "a number of bytes")
         _check(isinstance(link, str) and len(link) <= LINK_MAX, "link", f"text of at most {LINK_MAX} characters")
-        _check(isinstance(name, str) and len(name.encode()) <= NAME_BYTES_MAX, "name", f"{NAME_BYTES_MAX} bytes")
-        _check(_are_keys(keys), "keys", f"at most {KEYS_MAX} of 0x and hexadecimal digits")
+        _check(isinstance(name, str) and len(name.encode()) <= NAME_BYTES_MAX, "name", f"up to {NAME_BYTES_MAX} bytes")
+        _check(_are_keys(keys), "keys", f"at most {KEYS_MAX} hexadecimal strings that begin with 0x")
         return cls(str(digest), size, link, name, tuple(bytes.fromhex(key[2:]) for key in keys), key_hash)
 
     def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> "SharedFile":

@@ -125,7 +125,7 @@ def parse_hex(text: str) -> bytes:
     """Parse hex digits with an optional 0x or 0X. Raises ValueError."""
     digits = bare(text).lower().removeprefix("0x")
     if digits.strip(hexdigits) or len(digits) % 2:
-        raise ValueError(f"{quoted(text)} is not hexadecimal, two digits a byte")
+        raise ValueError(f"{quoted(text)} is not hexadecimal; write two digits (0-9, a-f) for each byte")
     return bytes.fromhex(digits)
 
 

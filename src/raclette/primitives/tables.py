@@ -115,7 +115,7 @@ class Table:
         """Return the only one of `columns`, or None. Raises TextError if there are several."""
         if len(columns) > 1:
             titles = " and ".join(map(self.title, columns[:_SHOWN_MAX]))
-            raise self.error(f"columns {titles} could each hold the {what}; accepted: a header that names only one")
+            raise self.error(f"columns {titles} could each hold the {what}; name only one of them in the header")
         return columns[0] if columns else None
 
     def column(self, names: Sequence[str]) -> int | None:
@@ -133,12 +133,12 @@ class Table:
         """Return a cell and mark its column as read. Raises TextError if it is empty or the row is too long."""
         self.used.add(column)
         if self.header and len(row.cells) > len(self.header.cells):
-            message = f"{len(row.cells)} cells below a header of {len(self.header.cells)}"
-            raise TextError(f"{message}; accepted: quotes around a cell that contains {self.delimiter!r}", row.line)
+            message = f"the row has {len(row.cells)} cells, but the header has only {len(self.header.cells)}"
+            raise TextError(f"{message}; put double quotes around a cell that contains {self.delimiter!r}", row.line)
         if not row.at(column) and not optional:
-            raise TextError(f"column {self.title(column)} is empty; accepted: a value in each row", row.line)
+            raise TextError(f"column {self.title(column)} is empty; fill it in, or delete the row", row.line)
         if self.header and row.at(column) and row.at(column) == self.header.at(column):
-            raise TextError(f"{quoted(row.at(column))} repeats the header; accepted: one header", row.line)
+            raise TextError(f"{quoted(row.at(column))} repeats the header; delete this row", row.line)
         return row.at(column)
 
     def number(self, row: Row, column: int, unit: str) -> str:
@@ -181,8 +181,8 @@ class Table:
             whole, part = match["whole"], match["part"]
             # Suggest the same value with other than three decimals: 12.5 for 12.500, and 12.3450 for 12.345.
             as_decimal = f"{whole}.{part.rstrip('0') if part.endswith('0') else f'{part}0'}".removesuffix(".")
-            message = f"{quoted(text)} may have a decimal or a thousands point"
-            raise TextError(f"{message}; accepted: {as_decimal} or {whole}{part}, whichever is meant", row.line)
+            message = f"{quoted(text)} is ambiguous: {match['mark']!r} may separate decimals or thousands"
+            raise TextError(f"{message}; write {as_decimal} or {whole}{part}, whichever you mean", row.line)
 
     def _with_unit(self, text: str, row: Row, column: int, unit: str) -> str:
         """Return the number `text` with `unit` appended, unless it ends in a unit of its own. Raises TextError."""
@@ -192,7 +192,7 @@ class Table:
             return text
         if not unit:
             message = f"{quoted(text)} in column {self.title(column)} has no unit"
-            raise TextError(f"{message}; accepted: a unit in the header or in each cell", row.line)
+            raise TextError(f"{message}; write the unit in the header or in each cell", row.line)
         return f"{text} {unit}"
 
     def remarks(self) -> list[str]:
@@ -255,10 +255,10 @@ def collect(
         first_line, earlier = by_key[key]
         if earlier != item or not may_repeat:
             where = f" of line {first_line}" if first_line else ""
-            raise TextError(f"{show(item)} conflicts with {show(earlier)}{where}; accepted: each {noun} once", line)
+            raise TextError(f"{show(item)} conflicts with {show(earlier)}{where}; list each {noun} only once", line)
         repeated.append(f"line {line} (as line {first_line})" if line else show(item))
     if not by_key:
-        raise TextError(f"has no {noun}s; accepted: one a row")
+        raise TextError(f"has no {noun}s; write one {noun} per row")
     items = [item for _, item in by_key.values()]
     first_items = ", ".join(map(show, items[:_SHOWN_MAX])) + (", ..." if len(items) > _SHOWN_MAX else "")
     summary = [f"{len(items)} {noun}{'s' * (len(items) != 1)}: {first_items}", *remarks()]
@@ -405,7 +405,7 @@ def _split(text: str, first_pass: Table | None = None) -> tuple[list[Row], str, 
                 multiline_rows.append(f"{line} to {reader.line_num}")
             line = reader.line_num + 1
     except csv.Error as error:
-        raise TextError(f'invalid CSV ({error}); accepted: quotes around a whole cell, as "a, b"', line) from None
+        raise TextError(f'invalid CSV ({error}); quotes must enclose a whole cell, as in "a, b"', line) from None
     if multiline_rows:
         notes.append(f"one row each, because a quoted cell has line breaks: lines {listing(multiline_rows)}")
     return rows, delimiter, notes
@@ -479,9 +479,9 @@ class ItemColumn:
             return row.cells[0]
         if len(addresses) != 1:
             message = f"{len(addresses)} addresses" if addresses else f"{len(row.cells)} words and no address"
-            message = message if len(row.cells) > 1 else f"{quoted(row.cells[0])} is no address, unlike the other rows"
+            message = message if len(row.cells) > 1 else f"{quoted(row.cells[0])} is not an address"
             raise TextError(
-                f"{message}; accepted: one {self.noun} a line, or a header such as {self.names[0]!r}", row.line
+                f"{message}; write one {self.noun} per line, or add a header such as {self.names[0]!r}", row.line
             )
         return addresses[0]
 
@@ -509,6 +509,6 @@ class ItemColumn:
         ):
             if (column := table.only(columns, self.noun)) is not None:
                 if table.header and not table.header.at(column):
-                    raise table.error(f"column {column + 1} is empty; accepted: a {self.noun} or the column's name")
+                    raise table.error(f"column {column + 1} is empty; fill in a {self.noun} or the column's name")
                 return column
-        raise table.error(f"no column of {self.noun}s; accepted: a header such as {self.names[0]!r}")
+        raise table.error(f"no column of {self.noun}s; add a header such as {self.names[0]!r}")

@@ -113,7 +113,7 @@ def decode(data: bytes) -> str:
 
 def _not_utf8(data: bytes, position: int) -> TextError:
     if data.startswith(b"PK\x03\x04"):  # a ZIP archive, such as .xlsx
-        return TextError("is a workbook or another archive; accepted: a text file")
+        return TextError("is a workbook or another archive; save its content as a text file")
     line = len((data[:position] + b".").splitlines())  # the dot stands for the bad byte, which may begin a line
     return TextError(f"not UTF-8 (line {line}): save it as UTF-8")
 
@@ -178,7 +178,7 @@ def parse_json(
     The hooks are those of `json.loads`: `pairs` for objects, `number` for numbers, `constant` for NaN and infinity.
     """
     if not text.strip(" \t\r\n" + _BOM + "\u00a0"):
-        raise TextError("is empty; expected is JSON")
+        raise TextError("is empty; the text must be JSON")
     check_depth(text, depth_max)
     text = with_plain_spaces(text, "JSON")
     try:
@@ -215,7 +215,7 @@ def check_depth(text: str, depth_max: int) -> None:
     for bracket in _BRACKETS.findall(text):
         depth += 1 if bracket in ("[", "{") else -1
         if depth > depth_max:
-            raise TextError(f"nested too deeply; accepted: {depth_max} levels")
+            raise TextError(f"nested too deeply; the limit is {depth_max} levels")
 
 
 def with_plain_spaces(text: str, syntax: str) -> str:
@@ -247,4 +247,4 @@ def _describe_non_ascii(character: str) -> str:
     if not character or character.isascii():
         return ""
     name = name_of_character(character, "a character without a name").lower()
-    return f'{character} ({name}) is outside quotes; accepted: ASCII quotes (") and punctuation'
+    return f'{character} ({name}) is outside quotes; use plain ASCII quotes (") and punctuation'

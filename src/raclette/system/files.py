@@ -190,7 +190,7 @@ def exposure(path: Path, found: os.stat_result) -> str:
     is_own = found.st_uid == os.geteuid()
     accepted = f"0600 (chmod 600 {path})" if is_own else "0600, or 0440 with the owner root and this user's group"
     if mode == 0o777:  # what a file system without modes shows for every file
-        accepted += "; where chmod has no effect, as under /mnt/c of WSL, move the folder into your home"
+        accepted += "; if chmod has no effect, as under /mnt/c in WSL, move the folder into your home directory"
     return f"mode {mode:04o} lets others {'read' if mode & 0o044 else 'use'} it; accepted: {accepted}"
 
 
