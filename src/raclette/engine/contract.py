@@ -41,10 +41,14 @@ Lookup: TypeAlias = Callable[[bytes], Header | None]
 class Draft(NamedTuple):
     """The engine's choices for a new block; the chain fills in transactions, roots and gas.
 
-    `transactions_max` is the protocol's own limit (0: none). A non-zero `sample` picks the best of that many pending
-    transactions, drawn with `sample_seed`. `transactions` replaces the mempool for protocols that agree on an order
-    first; those that cannot be executed are skipped. If they do not all fit, each of their `proposers` gets an equal
-    share. `mix_hash` (32 bytes) and `nonce` (8) are for nested engines (`nesting`); a seal replaces the nonce.
+    `transactions_max` is the protocol's own limit (0: none). If `sample` is not zero, the chain draws that many pending
+    transactions at random with `sample_seed`, and fills the block with the best of them.
+
+    A protocol that orders transactions before it builds a block passes them as `transactions`, and the mempool is not
+    used. The chain skips any that cannot be executed. If they do not all fit, each of their `proposers` gets an equal
+    share of the block.
+
+    `mix_hash` (32 bytes) and `nonce` (8) are for nested engines (`nesting`). Mining overwrites the nonce.
     """
 
     # Seconds since 1970.
@@ -74,7 +78,7 @@ class ChainView(Protocol):
 
     @property
     def head(self) -> Header:
-        """The adopted block."""
+        """The newest block of the branch that the engine has chosen with `Adopt`."""
 
     @property
     def finalized(self) -> Header:
@@ -102,7 +106,7 @@ class ChainView(Protocol):
         """Return whether a block on `parent` would contain a transaction, or is due without one."""
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return the best pending transactions unexecuted, except hashes in `without` and senders failing `of`.
+        """Return the best pending transactions whose hashes are not in `without`. They are not executed.
 
         The transactions are raw bytes, at most one block's worth. `of` gets a sender's address and returns whether to
         include that sender's transactions.
@@ -251,9 +255,9 @@ class OptionalMembers(NamedTuple):
     breaks_ties: bool = False
     # Called about once a second; changes nothing. None: the health checks read the usual keys of `status`.
     health_report: Callable[[], HealthReport] | None = None
-    # Detects lost records (TERM-58). Takes a verified message with a block, before the engine handles it, and this
-    # node's id. Returns whether the message has a vote by that key which the records rule out. A synced block comes as
-    # `protocols.certified.Synced`.
+    # Detects that this node has lost records of its votes (TERM-58). It takes a verified message with a block, before
+    # the engine handles it, and this node's id. It returns whether the message has a vote by this node that, according
+    # to the records, was never cast. A block that sync has downloaded is passed as `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
     # Returns the leaders from which this node expects the next blocks. Among many validators, a node relays
     # transactions only to some peers. It always includes these leaders, since it would otherwise time out on a leader
@@ -290,7 +294,7 @@ class VerifiesEvidence(Protocol):
     """An engine whose evidence of misbehaviour any node of the same chain can verify."""
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """Return the signatures that convict their author if valid. Raises DecodeError if none could."""
+        """Return the signatures that, if valid, prove misbehaviour. Raises DecodeError if it is not evidence."""
 
 
 class SealCheck(Protocol):
@@ -323,8 +327,8 @@ class EngineSetup(NamedTuple):
     active: bool = True
     # The engine around this one, if there is one: see `nesting`.
     frame: Frame = ALONE
-    # Reads a record whose key begins with `effects.ARCHIVE`, as the effects of all earlier events left it; `records`
-    # then omits those. None: they are in `records`. `protocols.records.Archive` serves both cases.
+    # Reads an archived record, whose key begins with `effects.ARCHIVE`. It sees the writes of all earlier events. If
+    # this is None, the archived records are in `records` instead. `protocols.records.Archive` handles both cases.
     archive: Callable[[bytes], bytes | None] | None = None
     # A final block that lies more than this many blocks below the one that was voted for gets no certificate of its
     # own.

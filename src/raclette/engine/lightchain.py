@@ -93,8 +93,8 @@ class LightChain:
         return NoState()
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
-        begun = [first for first in self.rolls if first <= self._blocks[block_hash].number]
-        return self.rolls[max(begun)] if begun else self.roll
+        start_heights = [first for first in self.rolls if first <= self._blocks[block_hash].number]
+        return self.rolls[max(start_heights)] if start_heights else self.roll
 
     def has_pending(self, parent: Header) -> bool:
         return bool(self._candidates(parent, 1))
@@ -117,8 +117,8 @@ class LightChain:
         if draft.transactions is None:
             transactions = tuple(self._candidates(parent, draft.transactions_max or LIGHT_BLOCK_TRANSACTIONS))
         else:
-            executed = self._executed_before(parent)
-            transactions = tuple(item for item in dict.fromkeys(draft.transactions) if item and not executed(item))
+            was_executed = self._executed_before(parent)
+            transactions = tuple(item for item in dict.fromkeys(draft.transactions) if item and not was_executed(item))
         root = light_root(transactions)
         header = Header(
             parent_hash=parent.hash,
@@ -149,9 +149,9 @@ class LightChain:
             raise FalseBody("block-root", "the header does not match the body")
         if block.header.state_root != keccak256(parent.state_root + root):
             raise InvalidBlock("state-root", "the state is another")
-        executed = self._executed_before(parent)
+        was_executed = self._executed_before(parent)
         for index, transaction in enumerate(block.transactions):
-            if not transaction or executed(transaction) or transaction in block.transactions[:index]:
+            if not transaction or was_executed(transaction) or transaction in block.transactions[:index]:
                 raise InvalidBlock("block-transaction", "empty or executed before")
         self._blocks[block.hash] = block
 
@@ -219,16 +219,18 @@ class LightChain:
 
     def _executed_before(self, parent: Header) -> Callable[[bytes], bool]:
         """Return a test for whether a transaction is in `parent` or its ancestors."""
-        # Collect the transactions between `parent` and the height `fork`, where it joins the head's branch.
+        # Collect the transactions between `parent` and `fork_height`, where it joins the head's branch.
         side_branch: set[bytes] = set()
         ancestor: Block | None = self._blocks[parent.hash]
         while ancestor is not None and not self._is_canonical(ancestor.header):
             side_branch.update(ancestor.transactions)
             ancestor = self._blocks.get(ancestor.parent_hash)
-        fork = ancestor.number if ancestor is not None else 0
+        fork_height = ancestor.number if ancestor is not None else 0
         included = self.included
-        # The default, `fork + 1`, makes the comparison false for a transaction that is not on the head's branch.
-        return lambda transaction: transaction in side_branch or included.get(transaction, fork + 1) <= fork
+        # The default of `get` makes the comparison false for a transaction that is not on the head's branch.
+        return lambda transaction: (
+            transaction in side_branch or included.get(transaction, fork_height + 1) <= fork_height
+        )
 
     def _candidates(self, parent: Header, count: int) -> list[bytes]:
         """Return up to `count` transactions for a block on `parent`, from the mempool and higher adopted blocks."""
@@ -242,10 +244,10 @@ class LightChain:
         )
         if parent.hash == self.head.hash:
             return list(islice(self.pool, count))  # `adopt` has removed what the head's branch includes
-        executed = self._executed_before(parent)
+        was_executed = self._executed_before(parent)
         candidates: list[bytes] = []
         for transaction in chain(self.pool, reverted):
-            if not executed(transaction):
+            if not was_executed(transaction):
                 candidates.append(transaction)
                 if len(candidates) == count:
                     break

@@ -113,17 +113,18 @@ def place_of(message: Message) -> Place:
     from `height` or `number`, and `block_hash`. A hash of zeros names no block. Attributes that the message lacks are
     looked up on its `refers_to`, if it has one.
     """
-    parts = (message, getattr(message, "refers_to", None))
+    sources = (message, getattr(message, "refers_to", None))
 
-    def first(kind: type, *names: str) -> Any:
-        values = (getattr(part, name, None) for part in parts for name in names)
+    def lookup(kind: type, *names: str) -> Any:
+        """Return the first of the named attributes whose value has the type `kind`, or None."""
+        values = (getattr(source, name, None) for source in sources for name in names)
         return next((value for value in values if isinstance(value, kind)), None)
 
-    view, header = first(int, "view", "round", "iteration"), first(Header, "header")
+    view, header = lookup(int, "view", "round", "iteration"), lookup(Header, "header")
     if header is not None:
         return Place(view, header.number, header.hash)
-    block = first(bytes, "block_hash")
-    return Place(view, first(int, "height", "number"), block if block and block != ZERO_HASH else None)
+    block = lookup(bytes, "block_hash")
+    return Place(view, lookup(int, "height", "number"), block if block and block != ZERO_HASH else None)
 
 
 def unwrapped(message: Message) -> tuple[Message, int]:

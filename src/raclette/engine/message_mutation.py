@@ -25,7 +25,7 @@ from raclette.primitives.signing import Claim, IdealSignatures
 # Longer strings are not treated as integers.
 NUMBER_BYTES = 8
 # Passes of `signed_as`. A new signature can invalidate another that covers it, and the last pass only verifies.
-LAYERS = 3
+SIGNING_PASSES = 3
 # Levels of nested RLP lists whose items are mutated.
 DEPTH_MAX = 3
 # Extreme values for integer fields: one larger than any committee, chain or list, and the largest that fits.
@@ -74,7 +74,7 @@ def relabelled(
 def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payload: bytes) -> Message | None:
     """Decode the payload and renew `author`'s signatures; None if it is invalid or needs another signer."""
     try:
-        for _ in range(LAYERS):
+        for _ in range(SIGNING_PASSES):
             message = engine.decode(payload)
             invalid: list[Claim] = [claim for claim in message.claims() if not signatures.holds(claim)]
             if not invalid:
@@ -92,7 +92,8 @@ def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payloa
 
 
 def _other_blocks(payload: bytes, message: Message, chain: LightChain | None) -> Iterator[tuple[bytes, Block]]:
-    """Yield payloads that propose another block; none under proof of work, where that needs a new seal."""
+    """Yield (payload, block) pairs in which the message proposes a different block."""
+    # A difficulty other than 1 means proof of work, where a changed header would have to be mined again.
     if not carries_block(message) or message.block is None or message.header.difficulty != 1:
         return
     header, transactions = message.header, message.block.transactions
@@ -123,11 +124,11 @@ def _corrupt_extras(extra: bytes) -> Iterator[bytes]:
     if not isinstance(items, list):
         yield from [flipped(extra)] if extra else []
         return
-    for put, item in _nested_items(items, depth=1):
+    for set_item, item in _nested_items(items, depth=1):
         if isinstance(item, bytes) and item:
-            put(flipped(item))
+            set_item(flipped(item))
             yield rlp.encode(items)
-            put(item)
+            set_item(item)
 
 
 def flipped(data: bytes) -> bytes:
@@ -135,7 +136,7 @@ def flipped(data: bytes) -> bytes:
     return data[:-1] + bytes((data[-1] ^ 1,))
 
 
-def _mutated_payloads(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[bytes]:
+def _mutated_payloads(payload: bytes, hashes: Sequence[bytes], extreme_numbers: Sequence[int]) -> Iterator[bytes]:
     """Yield the payload with another kind, number or block hash, or with a list emptied."""
     for kind in (payload[0] - 1, payload[0] + 1):
         if 0 <= kind < 256:
@@ -144,11 +145,11 @@ def _mutated_payloads(payload: bytes, hashes: Sequence[bytes], numbers: Sequence
         items = rlp.decode(payload[1:])
     except DecodeError:
         return
-    for put, item in _nested_items(items, DEPTH_MAX):
-        for other in _replacements(item, hashes, numbers):
-            before = put(other)
+    for set_item, item in _nested_items(items, DEPTH_MAX):
+        for other in _replacements(item, hashes, extreme_numbers):
+            before = set_item(other)
             yield payload[:1] + rlp.encode(items)
-            put(before)
+            set_item(before)
 
 
 def _nested_items(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any], Any]]:
@@ -157,16 +158,16 @@ def _nested_items(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any]
         return
     for index, item in enumerate(items):
 
-        def put(other: Any, index: int = index) -> Any:
+        def set_item(other: Any, index: int = index) -> Any:
             before, items[index] = items[index], other
             return before
 
-        yield put, item
+        yield set_item, item
         yield from _nested_items(item, depth - 1)
 
 
-def _replacements(item: Any, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[Any]:
-    """Yield other values for an RLP item: an empty list, an integer's neighbours and `numbers`, or another hash."""
+def _replacements(item: Any, hashes: Sequence[bytes], extreme_numbers: Sequence[int]) -> Iterator[Any]:
+    """Yield other values for an RLP item: an empty list, an adjacent or extreme integer, or another hash."""
     if isinstance(item, list):
         if item:
             yield []
@@ -175,7 +176,7 @@ def _replacements(item: Any, hashes: Sequence[bytes], numbers: Sequence[int]) ->
         yield rlp.int_to_bytes(number + 1)
         if number:
             yield rlp.int_to_bytes(number - 1)
-        yield from map(rlp.int_to_bytes, numbers)
+        yield from map(rlp.int_to_bytes, extreme_numbers)
     elif len(item) == HASH_BYTES and item in hashes:
         yield from [other for other in hashes if other != item][:1]
 

@@ -9,9 +9,9 @@ from pydantic import BaseModel, ValidationError
 from raclette.primitives.randomness import Random
 
 # Small values at which divisions leave a remainder.
-ODD = (1, 2, 3, 5, 7, 11)
-# Attempts to draw a valid set; parameters constrain each other.
-TRIES = 40
+SMALL_VALUES = (1, 2, 3, 5, 7, 11)
+# Parameters constrain each other, so a random combination may be invalid and has to be drawn again.
+DRAW_ATTEMPTS = 40
 
 
 @cache
@@ -33,7 +33,7 @@ def _values_of(schema: Mapping[str, Any]) -> tuple[Any, ...]:
     default = schema.get("default", 0)
     # Where the schema sets no limit, 0 and 2**32 stand in, widened if necessary to include the default.
     low, high = schema.get("minimum", min(0, default)), schema.get("maximum", max(1 << 32, default))
-    values = (low, low + 1, low + 2, *ODD, default - 1, default, default + 1, high // 2, high - 1, high)
+    values = (low, low + 1, low + 2, *SMALL_VALUES, default - 1, default, default + 1, high // 2, high - 1, high)
     return tuple(sorted({value for value in values if low <= value <= high}))
 
 
@@ -42,11 +42,11 @@ def draw_parameters(
 ) -> dict[str, Any]:
     """Return the parameters `given` with up to `most` of them set to random boundary values.
 
-    Those named in `fixed` stay as they are. If the model rejects all `TRIES` draws, nothing is changed.
+    Those named in `fixed` stay as they are. If the model rejects all `DRAW_ATTEMPTS` draws, nothing is changed.
     """
     values = border_values(model)
     names = [name for name in values if name not in fixed]
-    for _ in range(TRIES):
+    for _ in range(DRAW_ATTEMPTS):
         chosen = random.sample(names, random.between(1, min(most, len(names))))
         drawn = {**given, **{name: random.choice(values[name]) for name in chosen}}
         if accepts(model, drawn):

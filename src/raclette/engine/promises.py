@@ -76,6 +76,7 @@ def first_strings(data: bytes, count: int, start: int = 0) -> list[bytes]:
     while count and start < end:
         prefix = data[start]
         # By RLP prefix: a single byte, a short string, a list (step inside it), or a long string.
+        # `prefix - 0x7F` is a short string's size with its prefix; `prefix - 0xF6` is the size of a long list's header.
         if prefix < 0x80:
             stop = start + 1
         elif prefix < 0xB8:

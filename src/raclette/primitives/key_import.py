@@ -22,26 +22,26 @@ from raclette.primitives.keys import CURVE_ORDER, SECRET_BYTES, AccountKey
 from raclette.primitives.keystore import (
     AES_BYTES,
     WrongPassphrase,
-    decrypt_blocks,
+    decrypt_aes_cbc,
     decrypt_key,
     eth_account,
-    spellings,
+    passphrase_variants,
 )
 from raclette.primitives.recovery_phrases import check_first_account, phrases_in
 from raclette.primitives.spelling import same_text
 from raclette.primitives.text import parse_json
 
-_ACCEPTED = "accepted: 64 hex digits of a number below the order of secp256k1"
+_KEY_FORMAT_HINT = "accepted: 64 hex digits of a number below the order of secp256k1"
 _QUOTES = "\"'`“”„‘’"
 # Text that wallets put around a key's digits: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
 _LABEL = re.compile(r"(?:export )?[\w ]{0,40}(?:key|secret)[\w ]{0,20}[=:]", re.IGNORECASE)
 _COMMENT = re.compile(r"(?:^|\s)#(?!\d).*", re.MULTILINE)
 # A candidate for a private key: 64 hex digits among other text.
-_DIGITS = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
+_HEX_CANDIDATE = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
 # Words in the label before a candidate, which tell a private key from a hash or a public key.
-_IS_PRIVATE = re.compile(r"priv|secret", re.IGNORECASE)
-_IS_KEY = re.compile(r"priv|secret|key", re.IGNORECASE)
-_IS_NO_KEY = re.compile(r"pub|hash|root|salt|\btx|transaction|block|signature", re.IGNORECASE)
+_PRIVATE_WORDS = re.compile(r"priv|secret", re.IGNORECASE)
+_KEY_WORDS = re.compile(r"priv|secret|key", re.IGNORECASE)
+_NON_KEY_WORDS = re.compile(r"pub|hash|root|salt|\btx|transaction|block|signature", re.IGNORECASE)
 # The key's own address: alone on its line or labelled as such, not that of a contract or another account.
 _ADDRESS = re.compile(
     r"^(?:[\W\d_]|my|the|ethereum|eth|public|wallet|account|owner|addresses|address)*?"
@@ -51,21 +51,21 @@ _ADDRESS = re.compile(
 # JSON, possibly after other text.
 _JSON = re.compile(r'[\[{`]|.*?\{\s*"', re.DOTALL)
 # Formats that are often mistaken for a private key, with their descriptions.
-_MISTAKEN = (
+_LOOKALIKE_FORMATS = (
     ("(?:0[xX])?[0-9a-fA-F]{40}", "an address"),
     ("(?:0[xX])?(?:0[23][0-9a-fA-F]{64}|04[0-9a-fA-F]{128})", "a public key"),
     ("[5KL9c][1-9A-HJ-NP-Za-km-z]{50,51}", "a key of Bitcoin's wallets (WIF)"),
     ("[a-zA-Z]p(?:rv|ub)[1-9A-HJ-NP-Za-km-z]{100,120}", "an extended key (BIP-32), from which wallets derive accounts"),
 )
 # Every encrypted keystore has one of the first fields; a MetaMask vault has all of the second.
-_KEYSTORE_KEYS = {"crypto", "version"}
-_VAULT = {"data", "iv", "salt"}
+_KEYSTORE_FIELDS = {"crypto", "version"}
+_METAMASK_VAULT_FIELDS = {"data", "iv", "salt"}
 # Key derivation of the 2014 presale (pyethsaletool).
 _PRESALE_ROUNDS = 2_000
 
 
 def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
-    """Read the key of a keystore, presale wallet, PEM file, recovery phrase (first account), backup words or digits.
+    """Read the key of a keystore, presale wallet, PEM file, recovery phrase (first account), backup words or hex.
 
     `passphrase` is called only if needed. Raises WrongPassphrase or Misuse, which never quote secrets.
     """
@@ -92,9 +92,15 @@ def other_reading(text: str) -> AccountKey | None:
 
 
 def _from_text(text: str) -> AccountKey:
-    """Return the single key or phrase among labels, addresses and comments. Raises Misuse."""
+    """Return the key in free text, where labels, addresses and comments may surround it. Raises Misuse.
+
+    All hexadecimal keys and phrases in the text must give the same key. If the text states addresses, one of them must
+    belong to that key.
+    """
     text = _COMMENT.sub("", text).strip()
-    hex_keys = {secret: AccountKey(bytes.fromhex(secret)) for secret in _digits_in(text) if _is_secret(secret)}
+    hex_keys = {
+        secret: AccountKey(bytes.fromhex(secret)) for secret in _hex_key_candidates(text) if _is_valid_secret(secret)
+    }
     candidates = [*hex_keys.values()]
     phrases: list[str] = []
     try:
@@ -108,7 +114,7 @@ def _from_text(text: str) -> AccountKey:
     if len(distinct_secrets) > 1:
         raise Misuse(f"has {len(distinct_secrets)} different keys; put each key into a file of its own")
     if not distinct_secrets:
-        return _from_digits(text)
+        return _from_hex(text)
     key = candidates[0]
     stated_addresses = {address.lower() for address in _ADDRESS.findall(text)}
     if stated_addresses and key.address.hex() not in stated_addresses:
@@ -122,26 +128,26 @@ def _from_text(text: str) -> AccountKey:
     return key
 
 
-def _digits_in(text: str) -> set[str]:
+def _hex_key_candidates(text: str) -> set[str]:
     """Return the hex strings that may be private keys; only those labelled as keys, if there are any."""
     labelled: set[str] = set()
     others: set[str] = set()
-    heading = ""
+    label_above = ""
     for line in text.split("\n"):
-        start = 0
-        for match in _DIGITS.finditer(line):
-            label, start = line[start : match.start()], match.end()
-            label = label if re.search(r"\w", label) else heading
-            if _IS_NO_KEY.search(label) and not _IS_PRIVATE.search(label):
+        previous_match_end = 0
+        for match in _HEX_CANDIDATE.finditer(line):
+            label, previous_match_end = line[previous_match_end : match.start()], match.end()
+            label = label if re.search(r"\w", label) else label_above
+            if _NON_KEY_WORDS.search(label) and not _PRIVATE_WORDS.search(label):
                 continue
-            (labelled if _IS_KEY.search(label) else others).add(match[1].lower())
+            (labelled if _KEY_WORDS.search(label) else others).add(match[1].lower())
         if re.search(r"\w", line):
             # A line without a candidate serves as the label of an unlabelled candidate on the next line.
-            heading = "" if start else line
+            label_above = "" if previous_match_end else line
     return labelled or others
 
 
-def _is_secret(digits: str) -> bool:
+def _is_valid_secret(digits: str) -> bool:
     return 0 < int(digits, 16) < CURVE_ORDER
 
 
@@ -154,45 +160,45 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     if isinstance(wallet, dict):
         if "encseed" in wallet:
             return _from_presale(wallet, passphrase())
-        if _KEYSTORE_KEYS & {key.lower() for key in wallet}:
+        if _KEYSTORE_FIELDS & {key.lower() for key in wallet}:
             return decrypt_key(wallet, passphrase())
-    text = "\n".join(_lines_of(wallet))
-    if set(re.findall(r"\w+", text)) >= _VAULT:
+    text = "\n".join(_flatten_json(wallet))
+    if set(re.findall(r"\w+", text)) >= _METAMASK_VAULT_FIELDS:
         raise Misuse("MetaMask's own vault, which only MetaMask opens; export the account's private key there")
-    if not _digits_in(text) and not phrases_in(text):
+    if not _hex_key_candidates(text) and not phrases_in(text):
         raise Misuse("the file is JSON, but has no keystore, private key or recovery phrase")
     return _from_text(text)
 
 
-def _lines_of(value: Any, name: str = "") -> Iterator[str]:
+def _flatten_json(value: Any, name: str = "") -> Iterator[str]:
     """Flatten JSON into "name: value" lines for `_from_text`."""
     if isinstance(value, dict):
         for key, part in value.items():
             # A numeric key stands alone, since it may be the position of a word in a phrase: "1: legal".
-            yield from _lines_of(part, f"{key}" if key.isdecimal() else f"{name} {key}")
+            yield from _flatten_json(part, f"{key}" if key.isdecimal() else f"{name} {key}")
     elif isinstance(value, list) and any(isinstance(part, (dict, list)) for part in value):
         for part in value:
-            yield from _lines_of(part, name)
+            yield from _flatten_json(part, name)
     else:
         yield f"{name}: {' '.join(map(str, value)) if isinstance(value, list) else value}"
 
 
-def _from_digits(text: str) -> AccountKey:
+def _from_hex(text: str) -> AccountKey:
     """Read the whole text as one hexadecimal key, which spaces may divide. Raises Misuse with the likely mistake."""
     text = _COMMENT.sub("", text).strip()
     text = "".join(text[label.end() if (label := _LABEL.match(text)) else 0 :].split()).strip(_QUOTES)
     digits = text[2:] if text[:2] in ("0x", "0X") else text
-    if kind := next((kind for pattern, kind in _MISTAKEN if re.fullmatch(pattern, text)), ""):
-        raise Misuse(f"not a private key but {kind}; {_ACCEPTED}")
+    if kind := next((kind for pattern, kind in _LOOKALIKE_FORMATS if re.fullmatch(pattern, text)), ""):
+        raise Misuse(f"not a private key but {kind}; {_KEY_FORMAT_HINT}")
     if not set(digits) <= set(hexdigits):
-        raise Misuse(f"not a private key; {_ACCEPTED}")
+        raise Misuse(f"not a private key; {_KEY_FORMAT_HINT}")
     if len(digits) != 2 * SECRET_BYTES:
-        perhaps = ", perhaps without the zeros in front" if len(digits) < 2 * SECRET_BYTES else ""
-        raise Misuse(f"not a private key: it has {len(digits)} digits{perhaps}; {_ACCEPTED}")
+        hint = ", perhaps without the zeros in front" if len(digits) < 2 * SECRET_BYTES else ""
+        raise Misuse(f"not a private key: it has {len(digits)} digits{hint}; {_KEY_FORMAT_HINT}")
     try:
         return AccountKey(bytes.fromhex(digits))
     except Misuse:
-        raise Misuse(f"not a private key; {_ACCEPTED}") from None
+        raise Misuse(f"not a private key; {_KEY_FORMAT_HINT}") from None
 
 
 def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
@@ -223,11 +229,11 @@ def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
     except (KeyError, TypeError, ValueError):
         raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
-    for variant in spellings(passphrase):  # as typed, in each Unicode normal form, and stripped
+    for variant in passphrase_variants(passphrase):
         # This format uses the passphrase as its own salt.
         derived = pbkdf2_hmac("sha256", variant, variant, _PRESALE_ROUNDS, AES_BYTES)
         try:
-            key = AccountKey(keccak256(decrypt_blocks(derived, encrypted[:AES_BYTES], encrypted[AES_BYTES:])))
+            key = AccountKey(keccak256(decrypt_aes_cbc(derived, encrypted[:AES_BYTES], encrypted[AES_BYTES:])))
         except ValueError:  # invalid padding, so this variant of the passphrase is wrong
             continue
         if key.address.hex() == owner:

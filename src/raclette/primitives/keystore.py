@@ -82,7 +82,7 @@ def encrypt_key(
 def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     """Decrypt a keystore of version 3 or 1. Raises WrongPassphrase, or Misuse if it is malformed."""
     parsed = _parse_keystore(keystore)
-    for variant in spellings(passphrase):
+    for variant in passphrase_variants(passphrase):
         derived = parsed.derive(variant)
         # The first 16 derived bytes are for the cipher, and the next 16 for the MAC.
         if keccak256(derived[16:32] + parsed.ciphertext) == parsed.mac:
@@ -90,7 +90,7 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     else:
         raise WrongPassphrase("wrong passphrase for this keystore")
     # A keystore may hold the secret without its leading zeros, or with extra ones.
-    secret = _decrypted(parsed, derived).lstrip(b"\0").rjust(SECRET_BYTES, b"\0")
+    secret = _decrypt_secret(parsed, derived).lstrip(b"\0").rjust(SECRET_BYTES, b"\0")
     key = AccountKey(secret)
     stated_address = bare(str(_field(keystore, "address") or "")).lower().removeprefix("0x")
     if stated_address and stated_address.zfill(2 * ADDRESS_BYTES) != key.address.hex():
@@ -101,14 +101,14 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
     return key
 
 
-def spellings(passphrase: str) -> list[bytes]:
+def passphrase_variants(passphrase: str) -> list[bytes]:
     """Return the passphrase variants to try: as typed, in each Unicode normal form, and stripped."""
     forms = [passphrase, *(unicodedata.normalize(form, passphrase) for form in ("NFC", "NFKC", "NFD", "NFKD"))]
     forms.append(passphrase.strip())
     return list(dict.fromkeys(form.encode(errors="surrogateescape") for form in forms))
 
 
-def decrypt_blocks(key: bytes, vector: bytes, ciphertext: bytes) -> bytes:
+def decrypt_aes_cbc(key: bytes, vector: bytes, ciphertext: bytes) -> bytes:
     """Decrypt AES-CBC with PKCS 7 padding. Raises ValueError."""
     decryptor = Cipher(AES(key), CBC(vector)).decryptor()
     unpadder = PKCS7(8 * AES_BYTES).unpadder()
@@ -129,11 +129,11 @@ def eth_account() -> Any:
     return Account
 
 
-def _decrypted(parsed: _ParsedKeystore, derived: bytes) -> bytes:
+def _decrypt_secret(parsed: _ParsedKeystore, derived: bytes) -> bytes:
     key = derived[:AES_BYTES] if parsed.version == 3 else keccak256(derived[:AES_BYTES])[:AES_BYTES]
     if parsed.by_blocks:
         try:
-            return decrypt_blocks(key, parsed.vector, parsed.ciphertext)
+            return decrypt_aes_cbc(key, parsed.vector, parsed.ciphertext)
         except ValueError:
             raise Misuse("not a usable keystore: its ciphertext has an invalid length or padding") from None
     return Cipher(AES(key), CTR(parsed.vector)).decryptor().update(parsed.ciphertext)
@@ -154,22 +154,22 @@ def _parse_keystore(keystore: Mapping[str, Any]) -> _ParsedKeystore:
     vector = _hex_field(_field(crypto, "cipherparams"), "iv").rjust(AES_BYTES, b"\0")
     if len(vector) != AES_BYTES:
         raise Misuse(f"crypto.cipherparams.iv has {len(vector)} bytes; expected {AES_BYTES}")
-    derive = _derivation(bare(str(_field(crypto, "kdf"))).lower(), parameters)
+    derive = _key_derivation_function(bare(str(_field(crypto, "kdf"))).lower(), parameters)
     return _ParsedKeystore(
-        int(version),
-        cipher.endswith("cbc"),
-        vector,
-        _hex_field(crypto, "ciphertext"),
-        _hex_field(crypto, "mac"),
-        derive,
+        version=int(version),
+        by_blocks=cipher.endswith("cbc"),
+        vector=vector,
+        ciphertext=_hex_field(crypto, "ciphertext"),
+        mac=_hex_field(crypto, "mac"),
+        derive=derive,
     )
 
 
-def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], bytes]:
+def _key_derivation_function(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], bytes]:
     """Return the key derivation function `name` with these parameters. Raises Misuse if invalid or too costly."""
     if name not in ("scrypt", "pbkdf2"):
         raise Misuse(f"crypto.kdf is {quoted(name)}; accepted: scrypt, pbkdf2")
-    length, salt = _positive_int(parameters, "dklen", 32), _hex_field(parameters, "salt")
+    length, salt = _positive_int(parameters, "dklen", default=32), _hex_field(parameters, "salt")
     if length not in DERIVED_BYTES:
         raise Misuse(f"crypto.kdfparams.dklen is {length}; accepted: {DERIVED_BYTES[0]} to {DERIVED_BYTES[-1]}")
     if name == "pbkdf2":

@@ -19,7 +19,7 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.keystore import eth_account
 
 WORD_COUNTS = (12, 15, 18, 21, 24)
-# From this many words on, text counts as a phrase, even if one or two are missing.
+# Text with this many words is treated as a phrase, so that a phrase that lacks one or two words gets a helpful error.
 WORDS_MIN = WORD_COUNTS[0] - 2
 # A number, a single Chinese character (each is a word in BIP-39), or a run of other letters.
 _TOKEN = re.compile(r"\d+|[\u4e00-\u9fff]|[^\W\d_\u4e00-\u9fff]+")
@@ -32,12 +32,12 @@ _LONG_TOKEN = re.compile(r"[^\W_]{25,}")
 # An integer as a spreadsheet may write it: 1.0, 1,0 or 1E+00.
 _SPREADSHEET_INTEGER = re.compile(r"(?<![\w.])(\d+)(?:\.0+|,0+(?=[;\t])|e\+00)(?!\w)")
 # Column separators. A single space only separates the words of a wrapped line.
-_COLUMNS = re.compile(r"\s*[\t;,|]\s*|\s{2,}")
+_COLUMN_SEPARATOR = re.compile(r"\s*[\t;,|]\s*|\s{2,}")
 # Settings that select another account of the same phrase: a path, an account number, an extra word.
 _PATH = re.compile(r"(?<!\w)m((?:/\d+['’′h]?)+)", re.IGNORECASE)
 # The BIP-44 derivation path of the first Ethereum account, without and with the final address index.
-_FIRST_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
-_INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)
+_FIRST_ACCOUNT_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
+_NONZERO_INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)
 _PASSPHRASE = re.compile(
     r"^\W*(?:(?:bip-?39|mnemonic|seed|recovery|extra|hidden|optional)[ _-]?)*(?:pass[ _-]?phrase|(?:13|25)th word)"
     r"[ \t]*[:=][ \t]*(?!(?:none|no|empty|null|n/a)\b)(?=[^\n]*\w)([^\n]+)",
@@ -48,8 +48,8 @@ _PASSPHRASE = re.compile(
 def check_first_account(text: str) -> None:
     """Raise Misuse if the text has a path, index or passphrase that selects any but the phrase's first account."""
     paths = [re.sub("[’′h]", "'", path.lower()) for path in _PATH.findall(text)]
-    cause = next((f"the path m{path}" for path in paths if path not in _FIRST_PATHS), "")
-    if not cause and _INDEX.search(text):
+    cause = next((f"the path m{path}" for path in paths if path not in _FIRST_ACCOUNT_PATHS), "")
+    if not cause and _NONZERO_INDEX.search(text):
         cause = "the number of another account"
     # A long value after "passphrase:" is taken for the recovery phrase itself.
     if not cause and any(len(_words(_tokens([value]))) < WORDS_MIN for value in _PASSPHRASE.findall(text)):
@@ -110,11 +110,12 @@ def _phrase_of(lines: list[str]) -> str:
     tokens = _tokens(lines)
     words = _words(tokens)
     if len(words) < len(tokens):  # the words are numbered
-        words = _by_number(tokens)
+        words = _sort_by_numbers(tokens)
     if len(words) not in WORD_COUNTS and (len(words), words[0]) != (BACKUP_LENGTH, FORMAT_1):
         accepted = ", ".join(map(str, WORD_COUNTS)) + f', or {BACKUP_LENGTH} backup words that begin with "{FORMAT_1}"'
         raise Misuse(f"not a recovery phrase: it has {len(words)} words; accepted: {accepted}")
-    readings = [words] if len(words) < len(tokens) else [words, *_down_columns(lines)]
+    # A reading is a possible order of the words. Numbered words have only one.
+    readings = [words] if len(words) < len(tokens) else [words, *_read_down_columns(lines)]
     valid = {" ".join(reading) for reading in readings if _is_valid(reading)}
     if len(valid) > 1:
         raise Misuse("its columns are two recovery phrases, one read across and one read down: write one word per line")
@@ -133,13 +134,16 @@ def _without_heading(lines: list[str]) -> list[str]:
     # Then skip each line of which over half the words are not in BIP-39, as long as a whole phrase can remain.
     while start < len(lines) - 1:
         words = _words(_tokens([lines[start]]))
-        if 2 * len(_unknown(words)) <= len(words) or len(_words(_tokens(lines[start + 1 :]))) < WORD_COUNTS[0]:
+        if (
+            2 * len(_unknown_word_indexes(words)) <= len(words)
+            or len(_words(_tokens(lines[start + 1 :]))) < WORD_COUNTS[0]
+        ):
             break
         start += 1
     return lines[start:]
 
 
-def _by_number(tokens: Sequence[str]) -> list[str]:
+def _sort_by_numbers(tokens: Sequence[str]) -> list[str]:
     """Sort words by their numbers, which precede or follow them, singly or in rows."""
     # Runs of numbers and of words alternate, as in "1 a 2 b" or "1 2 a b".
     runs = [list(run) for _, run in groupby(tokens, str.isdecimal)]
@@ -156,10 +160,12 @@ def _by_number(tokens: Sequence[str]) -> list[str]:
     return [word for _, word in sorted(zip(positions, (word for run in word_runs for word in run), strict=True))]
 
 
-def _down_columns(lines: Sequence[str]) -> list[list[str]]:
+def _read_down_columns(lines: Sequence[str]) -> list[list[str]]:
     """Return a list with one reading, the words column by column; an empty list if they form no full grid."""
     rows = [_words(_tokens([line])) for line in lines]
-    are_columns = all(len([cell for cell in _COLUMNS.split(line) if _TOKEN.search(cell)]) > 1 for line in lines)
+    are_columns = all(
+        len([cell for cell in _COLUMN_SEPARATOR.split(line) if _TOKEN.search(cell)]) > 1 for line in lines
+    )
     if len(rows) < 2 or not are_columns or len({len(row) for row in rows}) > 1:
         return []
     return [[word for column in zip(*rows, strict=True) for word in column]]
@@ -185,7 +191,7 @@ def _is_valid(words: Sequence[str]) -> bool:
     return any(Mnemonic(Language(name)).is_mnemonic_valid(phrase) for name in _word_lists())
 
 
-def _unknown(words: Sequence[str]) -> list[int]:
+def _unknown_word_indexes(words: Sequence[str]) -> list[int]:
     """Return the indexes of the words that the most likely language lacks."""
     normalised = [normalize("NFKD", word) for word in words]
     by_language = [[index for index, word in enumerate(normalised) if word not in known] for known in _word_sets()]
@@ -199,7 +205,7 @@ def _word_sets() -> tuple[frozenset[str], ...]:
 
 def _phrase_error(words: Sequence[str]) -> Misuse:
     """Return the error that explains why the words are not a phrase."""
-    unknown = _unknown(words)
+    unknown = _unknown_word_indexes(words)
     if 2 * len(unknown) > len(words):
         languages = ", ".join(name.replace("_", " ").title() for name in _word_lists())
         return Misuse(

@@ -47,7 +47,7 @@ RECORD_BYTES_MAX = 16 * KIBIBYTE
 # The largest file size in a record. JSON parsers that use doubles still read it exactly.
 SIZE_MAX = 2**53 - 1
 # The transaction nonce under which file keys are sealed. Real transactions have lower nonces (EIP-2681).
-_NONCE = 2**64 - 1
+_KEY_SEALING_NONCE = 2**64 - 1
 _TAG_BYTES = 16
 _SHA256 = re.compile("[0-9a-f]{64}")
 _HEX = re.compile("0x(?:[0-9a-f]{2})+")
@@ -113,7 +113,8 @@ class SharedFile(NamedTuple):
         """
         recipients = {author.public_key, *readers}
         keys = [
-            seal(file_key, key=author, receiver_key=reader, chain_id=chain_id, nonce=_NONCE) for reader in recipients
+            seal(file_key, key=author, receiver_key=reader, chain_id=chain_id, nonce=_KEY_SEALING_NONCE)
+            for reader in recipients
         ]
         return self._replace(keys=tuple(sorted(keys)), key_hash=sha256(file_key).hexdigest())
 
@@ -122,7 +123,12 @@ class SharedFile(NamedTuple):
         for sealed in self.keys:
             try:
                 key = open_sealed(
-                    sealed, key=reader, chain_id=chain_id, sender=author, receiver=reader.address, nonce=_NONCE
+                    sealed,
+                    key=reader,
+                    chain_id=chain_id,
+                    sender=author,
+                    receiver=reader.address,
+                    nonce=_KEY_SEALING_NONCE,
                 )
             except DecodeError:
                 continue
@@ -136,7 +142,7 @@ class PieceCipher:
 
     def __init__(self, key: bytes, *, decrypts: bool = False) -> None:
         cipher = ChaCha20Poly1305(key)
-        self._apply = cipher.decrypt if decrypts else cipher.encrypt
+        self._encrypt_or_decrypt = cipher.decrypt if decrypts else cipher.encrypt
         self._piece_bytes = PIECE_BYTES + (_TAG_BYTES if decrypts else 0)
         self._buffer = bytearray()
         self._piece_number = 0
@@ -150,20 +156,20 @@ class PieceCipher:
         output = []
         start = 0
         while len(self._buffer) - start > self._piece_bytes:  # the last piece, also a full one, waits for `finish`
-            output.append(self._piece(bytes(self._buffer[start : start + self._piece_bytes]), is_last=False))
+            output.append(self._process_piece(bytes(self._buffer[start : start + self._piece_bytes]), is_last=False))
             start += self._piece_bytes
         del self._buffer[:start]
         return b"".join(output)
 
     def finish(self) -> bytes:
         """Return the output of the last piece. Raises DecodeError as `feed` does, also for a truncated stream."""
-        return self._piece(bytes(self._buffer), is_last=True)
+        return self._process_piece(bytes(self._buffer), is_last=True)
 
-    def _piece(self, data: bytes, *, is_last: bool) -> bytes:
+    def _process_piece(self, data: bytes, *, is_last: bool) -> bytes:
         nonce = self._piece_number.to_bytes(11) + bytes((is_last,))
         self._piece_number += 1
         try:
-            return self._apply(nonce, data, None)  # no associated data
+            return self._encrypt_or_decrypt(nonce, data, None)  # no associated data
         except InvalidTag:
             raise DecodeError("wrong-key", "the file does not decrypt with the key that its record has") from None
 
@@ -192,6 +198,6 @@ def _are_keys(keys: Any) -> bool:
     return all(isinstance(key, str) and _HEX.fullmatch(key) for key in keys)
 
 
-def _check(is_right: object, field: str, accepted: str) -> None:
-    if not is_right:
+def _check(is_valid: object, field: str, accepted: str) -> None:
+    if not is_valid:
         raise DecodeError("bad-shared-file", f"{field} of this record is wrong; accepted: {accepted}")

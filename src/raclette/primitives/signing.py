@@ -20,7 +20,7 @@ from raclette.primitives.spelling import parse_hex
 
 NODE_ID_BYTES = 32
 SIGNATURE_BYTES = 64
-# A proof of the random function, and the output it is for.
+# The size of a VRF proof followed by its output.
 LOT_BYTES = vrf.PROOF_BYTES + vrf.OUTPUT_BYTES
 
 

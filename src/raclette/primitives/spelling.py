@@ -13,7 +13,7 @@ _STRIPPED_CHARACTERS = (
     "\u2028\u2029\u202f\u205f\u3000"
     "\u200b\u200c\u200d\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\ufeff"
 )
-# Invisible characters that are no control or format characters: the grapheme joiner, fillers and variation selectors.
+# Invisible characters outside the categories Cc and Cf: the grapheme joiner, fillers and variation selectors.
 _BLANK = re.compile("[\u034f\u115f\u1160\u180b-\u180f\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]")
 # The alphabet and maximum length of account names, in a wallet and in the registry of names on a chain.
 NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
@@ -28,7 +28,7 @@ NUMBER_MAX = 400
 # The exponent is limited to three digits, which covers every float and keeps the number cheap to expand.
 _NUMBER = re.compile(rf"[+-]?(?:{_DIGITS}(?:\.(?:{_DIGITS})?)?|\.{_DIGITS})(?:[eE][+-]?[0-9]{{1,3}})?")
 # Exclusive limit of a number's magnitude, safely below the overflow of a float at 2**1024.
-_NUMBER_END = Decimal(2) ** 1023
+_MAGNITUDE_LIMIT = Decimal(2) ** 1023
 _HEX_NUMBER = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
 
 
@@ -97,7 +97,7 @@ def bare(text: str) -> str:
 
 
 def same_text(text: str) -> str:
-    """Return the stripped NFC form, so that typed text equals that from PDFs and macOS file names."""
+    """Strip the text and normalise it to NFC, so that it is the same whether typed or copied from a PDF or macOS."""
     return unicodedata.normalize("NFC", bare(text))
 
 
@@ -135,7 +135,7 @@ def parse_number(text: str) -> int | float | None:
     if _HEX_NUMBER.fullmatch(text):
         return int(text, 16)
     value = parse_decimal(text)
-    if value is None or abs(value) >= _NUMBER_END:
+    if value is None or abs(value) >= _MAGNITUDE_LIMIT:
         return None
     return int(value) if "." not in text and value == value.to_integral_value() else float(value)
 

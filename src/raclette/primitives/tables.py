@@ -6,8 +6,8 @@ row into an *item*, such as one voter. `collect` then removes duplicates and wri
 
 A *title* is a row of free text above the header or the data. A number's *mark* is its point or comma.
 
-A row gives one item or raises TextError with its line. Whatever is left out (titles, comments, other columns,
-repetitions) is named in the summary. docs/reference/table-files.md describes the accepted forms.
+Each data row yields one item, or causes a TextError with its line number. The summary lists whatever is left out:
+titles, comments, other columns and duplicates. docs/reference/table-files.md describes the accepted forms.
 """
 
 import csv
@@ -26,19 +26,19 @@ T = TypeVar("T")
 
 # The number of example items, ambiguous columns or repeated lines that a message shows.
 _SHOWN_MAX = 3
-# A number with a point or comma and an optional unit. The group `part` has the digits after the mark.
-_WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<part>\d+)[^\d.,]*")
+# A number with a point or comma and an optional unit. The group `fraction` has the digits after the mark.
+_NUMBER_WITH_MARK = re.compile(r"\+?\d*(?P<mark>[.,])(?P<fraction>\d+)[^\d.,]*")
 # Such a number whose mark may be a decimal or a thousands separator, as in 12.500.
-_AMBIGUOUS_NUMBER = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<part>\d{3})[^\d.,]*")
+_AMBIGUOUS_NUMBER = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<fraction>\d{3})[^\d.,]*")
 # A number whose thousands are separated by apostrophes or spaces, so that its point or comma can only be decimal.
-_GROUPED = re.compile(
+_GROUPED_THOUSANDS = re.compile(
     r"\+?(?P<whole>[1-9]\d{0,2}(?P<gap>['’ \u00a0\u2009\u202f])\d{3}(?:(?P=gap)\d{3})*)(?P<rest>(?:[.,]\d+)?[^\d.,]*)"
 )
 _WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
 # The default number of entries that `listing` shows.
 _NAMES_SHOWN_MAX = 12
-# Rows among which the header is searched.
-_HEAD_ROWS = 12
+# The header must be among this many rows at the top.
+_HEADER_SEARCH_ROWS = 12
 # A cell in double quotes, within which a quote is doubled.
 _QUOTED = r'(?<![^,;\s])"(?:[^"]++|"")*+"'
 # A comment begins with # at the start of a line or after a space. Exceptions are Excel's errors (#REF!), a column named
@@ -48,9 +48,11 @@ _COMMENT = r"(?:^#(?![,;\t]+\w)|(?<=[^\S\n])#(?![,;\t]|\d[^\n]*[,;\t]))(?![A-Z/0
 _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", re.MULTILINE)
 _DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
 # A cell that can be a column's name, unlike a value or the usual words for a missing one.
-_HEADING = re.compile(r"(?!(?:n/?a|no|none|null|tb[adc]|todo|pending|unknown|missing)$)[^\W\d][^\d@.:]*", re.IGNORECASE)
+_POSSIBLE_COLUMN_NAME = re.compile(
+    r"(?!(?:n/?a|no|none|null|tb[adc]|todo|pending|unknown|missing)$)[^\W\d][^\d@.:]*", re.IGNORECASE
+)
 # Words of usual column names. Without them, a first row such as "carol,later" cannot be told from a header.
-_LABEL = re.compile(
+_USUAL_HEADER_WORD = re.compile(
     r"\w*(?:addr|adres|wallet)\w*|\w*name|e|mail|email|id|ip|ipv[46]|eth|ethereum|evm|public|key|pubkey|node|user|role"
     r"|nom|nombre|nome|naam|namn|navn|nimi|имя|姓名|名前|이름|konto|compte|cuenta|conta"
     r"|direcci[oó]n|indirizzo|endere[cç]o|osoite|адрес|地址|アドレス|주소"
@@ -91,11 +93,11 @@ class Table:
     notes: list[str]
     used: set[int] = field(default_factory=set)
     # Cache for `amount`: column -> the marks that are known to be decimal separators there.
-    _marks: dict[int, set[str]] = field(default_factory=dict, repr=False, compare=False)
+    _decimal_marks: dict[int, set[str]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def names(self) -> list[str]:
-        """The header's cells as `column_name` spells them."""
+        """The header's cells, normalised by `column_name`."""
         return [column_name(cell) for cell in self.header.cells] if self.header else []
 
     @property
@@ -103,16 +105,16 @@ class Table:
         """The number of columns."""
         return max([len(self.names), *(len(row.cells) for row in self.rows)])
 
-    def error(self, said: str) -> TextError:
-        """Return an error with the message `said`, at the header's line or else at that of the first row."""
-        return TextError(said, next((row.line for row in (self.header, *self.rows[:1]) if row), 0))
+    def error(self, message: str) -> TextError:
+        """Return an error that points at the header's line or else at that of the first row."""
+        return TextError(message, next((row.line for row in (self.header, *self.rows[:1]) if row), 0))
 
     def title(self, column: int) -> str:
-        """Return a column's name in quotes, else its number from 1."""
+        """Return how messages refer to a column: its name in quotes, or else its number, counted from 1."""
         return quoted(self.header.at(column)) if self.header and self.header.at(column) else str(column + 1)
 
     def only(self, columns: Sequence[int], what: str) -> int | None:
-        """Return the only one of `columns`, or None. Raises TextError if there are several."""
+        """Return the single candidate column for `what`; None if there is none. Raises TextError for several."""
         if len(columns) > 1:
             titles = " and ".join(map(self.title, columns[:_SHOWN_MAX]))
             raise self.error(f"columns {titles} could each hold the {what}; name only one of them in the header")
@@ -158,19 +160,19 @@ class Table:
         uses it unambiguously (3.5), or every cell has exactly the currency's number of `decimals`. Apostrophes or
         spaces may separate thousands.
         """
-        if column not in self._marks:
+        if column not in self._decimal_marks:
             cells = [_ungrouped(other.at(column)) for other in self.rows]
-            matches = [match for match in map(_WITH_MARK.fullmatch, cells) if match is not None]
-            is_fixed_point = len(matches) == len(cells) and all(len(match["part"]) == decimals for match in matches)
-            self._marks[column] = {
+            matches = [match for match in map(_NUMBER_WITH_MARK.fullmatch, cells) if match is not None]
+            is_fixed_point = len(matches) == len(cells) and all(len(match["fraction"]) == decimals for match in matches)
+            self._decimal_marks[column] = {
                 match["mark"] for match in matches if is_fixed_point or not _AMBIGUOUS_NUMBER.fullmatch(match[0])
             }
-        self._require_unambiguous(row, column, self._marks[column])
+        self._require_unambiguous(row, column, self._decimal_marks[column])
         text = self.cell(row, column)
         if _WITH_EXPONENT.match(text):
             message = f"{quoted(text)} has an exponent, so a spreadsheet may have rounded it"
             raise TextError(f"{message}; format the column to show all digits, and save the file again", row.line)
-        if _GROUPED.fullmatch(text):
+        if _GROUPED_THOUSANDS.fullmatch(text):
             text = _ungrouped(text).replace(",", ".")
         return self._with_unit(text, row, column, unit)
 
@@ -178,11 +180,12 @@ class Table:
         """Raise TextError if the cell's mark may separate thousands and is not among `decimal_marks`."""
         text = self.cell(row, column)
         if (match := _AMBIGUOUS_NUMBER.fullmatch(text)) and match["mark"] not in decimal_marks:
-            whole, part = match["whole"], match["part"]
+            whole, fraction = match["whole"], match["fraction"]
             # Suggest the same value with other than three decimals: 12.5 for 12.500, and 12.3450 for 12.345.
-            as_decimal = f"{whole}.{part.rstrip('0') if part.endswith('0') else f'{part}0'}".removesuffix(".")
+            clear_fraction = fraction.rstrip("0") if fraction.endswith("0") else f"{fraction}0"
+            as_decimal = f"{whole}.{clear_fraction}".removesuffix(".")
             message = f"{quoted(text)} is ambiguous: {match['mark']!r} may separate decimals or thousands"
-            raise TextError(f"{message}; write {as_decimal} or {whole}{part}, whichever you mean", row.line)
+            raise TextError(f"{message}; write {as_decimal} or {whole}{fraction}, whichever you mean", row.line)
 
     def _with_unit(self, text: str, row: Row, column: int, unit: str) -> str:
         """Return the number `text` with `unit` appended, unless it ends in a unit of its own. Raises TextError."""
@@ -196,18 +199,18 @@ class Table:
         return f"{text} {unit}"
 
     def remarks(self) -> list[str]:
-        """Return which columns were read and which were not, then the notes."""
-        filled = {column for row in self.rows for column, cell in enumerate(row.cells) if cell}
+        """Return lines for the summary: which columns were read and which were not, then the `notes`."""
+        filled_columns = {column for row in self.rows for column, cell in enumerate(row.cells) if cell}
         lines = []
-        if self.used and (self.header or len(filled) > 1):
-            for status, columns in (("read", self.used), ("not read", filled - self.used)):
+        if self.used and (self.header or len(filled_columns) > 1):
+            for status, columns in (("read", self.used), ("not read", filled_columns - self.used)):
                 lines += [f"columns {status}: {listing(map(self.title, sorted(columns)))}"] if columns else []
         return lines + self.notes
 
 
 def _ungrouped(cell: str) -> str:
     """Remove the apostrophes or spaces between a number's thousands."""
-    match = _GROUPED.fullmatch(cell)
+    match = _GROUPED_THOUSANDS.fullmatch(cell)
     return match["whole"].replace(match["gap"], "") + match["rest"] if match else cell
 
 
@@ -241,8 +244,9 @@ def collect(
     *,
     may_repeat: bool = True,
 ) -> Reading[T]:
-    """Return the items of (line, key, item) entries, each key once. `remarks` is called after the last entry.
+    """Deduplicate (line number, key, item) entries by key, and return the items with their summary.
 
+    `remarks` returns further lines for the summary. It is called last, when `entries` has read all its columns.
     `noun` names an item in messages, and `show` formats one. Raises TextError if there is no item, or if a key occurs
     again with a different item. Without `may_repeat`, any repeated key is an error.
     """
@@ -274,16 +278,16 @@ def parse_table(
 
     `is_header` recognises a header by its column names. A row with a cell for which `is_item` holds is data, and so
     are all rows below it. A header that `is_header` does not know is guessed from its position and form. With
-    `needs_label`, that guess also requires a usual column name, such as "address" or "name" (`_LABEL`).
+    `needs_label`, that guess also requires a usual column name, such as "address" or "name" (`_USUAL_HEADER_WORD`).
     """
-    table = _with_header(*_split(text), is_header, is_item, needs_label)
+    table = _build_table(*_split_rows(text), is_header, is_item, needs_label)
     if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
         # A spreadsheet does not quote `#`, so below such a header it may be part of a cell. Parse again with that rule.
-        return _with_header(*_split(text, table), is_header, is_item, needs_label)
+        return _build_table(*_split_rows(text, table), is_header, is_item, needs_label)
     return table
 
 
-def _with_header(
+def _build_table(
     rows: list[Row],
     delimiter: str,
     notes: list[str],
@@ -291,17 +295,23 @@ def _with_header(
     is_item: Callable[[str], bool],
     needs_label: bool,
 ) -> Table:
-    """Divide the rows into titles, header and data. `parse_table` describes the last three arguments."""
+    """Divide the rows into titles, header and data. `parse_table` describes the last three arguments.
+
+    The header is searched above the first row that has an item. In order of preference, it is a recognised row of
+    several cells, a row that merely looks like column names, or a recognised row of one cell.
+    """
     data_start = next((index for index, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
-    top_rows = rows[: min(data_start, _HEAD_ROWS)]
+    top_rows = rows[: min(data_start, _HEADER_SEARCH_ROWS)]
     known_headers = [row for row in top_rows if is_header([column_name(cell) for cell in row.cells])]
     header = next((row for row in known_headers if len(row.cells) > 1), None)
     if header is None and data_start < len(rows):  # a header with unknown names, such as in another language
         # Take the first row that has a possible column name above each item of the first data row, and is at least as
         # wide as that row. A table of one column gets no such header.
         columns = [column for column, cell in enumerate(rows[data_start].cells) if is_item(cell)]
-        headings = (row for row in top_rows if all(_HEADING.fullmatch(row.at(column)) for column in columns))
-        labelled = (row for row in headings if not needs_label or any(map(_is_label, row.cells)))
+        headings = (
+            row for row in top_rows if all(_POSSIBLE_COLUMN_NAME.fullmatch(row.at(column)) for column in columns)
+        )
+        labelled = (row for row in headings if not needs_label or any(map(_is_usual_column_name, row.cells)))
         header = next((row for row in labelled if len(row.cells) >= len(rows[data_start].cells) > 1), None)
         notes += [f"line {header.line} is the header: {listing(map(quoted, header.cells))}"] if header else []
     # Accept a header of one cell, unless a single word stands above it: that word may be an item.
@@ -319,10 +329,10 @@ def _with_header(
         and len(rows[data_start].cells) == 1
         and all(map(_has_several_words, top_rows))
     ):
-        are_names = delimiter != " " and any(
-            all(re.fullmatch(r"[a-z][\w-]*", c) for c in row.cells) for row in top_rows
+        has_row_of_names = delimiter != " " and any(
+            all(re.fullmatch(r"[a-z][\w-]*", cell) for cell in row.cells) for row in top_rows
         )
-        titles = [] if are_names else top_rows
+        titles = [] if has_row_of_names else top_rows
     notes += [f"line {row.line} is a title: {quoted(' '.join(row.cells))}" for row in titles]
     rows = rows[len(titles) + (header is not None) :]
     # Without a header, a row whose only cell has several words uses another delimiter than the rest. Split it up.
@@ -334,37 +344,37 @@ def _with_header(
     return Table(header, rows, delimiter, notes)
 
 
-def _is_label(cell: str) -> bool:
+def _is_usual_column_name(cell: str) -> bool:
     """Return whether a cell consists only of words that are usual in column names."""
     words = column_name(cell).split()
-    return bool(words) and all(map(_LABEL.fullmatch, words))
+    return bool(words) and all(map(_USUAL_HEADER_WORD.fullmatch, words))
 
 
 def _has_several_words(row: Row) -> bool:
     return len(row.cells) > 1 or re.search(r"[\s,;]", row.cells[0]) is not None
 
 
-def _without_comments(text: str, first_pass: Table | None) -> str:
+def _without_comments(text: str, first_parse: Table | None) -> str:
     """Remove comments, keeping the line numbers. Raises TextError for a line that may be a comment or a row.
 
-    `first_pass` is the result of an earlier parse, if any. Below its header, a # that may be part of a cell is kept.
+    `first_parse` is the result of an earlier parse, if any. Below its header, a # that may be part of a cell is kept.
     """
     body_start = (
-        len("\n".join(text.split("\n")[: first_pass.header.line])) if first_pass and first_pass.header else len(text)
+        len("\n".join(text.split("\n")[: first_parse.header.line])) if first_parse and first_parse.header else len(text)
     )
 
     # Offsets just after quoted cells. A # there always begins a comment, since the cell has ended.
-    quote_ends = {match.end() for match in _QUOTED_OR_COMMENT.finditer(text) if match[1]} if first_pass else set()
+    quote_ends = {match.end() for match in _QUOTED_OR_COMMENT.finditer(text) if match[1]} if first_parse else set()
 
     def replacement(match: re.Match[str]) -> str:
         """Return the text to keep of a match: a quoted cell, a # that is data, or nothing of a comment."""
-        if match[1] or first_pass is None or match.start() < body_start or match.start() in quote_ends:
+        if match[1] or first_parse is None or match.start() < body_start or match.start() in quote_ends:
             return match[1] or ""
         # A # in the middle of a line, or before a digit as in "#1", belongs to a cell.
         if text[text.rfind("\n", 0, match.start()) : match.start()].strip(" \n") or match[0][1:2].isdigit():
             return match[0]
         # The line begins with #. If it has several cells, it could also be a row whose first cell begins so.
-        if first_pass.delimiter in match[0].rstrip(first_pass.delimiter):
+        if first_parse.delimiter in match[0].rstrip(first_parse.delimiter):
             message = f"{quoted(match[0])} may be a row or a comment; delete the line or its #, or quote the cell"
             raise TextError(message, text.count("\n", 0, match.start()) + 1)
         return ""
@@ -379,24 +389,24 @@ def take_declared_delimiter(text: str) -> tuple[str | None, str]:
     return None, text
 
 
-def _split(text: str, first_pass: Table | None = None) -> tuple[list[Row], str, list[str]]:
+def _split_rows(text: str, first_parse: Table | None = None) -> tuple[list[Row], str, list[str]]:
     """Return the rows that are not empty, the delimiter, and notes on comments and on cells with line breaks."""
     original_lines = text.split("\n")
-    text = _without_comments(text, first_pass)
+    text = _without_comments(text, first_parse)
     lines = text.split("\n")
     comments = [
         number for number, line in enumerate(lines, 1) if not line.strip() and "#" in original_lines[number - 1]
     ]
     notes = [f"comment lines: {listing(comments)}"] if comments else []
     declared, text = take_declared_delimiter(text)
-    delimiter = declared or _delimiter_of(text)
+    delimiter = declared or _guess_delimiter(text)
     if delimiter == " ":
         text = re.sub(r"[^\S\n]", " ", text)
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
     rows, multiline_rows, line = [], [], 1
     try:
         for record in reader:
-            cells = [_plain(cell) for cell in record]
+            cells = [_strip_cell(cell) for cell in record]
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
@@ -411,13 +421,13 @@ def _split(text: str, first_pass: Table | None = None) -> tuple[list[Row], str, 
     return rows, delimiter, notes
 
 
-def _plain(cell: str) -> str:
+def _strip_cell(cell: str) -> str:
     """Strip blanks, stray delimiters at the end, and single quotes."""
     cell = bare(bare(cell).rstrip(",;"))
     return cell[1:-1] if len(cell) > 1 and cell[0] == cell[-1] == "'" else cell
 
 
-def _delimiter_of(text: str) -> str:
+def _guess_delimiter(text: str) -> str:
     """Return the delimiter that most lines have outside quotes, or else a space. A comma loses every tie."""
     lines = re.sub(_QUOTED, "q", text).split("\n")  # any letter serves as the placeholder of a quoted cell
     candidates = [candidate for candidate in ";\t," if any(candidate in line.rstrip(" \t,;") for line in lines)]
@@ -428,9 +438,9 @@ def _delimiter_of(text: str) -> str:
 class ItemColumn:
     """The rules that find the one column of a list of voters or hosts.
 
-    `is_item` recognises a cell that is certainly an item (an address); other items are single words (names). `names`
-    are the column's names, and `vague_names` those that count only if no column has addresses. With `names_in_a_row`,
-    the only row of a file may list names, and not only addresses.
+    An item is an address, which `is_item` recognises, or a one-word name such as "alice". `noun` is what messages call
+    an item. `names` are the headers that identify the column; `vague_names` are headers that count only if no column
+    has addresses. A file of a single row may list several addresses, or with `names_in_a_row` several one-word names.
     """
 
     noun: str
@@ -446,7 +456,8 @@ class ItemColumn:
         header = table.header
         if header is None or table.delimiter != " " or len(header.cells) == 1:
             return table
-        # Between spaces, a value of several words shifts the columns. The header is then useless, and becomes a title.
+        # If spaces delimit the cells, a value of several words shifts the later columns. The header then no longer
+        # matches the rows, so it is treated as a title.
         is_ragged = any(len(row.cells) != len(header.cells) for row in table.rows)
         if is_ragged and any(map(self.is_item, table.rows[0].cells)):
             table.notes.append(f"line {header.line} is a title: {quoted(' '.join(header.cells))}")
@@ -460,19 +471,21 @@ class ItemColumn:
             return [(row, row.cells[0]) for row in rows]
         if table.header is None:
             cells = [cell for cell in rows[0].cells if cell]
-            count = sum(map(self.is_item, cells))
-            are_names = self.names_in_a_row and count == 0 and table.delimiter != " "
-            if len(rows) == 1 and (count == len(cells) or are_names):
+            address_count = sum(map(self.is_item, cells))
+            are_names = self.names_in_a_row and address_count == 0 and table.delimiter != " "
+            if len(rows) == 1 and (address_count == len(cells) or are_names):
                 return [(rows[0], cell) for cell in cells]
             # No column can be identified, so look for each row's address among all of its words.
             if table.delimiter == " " or not any(self.is_item(cell) for row in rows for cell in row.cells):
                 table.notes.append("words beside the addresses are not read")
                 # Rows of several words go first, so that an error names one of them: a single word may be a valid name.
-                return [(row, self._among_words(row)) for row in sorted(rows, key=lambda row: len(row.cells) == 1)]
-        column = self._column(table)
+                return [
+                    (row, self._address_among_words(row)) for row in sorted(rows, key=lambda row: len(row.cells) == 1)
+                ]
+        column = self._find_item_column(table)
         return [(row, table.cell(row, column)) for row in rows]
 
-    def _among_words(self, row: Row) -> str:
+    def _address_among_words(self, row: Row) -> str:
         """Return the only address among a row's words. Raises TextError if there is not exactly one."""
         addresses = [cell for cell in row.cells if self.is_item(cell)]
         if len(row.cells) == 1 and "." in row.cells[0]:  # a full host name
@@ -485,7 +498,7 @@ class ItemColumn:
             )
         return addresses[0]
 
-    def _column(self, table: Table) -> int:
+    def _find_item_column(self, table: Table) -> int:
         """Return the index of the column with the items. Raises TextError if no column fits, or several fit equally."""
         names = table.names
         with_addresses = sorted(

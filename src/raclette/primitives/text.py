@@ -40,8 +40,8 @@ _QUOTED = {
 }
 # By syntax, a pattern for quoted text (group 1) or an odd space outside it (group 2). It and `_TYPOGRAPHY` are compiled
 # only on use, because every command imports this module at its start.
-_ODD = {syntax: f"(?s)({quoted})|([{_ODD_SPACES}])" for syntax, quoted in _QUOTED.items()}
-_CURLY = "“”„‟‘’‚‛«»"
+_QUOTED_OR_ODD_SPACE = {syntax: f"(?s)({quoted})|([{_ODD_SPACES}])" for syntax, quoted in _QUOTED.items()}
+_CURLY_QUOTES = "“”„‟‘’‚‛«»"
 # What word processors do to a shell line. The alternatives, in order: an argument in ASCII quotes, which is kept; one
 # in curly double quotes; in mixed double quotes; in curly or mixed single quotes; a dash before an option or number.
 _TYPOGRAPHY = (
@@ -104,14 +104,14 @@ def decode(data: bytes) -> str:
     try:
         text = data.decode(encoding_of(data))
     except UnicodeDecodeError as error:
-        raise _not_utf8(data, error.start) from None
+        raise _not_utf8_error(data, error.start) from None
     if "\0" in text:  # UTF-16 without its mark, or no text at all
-        raise _not_utf8(data, data.find(0))
+        raise _not_utf8_error(data, data.find(0))
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    return text.replace("\n" + _BOM, "\n")  # files that were joined have a mark at each seam
+    return text.replace("\n" + _BOM, "\n")  # concatenated files have a byte-order mark before each part
 
 
-def _not_utf8(data: bytes, position: int) -> TextError:
+def _not_utf8_error(data: bytes, position: int) -> TextError:
     if data.startswith(b"PK\x03\x04"):  # a ZIP archive, such as .xlsx
         return TextError("is a workbook or another archive; save its content as a text file")
     line = len((data[:position] + b".").splitlines())  # the dot stands for the bad byte, which may begin a line
@@ -158,7 +158,7 @@ def _toml_error(text: str, message: str) -> TextError:
     line_text = text.split("\n")[line - 1]
     culprit = line_text[column - 1 : column]
     if not culprit:  # the error is at the line's end: a curly quote may have been meant to close a string
-        culprit = next((character for character in line_text if character in _CURLY), "")
+        culprit = next((character for character in line_text if character in _CURLY_QUOTES), "")
     if "\\" in line_text and ("hex value" in message or "Unescaped" in message):
         message = f"{message}; a path with backslashes goes in single quotes, or has / instead"
     rest = line_text[column - 1 :]
@@ -222,7 +222,7 @@ def with_plain_spaces(text: str, syntax: str) -> str:
     """Replace Unicode spaces outside quotes with plain ones. `syntax` is TOML, JSON or shell."""
     if text.isascii():
         return text
-    return re.sub(_ODD[syntax], lambda match: match[1] or _PLAIN_SPACE.get(match[2], " "), text)
+    return re.sub(_QUOTED_OR_ODD_SPACE[syntax], lambda match: match[1] or _PLAIN_SPACE.get(match[2], " "), text)
 
 
 def with_plain_signs(line: str) -> str:

@@ -67,22 +67,22 @@ def write_at(fd: int, data: bytes, offset: int) -> None:
 def rename(source: Path, target: Path) -> None:
     """Rename a closed file over a file, or a folder over an empty folder. Raises OSError."""
     if sys.platform == "win32" and source.is_dir() and target.is_dir():
-        when_free(target.rmdir)
-    when_free(lambda: source.replace(target))
+        retry_while_busy(target.rmdir)
+    retry_while_busy(lambda: source.replace(target))
 
 
 def delete(path: Path) -> None:
     """Delete a closed file, if it exists. Raises OSError."""
-    when_free(lambda: path.unlink(missing_ok=True))
+    retry_while_busy(lambda: path.unlink(missing_ok=True))
 
 
 def delete_folder(folder: Path) -> None:
     """Delete a folder with all that is in it. Raises OSError."""
-    when_free(lambda: shutil.rmtree(folder))
+    retry_while_busy(lambda: shutil.rmtree(folder))
 
 
-def when_free(change: Callable[[], T]) -> T:
-    """Call the file operation `change`, and return its result.
+def retry_while_busy(operation: Callable[[], T]) -> T:
+    """Call a file operation, and return its result.
 
     On Windows, a file that another program has open causes PermissionError, so the call is retried for up to
     HELD_SECONDS_MAX.
@@ -91,10 +91,10 @@ def when_free(change: Callable[[], T]) -> T:
         deadline = time.monotonic() + HELD_SECONDS_MAX
         while time.monotonic() < deadline:
             try:
-                return change()
+                return operation()
             except PermissionError:
                 time.sleep(_HELD_PAUSE_SECONDS)
-    return change()
+    return operation()
 
 
 def is_special_name(name: str) -> bool:
@@ -112,8 +112,8 @@ def needs_full_sync() -> bool:
 def sync_file(fd: int) -> None:
     """Make an open file or folder survive a power loss. No other function calls `fsync`. Raises OSError.
 
-    On macOS this empties the drive's cache, which also holds what was given to `fsync` for other files. A file system
-    that refuses that, such as a network's, gets a plain `fsync`.
+    On macOS, F_FULLFSYNC flushes the drive's whole cache, including data that `fsync` left there for other files. If
+    the file system does not support it, as on a network drive, this falls back to a plain `fsync`.
     """
     if sys.platform == "win32":
         windows.flush(fd)
@@ -175,19 +175,19 @@ def is_own_folder(path: Path) -> bool:
     return stat.S_ISDIR(status.st_mode) and status.st_uid == user_id() and not others_can_write
 
 
-def exposure(path: Path, found: os.stat_result) -> str:
-    """Return why the mode of a secret file is unsafe, or "" if it is safe. `found` is the file's `stat` result.
+def exposure(path: Path, status: os.stat_result) -> str:
+    """Return why the mode of a secret file is unsafe, or "" if it is safe. `status` is the file's `stat` result.
 
     A file that root owns may be group-readable: containers mount secrets that way, and PostgreSQL has the same rule.
     Windows has no modes, and its access lists are not read.
     """
     if sys.platform == "win32":
         return ""
-    mode = stat.S_IMODE(found.st_mode)
+    mode = stat.S_IMODE(status.st_mode)
     # The forbidden bits are all those of group and others (0o077), or all but the group's read bit (0o037).
-    if not mode & (0o037 if found.st_uid == 0 else 0o077):
+    if not mode & (0o037 if status.st_uid == 0 else 0o077):
         return ""
-    is_own = found.st_uid == os.geteuid()
+    is_own = status.st_uid == os.geteuid()
     accepted = f"0600 (chmod 600 {path})" if is_own else "0600, or 0440 with the owner root and this user's group"
     if mode == 0o777:  # what a file system without modes shows for every file
         accepted += "; if chmod has no effect, as under /mnt/c in WSL, move the folder into your home directory"

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raclette.system.files import delete, open_descriptor, when_free
+from raclette.system.files import delete, open_descriptor, retry_while_busy
 
 if sys.platform == "win32":
     from raclette.system import windows
@@ -25,7 +25,7 @@ if TYPE_CHECKING or sys.platform != "win32":
 UNKNOWN_PROCESS = -1
 # The format of `struct flock`, and the indexes of its fields for lock type and process id. The fields are (type,
 # whence, start, length, pid), but on macOS (start, length, pid, type, whence).
-_FORMAT, _TYPE, _PID = ("qqihh", 3, 2) if sys.platform == "darwin" else ("hhqqi4x", 0, 4)
+_FLOCK_FORMAT, _TYPE_INDEX, _PID_INDEX = ("qqihh", 3, 2) if sys.platform == "darwin" else ("hhqqi4x", 0, 4)
 
 
 def lock(fd: int, *, waits: bool = False, is_shared: bool = False) -> None:
@@ -67,8 +67,8 @@ def lock_file(path: Path) -> Iterator[None]:
         if sys.platform == "win32":  # Windows cannot delete an open file; registered first, this runs after the close
             cleanup.callback(_delete_lock, path)
         while True:
-            # Windows refuses to open the file while its last holder is deleting it; `when_free` retries meanwhile.
-            fd = when_free(lambda: open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600))
+            # Windows refuses to open the file while its last holder is deleting it; `retry_while_busy` waits for that.
+            fd = retry_while_busy(lambda: open_descriptor(path, os.O_WRONLY | os.O_CREAT, 0o600))
             cleanup.callback(os.close, fd)
             lock(fd)
             if os.fstat(fd).st_nlink:  # 0 means that the previous holder deleted the file after we opened it
@@ -112,7 +112,7 @@ def lock_database(database: Path) -> int:
     This process must not have the database open, since closing the file would release its lock.
     """
     if sys.platform == "win32":
-        return _open_alone(database / "LOCK", windows.OPEN_ALWAYS)
+        return _open_exclusively(database / "LOCK", windows.OPEN_ALWAYS)
     fd = open_descriptor(database / "LOCK", os.O_RDWR | os.O_CREAT)
     try:
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -131,20 +131,20 @@ def lock_holder(database: Path) -> int | None:
     """
     if sys.platform == "win32":
         try:
-            os.close(_open_alone(database / "LOCK", windows.OPEN_EXISTING))
+            os.close(_open_exclusively(database / "LOCK", windows.OPEN_EXISTING))
         except OSError as error:
             return UNKNOWN_PROCESS if isinstance(error, BlockingIOError) else None
         return None
     # Ask which lock would block a write lock on the whole file (start and length 0). This takes no lock.
     query: list[int] = [0] * 5
-    query[_TYPE] = fcntl.F_WRLCK
+    query[_TYPE_INDEX] = fcntl.F_WRLCK
     try:
         with (database / "LOCK").open("rb") as file:
-            answer = fcntl.fcntl(file, fcntl.F_GETLK, struct.pack(_FORMAT, *query))
+            answer = fcntl.fcntl(file, fcntl.F_GETLK, struct.pack(_FLOCK_FORMAT, *query))
     except OSError:
         return None
-    fields = struct.unpack(_FORMAT, answer)
-    return None if fields[_TYPE] == fcntl.F_UNLCK else int(fields[_PID])
+    fields = struct.unpack(_FLOCK_FORMAT, answer)
+    return None if fields[_TYPE_INDEX] == fcntl.F_UNLCK else int(fields[_PID_INDEX])
 
 
 def process_called(holder: int) -> str:
@@ -154,7 +154,7 @@ def process_called(holder: int) -> str:
 
 if sys.platform == "win32":
 
-    def _open_alone(path: Path, disposition: int) -> int:
+    def _open_exclusively(path: Path, disposition: int) -> int:
         """Open a file as RocksDB opens its lock. Raises BlockingIOError if any process has it open; OSError."""
         try:
             return windows.create_file(path, windows.GENERIC_READ, windows.SHARE_NOTHING, disposition)

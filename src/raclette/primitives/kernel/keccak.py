@@ -47,8 +47,8 @@ def _rotations() -> tuple[int, ...]:
     return tuple(offsets)
 
 
-_ROUNDS = _round_constants()
-_TURNS = _rotations()
+_ROUND_CONSTANTS = _round_constants()
+_ROTATIONS = _rotations()
 
 
 def permute(state: u64) -> None:
@@ -58,7 +58,7 @@ def permute(state: u64) -> None:
     columns = [0] * 5
     for lane in unrolled(25):
         lanes[lane] = load64(state + 8 * lane)
-    for number in range(24):
+    for round_index in range(24):
         # Theta
         for x in unrolled(5):
             columns[x] = lanes[x] ^ lanes[x + 5] ^ lanes[x + 10] ^ lanes[x + 15] ^ lanes[x + 20]
@@ -67,13 +67,13 @@ def permute(state: u64) -> None:
         # Rho and pi
         for x in unrolled(5):
             for y in unrolled(5):
-                moved[y + 5 * ((2 * x + 3 * y) % 5)] = rotate_left(lanes[x + 5 * y], _TURNS[x + 5 * y])
+                moved[y + 5 * ((2 * x + 3 * y) % 5)] = rotate_left(lanes[x + 5 * y], _ROTATIONS[x + 5 * y])
         # Chi
         for y in unrolled(5):
             for x in unrolled(5):
                 lanes[x + 5 * y] = moved[x + 5 * y] ^ (~moved[(x + 1) % 5 + 5 * y] & moved[(x + 2) % 5 + 5 * y])
         # Iota
-        lanes[0] ^= _ROUNDS[number]
+        lanes[0] ^= _ROUND_CONSTANTS[round_index]
     for lane in unrolled(25):
         store64(state + 8 * lane, lanes[lane])
 
@@ -88,18 +88,18 @@ def _absorb(state: u64, block: u64) -> None:
 def keccak(source: u64, count: u64, to: u64) -> None:
     """Write the 32-byte hash of `count` bytes at `source` to `to`."""
     state = scratch(200)
-    last = scratch(RATE)
+    last_block = scratch(RATE)
     fill(state, 0, 200)
     while count >= RATE:
         _absorb(state, source)
         source += RATE
         count -= RATE
     # Pad the last block: 0x01 after the data, then zeros, and the top bit of its last byte.
-    fill(last, 0, RATE)
-    copy(last, source, count)
-    store8(last + count, 1)
-    store8(last + RATE - 1, load8(last + RATE - 1) | 0x80)
-    _absorb(state, last)
+    fill(last_block, 0, RATE)
+    copy(last_block, source, count)
+    store8(last_block + count, 1)
+    store8(last_block + RATE - 1, load8(last_block + RATE - 1) | 0x80)
+    _absorb(state, last_block)
     copy(to, state, 32)
 
 
