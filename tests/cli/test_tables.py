@@ -242,7 +242,7 @@ def balances(delimiter: str, *cells: str, header: str = "balance (coins)", decim
 def test_amount_with_two_readings_is_refused_unless_its_column_or_currency_has_one(delimiter: str) -> None:
     for cell, both in (("12.500", "12.5 or 12500"), ("1,125 coins", "1.1250 or 1125"), ("12.000", "12 or 12000")):
         for decimals in (None, 2, 3):
-            with pytest.raises(ConfigError, match=f"line 3: .*accepted: {both},"):
+            with pytest.raises(ConfigError, match=f"line 3: .*; write {both},"):
                 balances(delimiter, "150", cell, decimals=decimals)
     with pytest.raises(ConfigError, match=r"12\.5 or 12500"):
         balances(delimiter, "12.500", "1,25")
