@@ -76,3 +76,13 @@ def test_coins_ledger_refuses_zero_amounts_and_messages(shell: Shell, till: Worl
     assert "the amount is 0; expected at least 1 wei" in shell.refusal(5, "send", "bob", "0")
     assert "carries no messages: omit the message" in shell.refusal(5, "send", "bob", "1", "--message", "hi")
     assert "raclette balance shows received payments" in shell.refusal(5, "inbox")
+
+
+@pytest.mark.slow
+def test_register_explains_a_chain_without_names(shell: Shell, people: Wallet) -> None:
+    for world in serve(backend=MiningBackend(Genesis("pbft", "coins", 4242, alloc=even_alloc(5, BALANCE)))):
+        shell.env["RACLETTE_RPC"] = world.url
+        shell("wallet", "new", "erin")
+        shell("send", "erin", "1", "--from", "bob")
+        refusal = shell.refusal(5, "register", "erin", "--from", "erin")
+    assert "only genesis gives names on this chain" in refusal

@@ -243,7 +243,7 @@ async def _register_with_coins(
         return await _spend_coins(client, key, lambda held: name_from(key, chain, held, name, fee), keep=keep)
     except RpcError as error:
         # A registration has an output without value, which a chain without `names` refuses.
-        if "holds nothing" not in str(error):
+        if not isinstance(error.data, dict) or error.data.get("reason") != "amount-zero":
             raise
         raise Refused("no-names", "only genesis gives names on this chain: its config.ledger has no `names`") from None
 
