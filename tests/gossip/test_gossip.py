@@ -303,12 +303,12 @@ def test_events_from_unlinked_peers_are_ignored() -> None:
 def test_the_seen_set_forgets_by_count_and_by_age_and_never_too_early() -> None:
     seen = SeenSet(count_max=100, age_max=1_000)
     for item in ids(0, 1_000):
-        assert seen.fresh(0, [item], None) == [item]
+        assert seen.add_new(0, [item], None) == [item]
         assert len(seen) <= 100
     recent = ids(950, 50)
-    assert seen.fresh(0, recent, None) == []
-    assert seen.fresh(499, recent, None) == []
-    assert seen.fresh(5_000, recent, None) == recent
+    assert seen.add_new(0, recent, None) == []
+    assert seen.add_new(499, recent, None) == []
+    assert seen.add_new(5_000, recent, None) == recent
 
 
 @pytest.mark.slow

@@ -28,7 +28,7 @@ def test_hunt_finds_gossip_that_asks_only_the_first_announcer(finding: Finding) 
 
     def due(self: MissingItems, now: int, moving=()) -> dict[bytes, list[bytes]]:
         grafts = once(self, now, moving)
-        self._asked.clear()
+        self._awaiting_answer.clear()
         return grafts
 
     def check(replay: Replay) -> None:

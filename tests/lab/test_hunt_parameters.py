@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.engine.parameter_bounds import accepts, border_values
+from raclette.engine.parameter_bounds import accepts, boundary_values
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.schedule import fitted
@@ -46,7 +46,7 @@ def test_full_node_schedules_draw_unusual_parameters(protocol: str) -> None:
 
 
 def test_the_ends_of_a_range_are_among_the_values_worth_trying() -> None:
-    values = border_values(Parameters)
+    values = boundary_values(Parameters)
     assert {1, 2, 4_095, 4_096} <= set(values["checkpoint_interval"])
     assert values["alternate"] == (False, True)
     assert "validators" not in values

@@ -7,7 +7,7 @@ import pytest
 
 from raclette.primitives.backup_words import words_of
 from raclette.primitives.errors import Misuse
-from raclette.primitives.key_import import other_reading, read_key
+from raclette.primitives.key_import import key_if_backup_words, read_key
 
 pytestmark = pytest.mark.slow
 VECTORS = json.loads(Path(__file__).with_name("backup_words.json").read_text())
@@ -16,9 +16,9 @@ VECTORS = json.loads(Path(__file__).with_name("backup_words.json").read_text())
 @pytest.mark.parametrize(("secret", "words"), VECTORS["words"].items())
 def test_backup_words_and_key_give_each_other(secret, words):
     key = read_key(words, str)
-    assert (key.secret.hex(), words_of(key), other_reading(words)) == (secret, words.split(), None)
+    assert (key.secret.hex(), words_of(key), key_if_backup_words(words)) == (secret, words.split(), None)
     phrase = words.removeprefix("cheese ")
-    assert read_key(phrase, str).secret != key.secret == other_reading(phrase).secret
+    assert read_key(phrase, str).secret != key.secret == key_if_backup_words(phrase).secret
 
 
 @pytest.mark.parametrize("text", VECTORS["spellings"]["texts"])

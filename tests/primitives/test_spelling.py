@@ -6,7 +6,7 @@ from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import parse_address
 from raclette.primitives.signing import parse_node_id
-from raclette.primitives.spelling import as_name, did_you_mean, one_slip_away, parse_number, quoted, same_text
+from raclette.primitives.spelling import as_name, did_you_mean, one_typo_away, parse_number, quoted, same_text
 from raclette.primitives.units import ETHER, GWEI
 
 # EIP-55's first vector, and the example of the ICAP proposal.
@@ -106,7 +106,7 @@ def test_a_number_is_read_by_one_rule(typed: str, number: float | None) -> None:
 def test_invalid_name_gets_a_valid_suggestion() -> None:
     for typed, name in (("Bob", "bob"), (" My Savings ", "my-savings"), ("J\u00fcrgen_2", "jurgen-2"), ("\u738b", "")):
         assert as_name(typed) == name
-    assert {"bbo", "bo", "bib", "bobb"} <= set(one_slip_away("bob"))
+    assert {"bbo", "bo", "bib", "bobb"} <= set(one_typo_away("bob"))
 
 
 def test_a_refused_value_is_shown_as_text_where_it_is_text() -> None:

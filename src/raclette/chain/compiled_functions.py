@@ -45,7 +45,7 @@ def enable_compiled_functions() -> bool:
     except CodeUnavailable:
         return False
     # Each call replaces the implementation that its module uses.
-    hashing.keccak256_by(keccak256)
+    hashing.install_keccak256(keccak256)
     transaction.read_transfers_by(read_transfer)
     subtrees.work_by(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))
     return True

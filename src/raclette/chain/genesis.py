@@ -89,7 +89,7 @@ class Genesis:
         """Parse text or loaded JSON. Raises ConfigError with the path and accepted values of every mistake."""
         mistakes = ErrorCollector()
         genesis = cls.examine(source, mistakes)
-        mistakes.tell()  # raises if any was recorded
+        mistakes.raise_if_any()
         return genesis
 
     @classmethod

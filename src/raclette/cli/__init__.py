@@ -11,11 +11,11 @@ def main() -> None:
         return
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     from raclette.cli.streams import prepare_streams
-    from raclette.primitives.gc_tuning import collect_after_imports
+    from raclette.primitives.gc_tuning import pause_gc_for_startup
     from raclette.system.limits import raise_limit
 
     raise_limit()
-    collect_after_imports()
+    pause_gc_for_startup()
     prepare_streams()
     from raclette.cli.app import app
 

@@ -33,7 +33,7 @@ from raclette.cli.design_options import with_own_options
 from raclette.cli.help_text import help_of
 from raclette.cli.streams import only_json_on_output
 from raclette.primitives.errors import Misuse
-from raclette.primitives.gc_tuning import imported
+from raclette.primitives.gc_tuning import resume_gc
 from raclette.primitives.spelling import did_you_mean
 
 # Click's UsageError. Newer versions of Typer have their own copy of Click, and do not export the class.
@@ -142,7 +142,7 @@ def load(path: Words) -> Any:
     single.command(path[-1], cls=Command)(getattr(import_module(f"raclette.cli.{module}"), name))
     command: Any = get_command(single)
     command.path = path
-    imported()  # turns garbage collection back on, which `main` paused for the imports
+    resume_gc()  # `main` paused garbage collection for the imports
     return command
 
 

@@ -3,7 +3,7 @@
 It expects one kind byte followed by RLP, as this project's codecs write; other encodings yield nothing. Mutants that do
 not decode or need another node's signature are dropped.
 
-Only simulations and conformance tests use it; `relabelled` is the main entry. A *mutant* is a changed message. A
+Only simulations and conformance tests use it; `signed_mutants` is the main entry. A *mutant* is a changed message. A
 *claim* is a signature in a message, with its author and digest. `IdealSignatures` is the simulator's scheme: `tag`
 signs and `holds` verifies.
 """
@@ -32,7 +32,7 @@ DEPTH_MAX = 3
 FAR = (10**9, (1 << 8 * NUMBER_BYTES) - 1)
 
 
-def relabelled(
+def signed_mutants(
     engine: Engine,
     signatures: IdealSignatures,
     author: bytes,
@@ -209,4 +209,4 @@ def exchange(items: list[Any], donors: Sequence[list[Any]]) -> Iterator[None]:
             yield from exchange(item, [other for other in donated if isinstance(other, list)])
 
 
-__all__ = ["exchange", "flipped", "items_of", "relabelled", "signed_as"]
+__all__ = ["exchange", "flipped", "items_of", "signed_as", "signed_mutants"]

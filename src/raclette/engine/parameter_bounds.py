@@ -15,7 +15,7 @@ DRAW_ATTEMPTS = 40
 
 
 @cache
-def border_values(model: type[BaseModel]) -> Mapping[str, tuple[Any, ...]]:
+def boundary_values(model: type[BaseModel]) -> Mapping[str, tuple[Any, ...]]:
     """Return the boundary values to try, by name, for each integer, boolean or enumerated parameter."""
     schemas = model.model_json_schema()["properties"]
     by_name = {name: _values_of(schema) for name, schema in schemas.items()}
@@ -44,7 +44,7 @@ def draw_parameters(
 
     Those named in `fixed` stay as they are. If the model rejects all `DRAW_ATTEMPTS` draws, nothing is changed.
     """
-    values = border_values(model)
+    values = boundary_values(model)
     names = [name for name in values if name not in fixed]
     for _ in range(DRAW_ATTEMPTS):
         chosen = random.sample(names, random.between(1, min(most, len(names))))
@@ -54,11 +54,11 @@ def draw_parameters(
     return dict(given)
 
 
-def at_the_end(model: type[BaseModel], given: Mapping[str, Any], *, highest: bool) -> dict[str, Any]:
+def extreme_parameters(model: type[BaseModel], given: Mapping[str, Any], *, highest: bool) -> dict[str, Any]:
     """Return `given` with every parameter at its lowest or highest value, as far as the model accepts."""
     extreme = dict(given)
     # Two passes: a later parameter may constrain an earlier one.
-    for name, values in 2 * list(border_values(model).items()):
+    for name, values in 2 * list(boundary_values(model).items()):
         changed = {**extreme, name: values[-1 if highest else 0]}
         if accepts(model, changed):
             extreme = changed
@@ -74,4 +74,4 @@ def accepts(model: type[BaseModel], parameters: Mapping[str, Any]) -> bool:
     return True
 
 
-__all__ = ["accepts", "at_the_end", "border_values", "draw_parameters"]
+__all__ = ["accepts", "boundary_values", "draw_parameters", "extreme_parameters"]

@@ -22,31 +22,31 @@ from raclette.gossip.limits import GossipLimits, TopicLimits
 class _Missing:
     """One missing item, with the peers that have announced it.
 
-    The first `asked` of the `announcers` have an unanswered request. `requests` counts the requests of all rounds, and
-    `extensions` how often a round was prolonged because an asked peer's link was busy.
+    The first `asked_count` of the `announcers` have an unanswered request. `requests` counts the requests of all
+    rounds, and `extensions` how often a round was prolonged because an asked peer's link was busy.
     """
 
-    __slots__ = ("announcers", "asked", "extensions", "item", "requests")
+    __slots__ = ("announcers", "asked_count", "extensions", "item", "requests")
 
     def __init__(self, item: bytes) -> None:
         self.item = item
         self.announcers: list[bytes] = []
-        self.asked = self.requests = self.extensions = 0
+        self.asked_count = self.requests = self.extensions = 0
 
 
 class MissingItems:
     """Announced ids with their announcers, in order of deadline."""
 
     def __init__(self, topic: TopicLimits, limits: GossipLimits) -> None:
-        self._topic = topic
+        self._topic_limits = topic
         self._limits = limits
         self._items: dict[bytes, _Missing] = {}
         # (deadline, entry) of the items that wait for their first request, and of those that wait for an answer. Each
         # queue has one constant delay, so it stays sorted. An entry without announcers is obsolete, and is skipped.
-        self._announced: deque[tuple[int, _Missing]] = deque()
-        self._asked: deque[tuple[int, _Missing]] = deque()
+        self._awaiting_request: deque[tuple[int, _Missing]] = deque()
+        self._awaiting_answer: deque[tuple[int, _Missing]] = deque()
         # Peer -> item id -> entry: the open announcements in order of arrival. `_count` is their total over all peers.
-        self._open: dict[bytes, dict[bytes, _Missing]] = {}
+        self._open_by_peer: dict[bytes, dict[bytes, _Missing]] = {}
         self._count = 0
         # Peer -> (number of failures, time at which that number was computed).
         self._failures: dict[bytes, tuple[int, int]] = {}
@@ -56,14 +56,14 @@ class MissingItems:
 
     def announced(self, now: int, peer: bytes, items: Sequence[bytes]) -> int:
         """Record that `peer` has the unseen `items`. Return how many announcements were refused for lack of room."""
-        peer_entries = self._open.setdefault(peer, {})
+        peer_entries = self._open_by_peer.setdefault(peer, {})
         new_items = [item for item in dict.fromkeys(items) if item not in peer_entries]
         accepted = self._make_room(peer, min(len(new_items), max(0, self._share(now, peer) - len(peer_entries))))
         for item in new_items[:accepted]:
             entry = self._items.get(item)
             if entry is None:
                 entry = self._items[item] = _Missing(item)
-                self._announced.append((now + self._topic.missing_delay, entry))
+                self._awaiting_request.append((now + self._topic_limits.missing_delay, entry))
             entry.announcers.append(peer)
             peer_entries[item] = entry
         self._count += accepted
@@ -82,7 +82,8 @@ class MissingItems:
         capacity = self._limits.missing_max
         if self._count + wanted <= capacity:
             return wanted
-        demands = sorted(len(entries) + wanted * (other == peer) for other, entries in self._open.items())
+        # A peer's demand is the number of announcements that it would have open if the table had no limit.
+        demands = sorted(len(entries) + wanted * (other == peer) for other, entries in self._open_by_peer.items())
         # Serve the smallest demands in full. The first one above an equal part of the remaining capacity sets the cap.
         cap = 0
         for index, demand in enumerate(demands):
@@ -90,18 +91,18 @@ class MissingItems:
             if demand > cap:
                 break
             capacity -= demand
-        for other, entries in self._open.items():
+        for other, entries in self._open_by_peer.items():
             while len(entries) > cap:
                 self._withdraw(other, entries.popitem()[1])
-        return min(wanted, cap - len(self._open[peer]))
+        return min(wanted, cap - len(self._open_by_peer[peer]))
 
     def _withdraw(self, peer: bytes, entry: _Missing) -> None:
         """Remove the peer's announcement of an item, and stop tracking the item if no announcer remains."""
-        self._open[peer].pop(entry.item, None)
+        self._open_by_peer[peer].pop(entry.item, None)
         self._count -= 1
         index = entry.announcers.index(peer)
         del entry.announcers[index]
-        entry.asked -= index < entry.asked
+        entry.asked_count -= 1 if index < entry.asked_count else 0
         if not entry.announcers:
             del self._items[entry.item]
 
@@ -114,67 +115,68 @@ class MissingItems:
         """Add `count`, which may be negative, to the peer's failures. The total is capped at two full shares."""
         self._failures[peer] = min(self._current_failures(now, peer) + count, 2 * self._limits.missing_peer_max), now
 
-    def delivered(self, now: int, peer: bytes, count: int) -> None:
+    def credit_deliveries(self, now: int, peer: bytes, count: int) -> None:
         """Forgive a peer one failure for each of `count` new items that it has sent."""
         if count and peer in self._failures:
             self._add_failures(now, peer, -count)
             if self._failures[peer][0] <= 0:
                 del self._failures[peer]
 
-    def arrived(self, item: bytes) -> None:
+    def discard(self, item: bytes) -> None:
         """Stop tracking an item."""
         entry = self._items.pop(item, None)
         if entry is not None:
             for peer in entry.announcers:
-                del self._open[peer][item]
+                del self._open_by_peer[peer][item]
             self._count -= len(entry.announcers)
             entry.announcers.clear()
 
-    def down(self, peer: bytes) -> None:
+    def remove_peer(self, peer: bytes) -> None:
         """Forget a peer whose link is gone; over a new link it announces its items again."""
-        for entry in list(self._open.get(peer, {}).values()):
+        for entry in list(self._open_by_peer.get(peer, {}).values()):
             self._withdraw(peer, entry)
-        self._open.pop(peer, None)
+        self._open_by_peer.pop(peer, None)
         self._failures.pop(peer, None)
 
-    def due(self, now: int, moving: Container[bytes] = ()) -> dict[bytes, list[bytes]]:
+    def due(self, now: int, busy_peers: Container[bytes] = ()) -> dict[bytes, list[bytes]]:
         """Start the next round for each item whose deadline has passed; return the ids to request now, by peer.
 
-        `moving` holds the peers whose links are busy with a transfer; they get more time to answer. An item is dropped
+        The links of `busy_peers` are busy with a transfer, so these peers get more time to answer. An item is dropped
         when all its announcers have failed to send it.
         """
         grafts: dict[bytes, list[bytes]] = {}
         new_failures: dict[bytes, int] = {}
         past_failures = {peer: self._current_failures(now, peer) for peer in self._failures}
-        for queue in (self._announced, self._asked):
+        for queue in (self._awaiting_request, self._awaiting_answer):
             while queue and queue[0][0] <= now:
                 _, entry = queue.popleft()
-                is_on_its_way = any(peer in moving for peer in entry.announcers[: entry.asked])
-                if is_on_its_way and entry.extensions < self._topic.graft_extensions:
+                is_in_transit = any(peer in busy_peers for peer in entry.announcers[: entry.asked_count])
+                if is_in_transit and entry.extensions < self._topic_limits.graft_extensions:
                     entry.extensions += 1
-                    self._asked.append((now + self._topic.graft_delay, entry))
+                    self._awaiting_answer.append((now + self._topic_limits.graft_delay, entry))
                     continue
                 # The round is over, so the peers that were asked in it have failed.
-                for peer in entry.announcers[: entry.asked]:
+                for peer in entry.announcers[: entry.asked_count]:
                     new_failures[peer] = new_failures.get(peer, 0) + 1
                     self._withdraw(peer, entry)
                 if not entry.announcers:
                     continue
                 if past_failures and len(entry.announcers) > 1:
                     entry.announcers.sort(key=lambda peer: past_failures.get(peer, 0))
-                entry.asked = min(max(1, entry.requests), len(entry.announcers))
-                entry.requests += entry.asked
-                for peer in entry.announcers[: entry.asked]:
+                # Ask as many peers as in all earlier rounds together: 1, 1, 2, 4 and so on.
+                entry.asked_count = min(max(1, entry.requests), len(entry.announcers))
+                entry.requests += entry.asked_count
+                for peer in entry.announcers[: entry.asked_count]:
                     grafts.setdefault(peer, []).append(entry.item)
-                self._asked.append((now + self._topic.graft_delay, entry))
+                self._awaiting_answer.append((now + self._topic_limits.graft_delay, entry))
         for peer, count in new_failures.items():
             self._add_failures(now, peer, count)
         return grafts
 
     def next_deadline(self) -> int | None:
         """Return when `due` should be called next, or None."""
-        for queue in (self._announced, self._asked):
+        for queue in (self._awaiting_request, self._awaiting_answer):
             while queue and not queue[0][1].announcers:
                 queue.popleft()
-        deadlines = [queue[0][0] for queue in (self._announced, self._asked) if queue]
+        deadlines = [queue[0][0] for queue in (self._awaiting_request, self._awaiting_answer) if queue]
         return min(deadlines) if deadlines else None

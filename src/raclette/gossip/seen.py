@@ -7,7 +7,7 @@ that is full or too old, it replaces the older one, whose ids are forgotten. Tim
 from collections.abc import Iterable
 
 # Sentinel that replaces the origin of an item which the node received and then dropped, as from a full mempool.
-LACKING = b"lacking"
+DROPPED = b"lacking"
 
 
 class SeenSet:
@@ -41,23 +41,23 @@ class SeenSet:
         new, old = self._new, self._old
         return [item for item in items if item not in new and item not in old]
 
-    def lacks(self, items: Iterable[bytes]) -> None:
-        """Mark `items` as dropped by the node. They stay in the set until `forget_lacking` or their expiry."""
+    def mark_dropped(self, items: Iterable[bytes]) -> None:
+        """Mark `items` as dropped by the node. They stay in the set until `forget_dropped` or their expiry."""
         for generation in (self._new, self._old):
-            generation.update((item, LACKING) for item in items if item in generation)
+            generation.update((item, DROPPED) for item in items if item in generation)
 
-    def forget_lacking(self, items: Iterable[bytes]) -> None:
-        """Remove those of `items` that were marked by `lacks`, so that gossip can request them again."""
+    def forget_dropped(self, items: Iterable[bytes]) -> None:
+        """Remove those of `items` that were marked by `mark_dropped`, so that gossip can request them again."""
         new, old = self._new, self._old
-        for item in [item for item in items if new.get(item) is LACKING or old.get(item) is LACKING]:
+        for item in [item for item in items if new.get(item) is DROPPED or old.get(item) is DROPPED]:
             new.pop(item, None)
             old.pop(item, None)
 
     def origin(self, item: bytes) -> bytes | None:
-        """Return the peer that first sent the item; None if it is local or forgotten, LACKING if it was dropped."""
+        """Return the peer that first sent the item; None if it is local or forgotten, DROPPED if it was dropped."""
         return self._new[item] if item in self._new else self._old.get(item)
 
-    def fresh(self, now: int, items: Iterable[bytes], origin: bytes | None) -> list[bytes]:
+    def add_new(self, now: int, items: Iterable[bytes], origin: bytes | None) -> list[bytes]:
         """Remember `items`; return those that were not remembered before, once each, in order."""
         if now - self._rotated_at >= self._generation_ns:
             self._rotate(now)

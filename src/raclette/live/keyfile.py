@@ -1,7 +1,7 @@
 """The node's private key file: an Ed25519 key as PKCS #8 in PEM (RFC 5958, RFC 8410).
 
 It is created at the first start. The key is the node's identity and signs its votes; a lost one cannot be recovered. A
-file that other users can read is refused (`system.files.exposure` has the exact rule).
+file that other users can read is refused (`system.files.unsafe_mode_reason` has the exact rule).
 """
 
 import os
@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.serialization import (
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import decode
 from raclette.store.files import create_file, make_folder
-from raclette.system.files import exposure
+from raclette.system.files import unsafe_mode_reason
 
 _OWNER_ONLY = 0o600
 # A PEM with one Ed25519 key has 119 bytes.
@@ -50,7 +50,7 @@ def load_key(path: Path) -> bytes:
     """Return the 32 secret bytes. Raises FileNotFoundError; ConfigError if readable by others or no Ed25519 key."""
     try:
         with path.open("rb") as file:
-            mode_problem = exposure(path, os.fstat(file.fileno()))
+            mode_problem = unsafe_mode_reason(path, os.fstat(file.fileno()))
             pem = file.read(_KEY_FILE_BYTES_MAX)
     except FileNotFoundError:
         raise

@@ -38,7 +38,7 @@ class ErrorCollector:
         omitted = len(self._messages) - len(listed)
         return ConfigError("; ".join(listed) + (f"; and {omitted:,} more mistakes" if omitted else ""))
 
-    def tell(self) -> None:
+    def raise_if_any(self) -> None:
         """Raise ConfigError if any error was recorded."""
         if self:
             raise self.error()

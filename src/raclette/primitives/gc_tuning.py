@@ -31,8 +31,8 @@ def collect_only_new() -> None:
     gc.set_threshold(YOUNG_OBJECTS_MAX, 20, 20)
 
 
-def collect_after_imports() -> None:
-    """Disable collection during start-up, until `imported()` is called. Only for Raclette's own processes.
+def pause_gc_for_startup() -> None:
+    """Disable collection during start-up, until `resume_gc` is called. Only for Raclette's own processes.
 
     Also raises the threshold, and freezes all objects at exit so that the interpreter's last collection skips them.
     """
@@ -41,8 +41,8 @@ def collect_after_imports() -> None:
     atexit.register(gc.freeze)
 
 
-def imported() -> None:
-    """End the start-up that `collect_after_imports` began: freeze all objects and enable collection again."""
+def resume_gc() -> None:
+    """End the start-up that `pause_gc_for_startup` began: freeze all objects and enable collection again."""
     if not gc.isenabled():
         gc.freeze()
         gc.enable()

@@ -79,7 +79,7 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
     return _from_text(text)
 
 
-def other_reading(text: str) -> AccountKey | None:
+def key_if_backup_words(text: str) -> AccountKey | None:
     """Return the key that a phrase of 24 words would give as backup words; None for any other text.
 
     Backup words without their marker word are also a valid recovery phrase, but that of a different account.

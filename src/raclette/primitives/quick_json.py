@@ -24,13 +24,13 @@ def parse_quickly(text: str, depth_max: int) -> Any:
         data = orjson.loads(text)
     except ValueError:
         return None
-    string_count = count_texts(data, depth_max)
+    string_count = count_strings(data, depth_max)
     # Without escapes, each string has exactly two quotes. Any further quotes mean that orjson has silently dropped a
     # duplicate key.
     return data if string_count is not None and 2 * string_count == text.count('"') else None
 
 
-def count_texts(value: Any, depth_max: int) -> int | None:
+def count_strings(value: Any, depth_max: int) -> int | None:
     """Count the keys and strings in `value`; None for a float, a non-JSON type or more than `depth_max` levels.
 
     Scalars count as one level. Floats are declined because orjson also returns one for an integer beyond 64 bits.

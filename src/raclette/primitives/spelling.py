@@ -55,7 +55,7 @@ def name_meant(text: str) -> str:
     return f'; did you mean "{suggestion}"?' if suggestion else ""
 
 
-def one_slip_away(word: str) -> list[str]:
+def one_typo_away(word: str) -> list[str]:
     """Return all names within one transposition, deletion, substitution or insertion of `word`."""
     splits = [(word[:index], word[index:]) for index in range(len(word) + 1)]
     variants = [left + right[1] + right[0] + right[2:] for left, right in splits if len(right) > 1]

@@ -175,7 +175,7 @@ def is_own_folder(path: Path) -> bool:
     return stat.S_ISDIR(status.st_mode) and status.st_uid == user_id() and not others_can_write
 
 
-def exposure(path: Path, status: os.stat_result) -> str:
+def unsafe_mode_reason(path: Path, status: os.stat_result) -> str:
     """Return why the mode of a secret file is unsafe, or "" if it is safe. `status` is the file's `stat` result.
 
     A file that root owns may be group-readable: containers mount secrets that way, and PostgreSQL has the same rule.

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from raclette.primitives.account_names import Meaning, PeerNames, Source, means_only, preferred, ranked
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import checksum_address, is_like_address, parse_address
-from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, name_key, one_slip_away, same_text
+from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, name_key, one_typo_away, same_text
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import UnknownAccount, Wallet
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
@@ -223,7 +223,7 @@ class Names:
         if hint := did_you_mean(name, [one.name for one in self._wallet_accounts]):
             return f"; {hint.rstrip()}"
         near = as_name(name)
-        names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []
+        names = [near, *one_typo_away(near)][:ASKED_MAX] if near else []
         with suppress(RpcError):
             owners = await self._client.batch([("raclette_query", ("whois", [one])) for one in names])
             if known := [one for one, owner in zip(names, owners, strict=True) if isinstance(owner, dict)]:

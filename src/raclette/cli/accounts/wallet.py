@@ -14,7 +14,7 @@ from raclette.cli.shared_options import Folder
 from raclette.cli.streams import result_stream
 from raclette.primitives.backup_words import FORMAT_1, words_of
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.key_import import other_reading, read_key
+from raclette.primitives.key_import import key_if_backup_words, read_key
 from raclette.primitives.keys import AccountKey, checksum_address, is_like_address
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError
@@ -125,7 +125,7 @@ def _read_key_file(file: Path, ask: Callable[[], str]) -> AccountKey:
     except Misuse as error:
         raise ConfigError(f"{file}: {error}") from None
     # The web wallet's backup has 25 words. Without its first word, it can pass for the recovery phrase of another key.
-    if (other := other_reading(text)) is not None:
+    if (other := key_if_backup_words(text)) is not None:
         _note(
             f"{file}: its 24 words were read as a recovery phrase. If they are from the wallet page, the first word is "
             f'missing: write "{FORMAT_1}" before them to import {checksum_address(other.address)}'

@@ -13,7 +13,7 @@ from raclette.engine.contract import Engine, VerifiesEvidence
 from raclette.engine.effects import Accuse, Finalize
 from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
-from raclette.engine.message_mutation import exchange, items_of, relabelled, signed_as
+from raclette.engine.message_mutation import exchange, items_of, signed_as, signed_mutants
 from raclette.exams.engine.crashes import snapshot_before
 from raclette.exams.engine.world import FAULTS_START, ExamWorld, fail
 from raclette.primitives import rlp
@@ -82,8 +82,8 @@ class _ForgeryReplay:
         heights = set(named.values())
         rivals = [block.hash for block in self.blocks if block.hash not in named and block.number in heights]
         for other in (*rivals[:1], UNKNOWN_BLOCK):
-            # `relabelled` changes one field at a time and signs again. It replaces a named block's hash by `other`.
-            yield from relabelled(self.engine, self.world.signatures, self.author, original, [other, *named])
+            # `signed_mutants` changes one field at a time and signs again. It replaces a named block's hash by `other`.
+            yield from signed_mutants(self.engine, self.world.signatures, self.author, original, [other, *named])
 
     def _mixtures(self, original: Message, donor: Message) -> Iterator[Message]:
         """Yield forgeries with one field, such as the round, taken from `donor`."""

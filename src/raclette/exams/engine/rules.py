@@ -22,7 +22,7 @@ from raclette.engine.contract import Engine
 from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Started
 from raclette.engine.message_mutation import flipped
-from raclette.engine.parameter_bounds import at_the_end, draw_parameters
+from raclette.engine.parameter_bounds import draw_parameters, extreme_parameters
 from raclette.exams.engine.world import EXAM_START, ExamWorld, Sealer, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
@@ -210,7 +210,7 @@ def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
 def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
     """Run short worlds with other parameters that the model accepts. Raises InvariantBroken."""
     # One set has every parameter at its lowest accepted value, and one at its highest.
-    extremes = [at_the_end(model, exam.parameters, highest=highest) for highest in (False, True)]
+    extremes = [extreme_parameters(model, exam.parameters, highest=highest) for highest in (False, True)]
     for parameters in (*extremes, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
         changes = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}
         try:

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
-from raclette.engine.message_mutation import relabelled
+from raclette.engine.message_mutation import signed_mutants
 from raclette.lab.explore.single_replica import FOUND, OFFER, ExploredReplica, Find, Wait
 from raclette.lab.explore.transitions import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.hunt.outcome import Breach
@@ -172,7 +172,7 @@ class Moves:
         replica, host = self.machine.replica(local), self.machine.host
         hashes = sorted(replica.chain._blocks)
         node_id = host.instances[author].node_id
-        return relabelled(replica.engine, host.signatures, node_id, truth, hashes, replica.chain)[:LIES_MAX]
+        return signed_mutants(replica.engine, host.signatures, node_id, truth, hashes, replica.chain)[:LIES_MAX]
 
     def _is_mail(self, inbox: int) -> bool:
         """Return whether the inbox holds a signed message."""

@@ -1,7 +1,7 @@
 """Loading of the private key of the faucet, the operator's account that funds new users.
 
 The key file holds 64 hex digits, or an encrypted keystore whose passphrase is in a second file. A file is refused if
-its permissions expose it to other users (`system.files.exposure`).
+its permissions expose it to other users (`system.files.unsafe_mode_reason`).
 """
 
 import os
@@ -11,7 +11,7 @@ from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import SECRET_BYTES, AccountKey
 from raclette.primitives.text import TextError, decode
 from raclette.store.files import create_file
-from raclette.system.files import exposure
+from raclette.system.files import unsafe_mode_reason
 
 _OWNER_ONLY = 0o600
 # Keystores of all wallets have under a kilobyte.
@@ -58,7 +58,7 @@ def _read_private(path: Path) -> str:
     """Return a secret file's text. Raises ConfigError if it is unreadable or has unsafe permissions."""
     try:
         with path.open("rb") as file:
-            permission_problem = exposure(path, os.fstat(file.fileno()))
+            permission_problem = unsafe_mode_reason(path, os.fstat(file.fileno()))
             data = file.read(_FILE_BYTES_MAX)
     except OSError as error:
         raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None

@@ -22,7 +22,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Draft
 from raclette.engine.message import Message, author_of, block_of
-from raclette.engine.message_mutation import relabelled
+from raclette.engine.message_mutation import signed_mutants
 from raclette.primitives.errors import Misuse, PeerFault
 from raclette.primitives.hashing import ZERO_HASH, sha256
 from raclette.primitives.randomness import Random
@@ -192,7 +192,7 @@ class Adversary(Generic[C]):
             case "relabel":
                 hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
                 signatures = replica.world.signatures
-                variants = relabelled(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
+                variants = signed_mutants(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
                 return [random.choice(variants) if variants else message]
             case _ if self.is_proposal(message):
                 if message.block is None:

@@ -1,6 +1,6 @@
 """Unsolicited Byzantine messages for any protocol: replays, and own messages that are altered and signed again.
 
-`relabelled` alters a number (also far out of range), a block hash or the kind of a message. `lies.Liars` sends the
+`signed_mutants` alters a number (also far out of range), a block hash or the kind of a message. `lies.Liars` sends the
 result at the step's time `at` (virtual ms). A *place* is the index of a replica in the simulated network, the *world*.
 """
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from raclette.engine.message import Message, carries_block
-from raclette.engine.message_mutation import relabelled
+from raclette.engine.message_mutation import signed_mutants
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
 
@@ -48,5 +48,5 @@ def unsolicited_messages(world: "EngineWorld", step: Unsolicited) -> Sequence[Me
     # The candidates for an altered block hash include that of a block that does not exist.
     hashes = [random.bytes(HASH_BYTES), *(header.hash for header in headers if header is not None)]
     hashes = random.sample(hashes, len(hashes))
-    forgeries = relabelled(liar.engine, world.signatures, liar.node_id, random.choice(signed), hashes, far=True)
+    forgeries = signed_mutants(liar.engine, world.signatures, liar.node_id, random.choice(signed), hashes, far=True)
     return random.sample(forgeries, 1) if forgeries else ()
