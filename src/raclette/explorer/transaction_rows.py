@@ -25,7 +25,7 @@ from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, permissions_of
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.rpc.errors import RpcError
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX
-from raclette.rpc.state_snapshots import remembers
+from raclette.rpc.state_snapshots import has_snapshots
 
 ROWS_A_PAGE = 25
 # Headers read between two turns of the event loop: about a millisecond's work.
@@ -122,7 +122,7 @@ async def outcomes_of(reader: Reader, block: Block) -> tuple[Outcome, ...]:
 
 async def _decode(reader: Reader, block: Block, places: slice) -> Sequence[Transaction]:
     """Decode a slice of a block's transactions; large slices run in a thread, as sender recovery is slow."""
-    decode = reader.view.decode if remembers(reader.view) else reader.view.ledger.decode
+    decode = reader.view.decode if has_snapshots(reader.view) else reader.view.ledger.decode
     raws = block.transactions[places]
     if len(raws) <= DECODE_IN_PLACE_MAX:
         return [decode(raw) for raw in raws]
