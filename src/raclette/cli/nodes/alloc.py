@@ -1,4 +1,7 @@
-"""Command `raclette db alloc`: export of a chain's accounts for a new genesis, and the source of `--alloc`."""
+"""Command `raclette db alloc`, which exports a chain's accounts, and the reader for `new network --alloc`.
+
+An *alloc* is the table of initial accounts in a genesis file. Exporting one moves balances to a new chain.
+"""
 
 import json as json_module
 from collections import defaultdict
@@ -46,13 +49,13 @@ def alloc(
 
     Contracts need --full. Elections, entries, stamps, permissions and enrolled nodes are not exported.
     """
-    found, notes = _exported(path, genesis, full)
+    accounts, notes = _export_accounts(path, genesis, full)
     for note in notes:
         errors.print(f"note: {note}", markup=False, soft_wrap=True)
     if json:
-        print_json(found)
+        print_json(accounts)
     else:
-        console.out(json_module.dumps(found, indent=1), highlight=False)
+        console.out(json_module.dumps(accounts, indent=1), highlight=False)
 
 
 def read_alloc(
@@ -62,15 +65,18 @@ def read_alloc(
     parameters: Mapping[str, Any] | None = None,
     currency: Currency | None = None,
 ) -> dict[str, Any]:
-    """Read the file or data folder of `--alloc` for this ledger, and print its summary. Raises ConfigError."""
+    """Read the file or data folder of `--alloc` for this ledger, and print its summary. Raises ConfigError.
+
+    Balances above `cap`, in wei, are lowered to it. `parameters` are those of the ledger.
+    """
     if path.is_dir():
-        state, notes = _exported(path, None, None)
-        found = accounts_of(state, cap)
-        print_notes([f"{path}: {found.summary[0]}", *(f"  {line}" for line in (*found.summary[1:], *notes))])
+        state, notes = _export_accounts(path, None, None)
+        parsed = accounts_of(state, cap)
+        print_notes([f"{path}: {parsed.summary[0]}", *(f"  {line}" for line in (*parsed.summary[1:], *notes))])
     else:
-        found = read_table(path, partial(accounts_listed, cap=cap, currency=currency))
-        print_notes(found.summary)
-    accounts = dict(found.items)
+        parsed = read_table(path, partial(accounts_listed, cap=cap, currency=currency))
+        print_notes(parsed.summary)
+    accounts = dict(parsed.items)
     contracts = [owner for owner, entry in accounts.items() if "code" in entry or "storage" in entry]
     if contracts and not traits_of(ledger, parameters).contracts:
         raise ConfigError(
@@ -78,63 +84,72 @@ def read_alloc(
             f"accepted: --ledger {ledgers_with(lambda traits: traits.contracts)}"
             + (", or --contracts" if traits_of(ledger).optional_contracts else "")
         )
-    # No file is that large, but a data folder can be. A mebibyte remains for the rest of genesis.
+    # Only a data folder can exceed the size limit of a genesis file. Leave a mebibyte for the rest of that file.
     if path.is_dir() and (size := len(json_module.dumps({"alloc": accounts}, indent=1))) > GENESIS_BYTES_MAX - MEBIBYTE:
         raise ConfigError(f"{path}: its accounts take {size:,} bytes; `raclette join` accepts {GENESIS_BYTES_MAX:,}")
     return accounts
 
 
-def _exported(path: Path, genesis: Path | None, full: bool | None) -> tuple[dict[str, Any], list[str]]:
-    """Return the accounts at a database's head, and notes. `full` None: in full if the ledger has such accounts."""
+def _export_accounts(path: Path, genesis: Path | None, full: bool | None) -> tuple[dict[str, Any], list[str]]:
+    """Return the accounts at a database's head, and notes for the user.
+
+    If `full` is True, nonces, code and storage are included; if False, only balances and names. None includes them if
+    the ledger has Ethereum's accounts.
+    """
     folder = database_folder(path)
     store, identity = open_existing(folder)
     try:
-        chosen = matching_genesis(folder, genesis, store, identity)
-        chain = chain_in(store, chosen)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        chain = chain_in(store, chain_genesis)
         head, state = chain.head, dict(chain.entries())
     finally:
         store.close()
-    has_accounts = traits_of(chosen.ledger).has_transfers
-    if full and not has_accounts:
-        raise ConfigError(f"--full: the ledger {chosen.ledger} has no nonces and contracts to export; omit --full")
+    has_ethereum_accounts = traits_of(chain_genesis.ledger).has_transfers
+    if full and not has_ethereum_accounts:
+        raise ConfigError(
+            f"--full: the ledger {chain_genesis.ledger} has no nonces and contracts to export; omit --full"
+        )
     if full is not False and root_of_state(state) != head.state_root:
         raise StoreDamaged(f"{folder}: the state differs from the root of block {head.number}; see `raclette db check`")
-    origin = f"state of block {head.number}, without elections, entries, permissions and enrolled nodes"
-    if STAMPS in traits_of(chosen.ledger).capabilities:
-        origin = origin.replace("entries", "entries, stamps")
-    notes = [] if full is False else [origin]
-    if has_accounts and full is not False:
+    source_note = f"state of block {head.number}, without elections, entries, permissions and enrolled nodes"
+    if STAMPS in traits_of(chain_genesis.ledger).capabilities:
+        source_note = source_note.replace("entries", "entries, stamps")
+    notes = [] if full is False else [source_note]
+    if has_ethereum_accounts and full is not False:
         return dump_of(state), notes
-    found, left = accounts_in(state.items(), chosen.ledger)
-    return found, notes + [f"{left} contracts and scripts are left out, with what they hold"] * bool(left)
+    accounts, omitted_count = accounts_in(state.items(), chain_genesis.ledger)
+    return accounts, notes + [f"{omitted_count} contracts and scripts are left out, with what they hold"] * bool(
+        omitted_count
+    )
 
 
 def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[dict[str, Any], int]:
     """Return the accounts of a state in `alloc` format, and the number of contracts and scripts left out."""
     balances: dict[bytes, int] = defaultdict(int)
-    published: dict[bytes, directory.Entry] = {}
-    left, offered = 0, traits_of(ledger).capabilities
+    name_entries: dict[bytes, directory.Entry] = {}
+    omitted_count, capabilities = 0, traits_of(ledger).capabilities
     for key, value in entries:
         if directory.is_account_key(key):
-            if has_own_entries(offered):  # no nonces: an account record is just the balance
+            if has_own_entries(capabilities):  # no nonces: an account record is just the balance
                 balances[key] = int.from_bytes(value)
             elif value.endswith(EMPTY_CODE_HASH):
-                balances[key] += decode_account(value)[1]
+                balances[key] += decode_account(value)[1]  # the balance of an account without code
             else:
-                left += 1
+                omitted_count += 1
         elif (owner := directory.published_by(key)) is not None:
-            published[owner] = directory.decode_entry(value)
-        elif OUTPUTS in offered and (output := output_in(key, value)) is not None:
+            name_entries[owner] = directory.decode_entry(value)
+        elif OUTPUTS in capabilities and (output := output_in(key, value)) is not None:
+            # An unspent output counts only if its script is a plain payment to one address.
             owner = owner_of(output.lock)
             if lock_to(owner) == output.lock:
                 balances[owner] += output.amount
             else:
-                left += 1
-    found: dict[str, Any] = {}
-    for owner in sorted(balances.keys() | published.keys()):
+                omitted_count += 1
+    accounts: dict[str, Any] = {}
+    for owner in sorted(balances.keys() | name_entries.keys()):
         entry = {"balance": str(balances.get(owner, 0))}
-        if owner in published:
-            entry |= {"name": published[owner].name, "publicKey": "0x" + published[owner].public_key.hex()}
-        if balances.get(owner) or owner in published:
-            found[checksum_address(owner)] = entry
-    return found, left
+        if owner in name_entries:
+            entry |= {"name": name_entries[owner].name, "publicKey": "0x" + name_entries[owner].public_key.hex()}
+        if balances.get(owner) or owner in name_entries:
+            accounts[checksum_address(owner)] = entry
+    return accounts, omitted_count

@@ -1,4 +1,12 @@
-"""Commands `raclette db backup`, `raclette db restore` and `raclette db snapshot`."""
+"""Commands `raclette db backup`, `raclette db restore` and `raclette db snapshot`.
+
+A *backup* has a node's blocks and state. A *snapshot* has only a recent state and its proof, for new nodes. A restore
+does not trust the file: it verifies the chain, and warns of whatever cannot be proven.
+
+A *term* is the period of one validator set, and a `Border` is the change to the next. A *reset* is a border that the
+operators ordered without a vote; a node keeps each as a file in its data folder. *Grants* are the payments of a node's
+faucet, which it remembers to enforce its limits.
+"""
 
 from collections.abc import Mapping
 from contextlib import closing
@@ -44,12 +52,12 @@ from raclette.store.row_file import RowReader
 if TYPE_CHECKING:
     from rich.progress import Progress
 
-FORGOTTEN = (
+LOST_VOTES_WARNING = (
     "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
     "and does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
     "See `raclette docs backup-and-upgrade`."
 )
-_PAYS_AGAIN = "A faucet of this node would pay earlier requests again, and its limits begin anew."
+_FAUCET_WARNING = "A faucet of this node would pay earlier requests again, and its limits begin anew."
 
 
 @examples("raclette db backup ~/.raclette/alice alice.backup", "raclette db backup data chain.backup --json")
@@ -66,17 +74,19 @@ def backup(
     """
     with progress_bar() as progress:
         bar = progress.add_task("copying records", total=None)
-        found = write_backup(
+        result = write_backup(
             database_folder(path), file, lambda done, total: progress.update(bar, completed=done, total=total)
         )
     size = file.stat().st_size
     if json:
-        print_json(found | {"file": str(file), "bytes": size})
+        print_json(result | {"file": str(file), "bytes": size})
     else:
-        console.print(f"wrote {file} ({in_bytes(size)}): {_summary(found)}", markup=False, soft_wrap=True)
-    if found["kept"]:
-        said = f"the earlier backup has blocks below {found['first']:,}, which this node lacks: kept as {found['kept']}"
-        errors.print(said, markup=False, soft_wrap=True)
+        console.print(f"wrote {file} ({in_bytes(size)}): {_summary(result)}", markup=False, soft_wrap=True)
+    if result["kept"]:
+        message = (
+            f"the earlier backup has blocks below {result['first']:,}, which this node lacks: kept as {result['kept']}"
+        )
+        errors.print(message, markup=False, soft_wrap=True)
 
 
 @examples("raclette db restore alice.backup data", "raclette db restore chain.backup data --genesis genesis.json")
@@ -92,12 +102,12 @@ def restore(
 
     Exit code 3 if the file is damaged or forged, or the folder has a database; 2 if the genesis is another chain's.
     """
-    found = restore_database(file, data_dir, genesis, jobs)
+    result = restore_database(file, data_dir, genesis, jobs)
     if json:
-        print_json(found)
+        print_json(result)
         return
-    console.print(f"restored {data_dir}: {_summary(found)}", markup=False, soft_wrap=True)
-    for line in (*restored_lines(found), *found["warnings"]):
+    console.print(f"restored {data_dir}: {_summary(result)}", markup=False, soft_wrap=True)
+    for line in (*restored_lines(result), *result["warnings"]):
         errors.print(line, markup=False, soft_wrap=True)
 
 
@@ -105,27 +115,30 @@ def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int
     """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
     with file.open("rb") as source, progress_bar() as progress:
         reader = RowReader(source, str(file), KIND)
-        if (needed := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
+        if (format_version := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
             raise StoreRefused(
-                f"{file}: has database format {needed!r:.20}; this version reads up to {FORMAT_VERSION}: "
+                f"{file}: has database format {format_version!r:.20}; this version reads up to {FORMAT_VERSION}: "
                 "install a newer one"
             )
         settings = settings_nearby(data_dir / "db")
+        # Load and verify the rows. The new database is put in place only if this block raises nothing.
         with restoring(data_dir, settings.storage.options()) as store:
             bar = progress.add_task("reading bytes", total=file.stat().st_size)
-            rows = load_rows(reader, store, lambda done: progress.update(bar, completed=done))
+            row_counts = load_rows(reader, store, lambda done: progress.update(bar, completed=done))
             progress.remove_task(bar)
-            subject = _verified(file, store, genesis, rows, jobs, progress)
-            found, resets = _describe(subject), _new_resets(file, subject, data_dir)
-            found["warnings"] += _omitted_resets(subject, data_dir)
+            restored = _verify_restored(file, store, genesis, row_counts, jobs, progress)
+            result, resets = _describe(restored), _new_resets(file, restored, data_dir)
+            result["warnings"] += _omitted_reset_warnings(restored, data_dir)
             if "grants" not in reader.manifest:
-                found["warnings"].append(f"A backup of release 0.22 or earlier has no faucet's grants. {_PAYS_AGAIN}")
+                result["warnings"].append(
+                    f"A backup of release 0.22 or earlier has no faucet's grants. {_FAUCET_WARNING}"
+                )
             elif settings.faucet.key_file is not None and not len(GrantBook(store)):
-                found["warnings"].append(f"This node has a faucet, but the backup has no grants. {_PAYS_AGAIN}")
+                result["warnings"].append(f"This node has a faucet, but the backup has no grants. {_FAUCET_WARNING}")
     for reset in resets:
-        written = write_reset(data_dir, subject.chain.genesis.hash, reset)
-        found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
-    return found
+        written = write_reset(data_dir, restored.chain.genesis.hash, reset)
+        result["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
+    return result
 
 
 @examples("raclette db snapshot ~/.raclette/alice chain.snapshot", "raclette db snapshot data chain.snapshot --json")
@@ -146,54 +159,59 @@ def snapshot(
         progress.add_task("writing the snapshot", total=None)
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
-        chosen = matching_genesis(folder, genesis, store, identity)
-        chain, _, engine, _ = open_checked(store, chosen)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        chain, _, engine, _ = open_checked(store, chain_genesis)
         if not isinstance(engine, TermsEngine):
             raise ConfigError(
-                f"protocol {chosen.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
+                f"protocol {chain_genesis.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
                 "use `raclette db backup`"
             )
-        moment = Moment(chain, store, engine.terms)
-        write_row_file(file, store, moment.manifest, moment.rows())
-    size, block = file.stat().st_size, moment.header
+        frozen_chain = Moment(chain, store, engine.terms)
+        write_row_file(file, store, frozen_chain.manifest, frozen_chain.rows())
+    size, block = file.stat().st_size, frozen_chain.header
     if json:
-        print_json(moment.manifest | {"file": str(file), "bytes": size})
+        print_json(frozen_chain.manifest | {"file": str(file), "bytes": size})
     else:
-        said = f"wrote {file} ({in_bytes(size)}): chain {chain.chain_id} at block {block.number}:0x{block.hash.hex()}"
-        console.print(said, markup=False, soft_wrap=True)
+        line = f"wrote {file} ({in_bytes(size)}): chain {chain.chain_id} at block {block.number}:0x{block.hash.hex()}"
+        console.print(line, markup=False, soft_wrap=True)
 
 
-def _summary(found: Mapping[str, Any]) -> str:
-    blocks = f"{found['head']:,} blocks of chain {found['chain_id']}"
-    pruned = f" (pruned below block {found['first']:,})" if found["first"] else ""
-    return f"{blocks}{pruned}, final {found['final']}:{found['final_hash']}"
+def _summary(result: Mapping[str, Any]) -> str:
+    blocks = f"{result['head']:,} blocks of chain {result['chain_id']}"
+    pruned = f" (pruned below block {result['first']:,})" if result["first"] else ""
+    return f"{blocks}{pruned}, final {result['final']}:{result['final_hash']}"
 
 
-def _genesis_of(file: Path, store: RocksStore, given: Path | None) -> Genesis:
+def _genesis_of(file: Path, store: RocksStore, genesis_file: Path | None) -> Genesis:
     identity = read_identity(store, file)
     if identity is None:
         raise StoreDamaged("it has no records")
     try:
-        return matching_genesis(store.path, given, store, identity)
+        return matching_genesis(store.path, genesis_file, store, identity)
     except ConfigError as error:
-        why = error if given else "no genesis file in or beside the folder has that; pass --genesis FILE"
+        why = error if genesis_file else "no genesis file in or beside the folder has that; pass --genesis FILE"
         raise ConfigError(f"{file}: is of a chain with block 0 0x{identity.genesis_hash.hex()}: {why}") from None
 
 
-def _verified(
-    file: Path, store: RocksStore, given: Path | None, rows: Mapping[Table, int], jobs: int | None, progress: "Progress"
+def _verify_restored(
+    file: Path,
+    store: RocksStore,
+    genesis_file: Path | None,
+    row_counts: Mapping[Table, int],
+    jobs: int | None,
+    progress: "Progress",
 ) -> CheckedChain:
     """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
     try:
-        open_chain = partial(open_checked, genesis=_genesis_of(file, store, given))
-        plan = plan_check(store, open_chain, rows, jobs, progress)
-        subject = open_chain(store)
+        open_chain = partial(open_checked, genesis=_genesis_of(file, store, genesis_file))
+        plan = plan_check(store, open_chain, row_counts, jobs, progress)
+        restored = open_chain(store)
         GrantBook(store)  # a damaged grant would keep the node from starting
-        _refuse_later_rules(file, subject)
-        with closing(examine(subject, plan=plan)) as problems:
+        _refuse_later_rules(file, restored)
+        with closing(examine(restored, plan=plan)) as problems:
             problem = next(problems, None)
         if problem is None:
-            return subject
+            return restored
     except (ConfigError, StoreRefused):
         raise
     except (RacletteError, ValueError, LookupError, TypeError, ArithmeticError) as error:
@@ -202,34 +220,41 @@ def _verified(
     raise StoreRefused(f"{file}: forged, or made from a damaged database: {problem}")
 
 
-def _refuse_later_rules(file: Path, subject: CheckedChain) -> None:
+def _refuse_later_rules(file: Path, restored: CheckedChain) -> None:
     """Raise StoreRefused if the store has blocks of a term that this release cannot follow."""
-    terms = subject.engine.terms.all if isinstance(subject.engine, TermsEngine) else ()
-    for term, last in zip(terms, [*(later.base for later in terms[1:]), subject.chain.head], strict=False):
+    terms = restored.engine.terms.all if isinstance(restored.engine, TermsEngine) else ()
+    # A term's `base` is the last block of the term before. Its `problem` says why this release cannot follow it.
+    for term, last in zip(terms, [*(later.base for later in terms[1:]), restored.chain.head], strict=False):
         if term.problem and last.number > term.base.number:
             raise StoreRefused(
                 f"{file}: this release cannot verify its blocks above {term.base.number:,}: {term.problem}"
             )
 
 
-def _new_resets(file: Path, subject: CheckedChain, data_dir: Path) -> list[Border]:
-    """Return the resets of the store's terms that the folder lacks. Raises StoreRefused if it has another."""
-    if not isinstance(subject.engine, TermsEngine):
+def _new_resets(file: Path, restored: CheckedChain, data_dir: Path) -> list[Border]:
+    """Return the restored chain's resets that have no file in `data_dir` yet.
+
+    Raises StoreRefused if the folder has a different reset for the same term.
+    """
+    if not isinstance(restored.engine, TermsEngine):
         return []
-    resets = [border for border in subject.engine.terms.borders if border.is_reset]
-    known = stored_resets(data_dir, subject.chain.genesis.hash)
+    resets = [border for border in restored.engine.terms.borders if border.is_reset]
+    known = stored_resets(data_dir, restored.chain.genesis.hash)
     for (path, own), reset in product(known.items(), resets):
         if own.record.number == reset.record.number and own != reset:
             raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
     return [reset for reset in resets if reset not in known.values()]
 
 
-def _omitted_resets(subject: CheckedChain, data_dir: Path) -> list[str]:
-    """Return a warning for each reset in the store that gets no file, since it may have been withdrawn (TERM-43)."""
-    if not isinstance(subject.engine, TermsEngine):
+def _omitted_reset_warnings(restored: CheckedChain, data_dir: Path) -> list[str]:
+    """Return a warning for each reset in the backup whose term has not begun and whose file the folder lacks.
+
+    Such a reset is not restored, because the operators may have withdrawn it since (TERM-43).
+    """
+    if not isinstance(restored.engine, TermsEngine):
         return []
-    kept = (*subject.engine.terms.borders, *stored_resets(data_dir, subject.chain.genesis.hash).values())
-    resets = (Border.decode(value) for _, value in subject.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS)))
+    kept = (*restored.engine.terms.borders, *stored_resets(data_dir, restored.chain.genesis.hash).values())
+    resets = (Border.decode(value) for _, value in restored.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS)))
     return [
         f"The backup's reset to term {reset.record.number} at block {reset.header.number} had not begun, and is not "
         "restored. If the other nodes have its file, apply that with `raclette validators reset --file FILE`."
@@ -238,14 +263,17 @@ def _omitted_resets(subject: CheckedChain, data_dir: Path) -> list[str]:
     ]
 
 
-def _describe(subject: CheckedChain) -> dict[str, Any]:
-    """Return the result with what remains unproven."""
-    chain, warnings = subject.chain, [FORGOTTEN]
-    first, final, head = chain.genesis, chain.finalized, chain.head
-    proven = first
-    if isinstance(subject.engine, TermsEngine):  # other protocols' certificates need more than genesis and borders
-        headers = filter(None, map(chain.canonical, range(final.number, max(first.number, chain.first - 1), -1)))
-        proven = next((header for header in headers if chain.certificate(header.hash)), first)
+def _describe(restored: CheckedChain) -> dict[str, Any]:
+    """Return the JSON result of a restore, with warnings about the data that could not be verified."""
+    chain, warnings = restored.chain, [LOST_VOTES_WARNING]
+    genesis_block, final, head = chain.genesis, chain.finalized, chain.head
+    proven = genesis_block
+    if isinstance(restored.engine, TermsEngine):  # other protocols' certificates need more than genesis and borders
+        # Find the highest final block with a certificate. Blocks below `chain.first` are pruned.
+        headers = filter(
+            None, map(chain.canonical, range(final.number, max(genesis_block.number, chain.first - 1), -1))
+        )
+        proven = next((header for header in headers if chain.certificate(header.hash)), genesis_block)
     if proven.number < head.number:
         warnings.append(
             f"No certificate proves the blocks after {proven.number}. Unless you trust the file's source, "
@@ -253,11 +281,11 @@ def _describe(subject: CheckedChain) -> dict[str, Any]:
         )
     if CONTRACTS in capabilities_of(chain.ledger):
         warnings.append("No block proves the transfers by contracts that histories list: they are as in the file.")
-    if next(iter(subject.store.scan(Table.EVIDENCE)), None):
+    if next(iter(restored.store.scan(Table.EVIDENCE)), None):
         warnings.append("The file has evidence against nodes, whose signatures were not verified.")
     return {
         "chain_id": chain.chain_id,
-        "genesis": f"0x{first.hash.hex()}",
+        "genesis": f"0x{genesis_block.hash.hex()}",
         "first": chain.first,
         "head": chain.head.number,
         "final": final.number,

@@ -1,4 +1,4 @@
-"""The options by which `up` and `new network` set the parameters of a genesis."""
+"""The option --set of `raclette up` and `new network`, which sets protocol and ledger parameters in a new genesis."""
 
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Any, NamedTuple
@@ -31,17 +31,20 @@ class Settings(NamedTuple):
     def with_switches(
         self, ledger: str, *, contracts: bool, free_gas: bool, founding: Founding | None = None
     ) -> "Settings":
-        """Add what --contracts, --free-gas and --recovery stand for with this ledger. Raises ConfigError."""
-        of_contracts = with_contracts(ledger) if contracts else {}
-        protocol, of_free_gas = with_free_gas(ledger, self.protocol) if free_gas else (self.protocol, {})
+        """Return these settings plus the parameters that --contracts, --free-gas and --recovery imply.
+
+        `ledger` is the ledger's name. `founding` has the currency options, including --recovery. Raises ConfigError.
+        """
+        contract_parameters = with_contracts(ledger) if contracts else {}
+        protocol, free_gas_parameters = with_free_gas(ledger, self.protocol) if free_gas else (self.protocol, {})
         if founding is not None:
             protocol = founding.protocol_parameters(protocol)
-        return Settings(protocol, self.ledger | of_contracts | of_free_gas)
+        return Settings(protocol, self.ledger | contract_parameters | free_gas_parameters)
 
 
-def read_settings(put: Sequence[str] | None) -> Settings:
+def read_settings(assignments: Sequence[str] | None) -> Settings:
     """Parse the values of --set. Raises ConfigError."""
-    values = read_parameters(put or [])
+    values = read_parameters(assignments or [])
     return Settings(
         {name: value for name, value in values.items() if not name.startswith(LEDGER)},
         {name.removeprefix(LEDGER): value for name, value in values.items() if name.startswith(LEDGER)},
@@ -49,7 +52,7 @@ def read_settings(put: Sequence[str] | None) -> Settings:
 
 
 def fork_notes(genesis: Genesis) -> Iterator[str]:
-    """Yield the limit of a chain with contracts that its founder must know."""
+    """If the chain has contracts, yield a note that its EVM version (Ethereum's hard fork) cannot be upgraded."""
     if traits_of(genesis.ledger, genesis.ledger_parameters).contracts:
         fork = genesis.ledger_parameters.get("fork")
         rules = f"the fork {fork}" if isinstance(fork, str) else "the forks of its genesis"

@@ -33,8 +33,9 @@ if TYPE_CHECKING:
 RANGES_PER_WORKER_MIN = 10
 # Each worker has its own interpreter and database cache, and a machine with many cores may grant little memory.
 DEFAULT_WORKERS_MAX = 4
-# The file with the pickled `OpenChain`. As an argument, a large genesis would block each start until it is read.
-_OPENER = "open-chain"
+# Workers read the pickled `OpenChain` from this file. If it were passed as an argument, a large genesis would block the
+# command at the start of each worker until that worker had read it.
+_OPEN_CHAIN_FILE = "open-chain"
 
 Jobs = Annotated[
     int | None,
@@ -66,44 +67,46 @@ def plan_check(
 def _verify_ranges(
     store: RocksStore, open_chain: OpenChain, jobs: int | None, verify: VerifyRange, numbers: range
 ) -> Reports:
-    """Yield the report of each range in order, from workers as far as possible."""
-    share = 1 if jobs else RANGES_PER_WORKER_MIN
-    most = jobs or min(usable_cores(), DEFAULT_WORKERS_MAX)
-    count = len(list(islice(split(numbers), share * most))) // share
-    if count > 1:
+    """Split the block `numbers` into ranges, and yield their reports in order. `verify` does what workers do not."""
+    ranges_per_worker = 1 if jobs else RANGES_PER_WORKER_MIN
+    worker_limit = jobs or min(usable_cores(), DEFAULT_WORKERS_MAX)
+    # Use only as many workers as there are ranges for.
+    worker_count = len(list(islice(split(numbers), ranges_per_worker * worker_limit))) // ranges_per_worker
+    if worker_count > 1:
         from raclette.lab.workers import WorkerDied
 
         try:
-            with closing(_from_workers(store, open_chain, count, numbers)) as reports:
-                for part, report in reports:
+            with closing(_from_workers(store, open_chain, worker_count, numbers)) as reports:
+                for verified_range, report in reports:
                     yield report
-                    numbers = numbers[len(part) :]
+                    numbers = numbers[len(verified_range) :]
         except (WorkerDied, StoreRefused, OSError) as error:
             errors.print(f"continuing in one process: {error}", markup=False, soft_wrap=True)
     yield from verify_in_turn(verify, numbers)
 
 
 def _from_workers(
-    store: RocksStore, open_chain: OpenChain, count: int, numbers: range
+    store: RocksStore, open_chain: OpenChain, worker_count: int, numbers: range
 ) -> Generator[tuple[range, RangeReport], None, None]:
     """Yield each range with its report, in order. Raises WorkerDied, StoreRefused, OSError."""
     from raclette.lab.workers import WorkerDied, Workers
 
-    early: dict[range, RangeReport] = {}
-    # Killed workers cannot remove their views, so they create them inside this one.
+    buffered: dict[range, RangeReport] = {}
+    # A read-only store creates a scratch folder, a `View`. Killed workers cannot remove theirs, so they create them
+    # inside this one, which the command removes.
     with closing(View(store.path)) as view:
-        (view.folder / _OPENER).write_bytes(pickle.dumps(open_chain))
+        (view.folder / _OPEN_CHAIN_FILE).write_bytes(pickle.dumps(open_chain))
         worker = _Worker(store.path, view.folder, _fingerprint(store))
-        # A fork would inherit RocksDB's locks without its threads.
-        with Workers(worker.verify, count, embedded=True) as workers:
+        # `embedded` starts new interpreters, since a fork would inherit RocksDB's locks without its threads.
+        with Workers(worker.verify, worker_count, embedded=True) as workers:
             answers = workers.run(split(numbers))
-            for due in split(numbers):
-                while due not in early:
-                    part, answer = next(answers)
+            for next_range in split(numbers):
+                while next_range not in buffered:
+                    finished_range, answer = next(answers)
                     if not isinstance(answer, RangeReport):
-                        raise WorkerDied(f"blocks {part[-1]:,} to {part[0]:,}: {answer}")
-                    early[part] = answer
-                yield due, early.pop(due)
+                        raise WorkerDied(f"blocks {finished_range[-1]:,} to {finished_range[0]:,}: {answer}")
+                    buffered[finished_range] = answer
+                yield next_range, buffered.pop(next_range)
 
 
 def _fingerprint(store: Reader) -> bytes:
@@ -136,5 +139,5 @@ class _Worker:
         if _fingerprint(store) != self.fingerprint:
             raise StoreRefused("a running node has changed the database; stop it to use all cores")
         # The command that started this worker has written the file, into its own temporary folder.
-        open_chain: OpenChain = pickle.loads((self.scratch / _OPENER).read_bytes())
+        open_chain: OpenChain = pickle.loads((self.scratch / _OPEN_CHAIN_FILE).read_bytes())
         return range_verifier(open_chain(store))

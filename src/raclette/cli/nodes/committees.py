@@ -1,4 +1,11 @@
-"""The command `raclette chain committees`, and the committees in `chain leader` and `chain votes`."""
+"""The command `raclette chain committees`, and the committees in `chain leader` and `chain votes`.
+
+A *committee* is the set of nodes that vote on a block; a member's *seats* are its voting weight. Under `senate`, one is
+drawn for each block. Under `hybrid`, mined blocks elect one for a period called a *day*.
+
+`overview` is the answer of the RPC method `raclette_committees`: "next" is the committee of the next block, and "days"
+lists the latest elected committees, if any. `committee_texts` provides the tables and sentences.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
@@ -27,25 +34,25 @@ def committees(
 
     Where each block has a committee of its own, as under senate, it shows that of the next block.
     """
-    current = at_node(rpc, fetch_current)
+    overview = at_node(rpc, fetch_current)
     if day is not None:
-        chosen = _find_day(current["days"] if current else [], day)
+        chosen = _find_day(overview["days"] if overview else [], day)
         if json:
             print_json(chosen)
         else:
-            _print(texts.days_table([chosen]))
+            _print_table(texts.days_table([chosen]))
             console.print()
             print_committee(chosen)
     elif json:
-        print_json(current)
-    elif current is None:
-        _say("the node reports no committees: its protocol draws or elects none, or its release is older")
-    elif current["days"]:
-        _print(texts.days_table(current["days"]))
-        _say(texts.outlook(current))
+        print_json(overview)
+    elif overview is None:
+        _print_line("the node reports no committees: its protocol draws or elects none, or its release is older")
+    elif overview["days"]:
+        _print_table(texts.days_table(overview["days"]))
+        _print_line(texts.outlook(overview))
         console.print("All members, and the blocks that each mined: raclette chain committees DAY", style="dim")
     else:
-        print_committee(current["next"])
+        print_committee(overview["next"])
 
 
 def _find_day(days: Sequence[Mapping[str, Any]], number: int) -> Mapping[str, Any]:
@@ -57,37 +64,37 @@ def _find_day(days: Sequence[Mapping[str, Any]], number: int) -> Mapping[str, An
 
 
 async def fetch_current(client: RpcClient) -> dict[str, Any] | None:
-    """Return `raclette_committees`; None also if the node is too old to know the method. Raises RpcError."""
+    """Return the overview, or None if the protocol has no committees or the node is too old. Raises RpcError."""
     try:
-        found: dict[str, Any] | None = await client.call("raclette_committees")
+        answer: dict[str, Any] | None = await client.call("raclette_committees")
     except RpcError as error:
         if error.code != METHOD_NOT_FOUND:
             raise
         return None
-    return found
+    return answer
 
 
-def print_next(current: Mapping[str, Any]) -> None:
-    """Print the next block's leader, first by id alone for scripts, and its committee."""
-    committee = current["next"]
+def print_next(overview: Mapping[str, Any]) -> None:
+    """Print the next block's leader and committee. The first line has only the leader's id, for scripts."""
+    committee = overview["next"]
     if leader := committee["leader"]:
-        _say(leader["id"])
-        _say(f"{texts.name(leader)} leads the vote on block {committee['block']:,}.")
+        _print_line(leader["id"])
+        _print_line(f"{texts.name(leader)} leads the vote on block {committee['block']:,}.")
     else:
-        _say("this node knows of no leader: only active members of the committee do")
+        _print_line("this node knows of no leader: only active members of the committee do")
     console.print()
     print_committee(committee)
-    if current["days"]:
-        _say(texts.outlook(current))
+    if overview["days"]:
+        _print_line(texts.outlook(overview))
         console.print("Elections and handovers: raclette chain committees", style="dim")
 
 
-def print_blocks(of_blocks: Sequence[Mapping[str, Any]]) -> None:
+def print_blocks(block_committees: Sequence[Mapping[str, Any]]) -> None:
     """Print a row for each block's committee, and all members of the last."""
-    _print(texts.blocks_table(of_blocks))
-    _say(texts.roles(of_blocks[-1]))
+    _print_table(texts.blocks_table(block_committees))
+    _print_line(texts.roles(block_committees[-1]))
     console.print()
-    print_committee(of_blocks[-1])
+    print_committee(block_committees[-1])
 
 
 def print_committee(committee: Mapping[str, Any]) -> None:
@@ -96,14 +103,14 @@ def print_committee(committee: Mapping[str, Any]) -> None:
     if "signers" in committee and not texts.is_drawn(committee):
         title += f", at block {committee['block']:,}"
     console.print(Text(readable(title), style="bold"))
-    _print(texts.members_table(committee))
-    _say(texts.origin(committee))
+    _print_table(texts.members_table(committee))
+    _print_line(texts.origin(committee))
 
 
-def _print(table: texts.Table) -> None:
+def _print_table(table: texts.Table) -> None:
     if table.rows:
         print_table("", table.head, table.rows, numbers=texts.NUMBERS)
 
 
-def _say(text: str) -> None:
+def _print_line(text: str) -> None:
     console.print(Text(readable(text)))

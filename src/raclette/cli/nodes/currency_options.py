@@ -1,4 +1,7 @@
-"""The options by which `up` and `new network` found a community with its own currency."""
+"""Options with which `raclette up` and `new network` create a chain for a community that has its own currency.
+
+`read_founding` turns them into a `Founding`: the currency's settings, and the most money that can ever circulate.
+"""
 
 from typing import Annotated
 
@@ -13,36 +16,42 @@ from raclette.primitives.units import ETHER
 
 # The default of --ledger with --currency.
 CURRENCY_LEDGER = "community"
-_DECIMALS, _CEILING = 2, 1_000_000
-_PANEL = "Own currency"
+_DEFAULT_DECIMALS, _DEFAULT_CEILING = 2, 1_000_000
+_HELP_PANEL = "Own currency"
 
 CurrencyName = Annotated[
     str | None,
     typer.Option(
         metavar="NAME",
-        rich_help_panel=_PANEL,
+        rich_help_panel=_HELP_PANEL,
         help="Found a community whose treasurers issue this money: see `raclette docs own-currency`.",
     ),
 ]
 Symbol = Annotated[
-    str | None, typer.Option(rich_help_panel=_PANEL, help="Up to 8 characters after each amount (default: the name).")
+    str | None,
+    typer.Option(rich_help_panel=_HELP_PANEL, help="Up to 8 characters after each amount (default: the name)."),
 ]
 Decimals = Annotated[
-    int | None, typer.Option(min=0, max=DECIMALS, rich_help_panel=_PANEL, help=f"Its decimals (default: {_DECIMALS}).")
+    int | None,
+    typer.Option(
+        min=0, max=DECIMALS, rich_help_panel=_HELP_PANEL, help=f"Its decimals (default: {_DEFAULT_DECIMALS})."
+    ),
 ]
 Ceiling = Annotated[
     int | None,
-    typer.Option(min=1, rich_help_panel=_PANEL, help=f"The most that can ever circulate (default: {_CEILING})."),
+    typer.Option(
+        min=1, rich_help_panel=_HELP_PANEL, help=f"The most that can ever circulate (default: {_DEFAULT_CEILING})."
+    ),
 ]
 CommunityName = Annotated[
     str | None,
-    typer.Option(metavar="NAME", rich_help_panel=_PANEL, help="The community's name (default: the currency's)."),
+    typer.Option(metavar="NAME", rich_help_panel=_HELP_PANEL, help="The community's name (default: the currency's)."),
 ]
 RecoveryTime = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        rich_help_panel=_PANEL,
+        rich_help_panel=_HELP_PANEL,
         help="Let administrators move a lost account to a new key after this wait; 7days is advised.",
     ),
 ]
@@ -56,32 +65,33 @@ def read_founding(
     community: str | None,
     recovery: str | None,
 ) -> Founding | None:
-    """Return what the options choose; None without --currency. Raises ConfigError."""
+    """Validate the options and return the currency's definition; None without --currency. Raises ConfigError."""
     if currency is None:
-        others = {
+        dependent_options = {
             "--symbol": symbol,
             "--decimals": decimals,
             "--ceiling": ceiling,
             "--community": community,
             "--recovery": recovery,
         }
-        for name, value in others.items():
+        for name, value in dependent_options.items():
             if value is not None:
                 raise ConfigError(f"{name} describes a currency; accepted: with --currency NAME")
         return None
-    section = {
+    genesis_section = {
         "name": (community or currency).strip(),
         "currency": currency.strip(),
         "symbol": (symbol or currency).strip(),
-        "decimals": _DECIMALS if decimals is None else decimals,
+        "decimals": _DEFAULT_DECIMALS if decimals is None else decimals,
     }
     if recovery is not None:
         if not (seconds := seconds_in(recovery)):
             raise ConfigError(f"--recovery {recovery!r}: accepted: a time such as 7days or 36h")
-        section[RECOVERY_SECONDS] = seconds
+        genesis_section[RECOVERY_SECONDS] = seconds
     try:
-        return Founding(read_settings(section), (ceiling or _CEILING) * ETHER)
+        return Founding(read_settings(genesis_section), (ceiling or _DEFAULT_CEILING) * ETHER)
     except ConfigError as error:
+        # The error reads "<PATH>.<key> <problem>" and names a key of the genesis file. Name the user's option instead.
         key, _, problem = str(error).removeprefix(f"{PATH}.").partition(" ")
-        options = {"name": "community" if community else "currency", RECOVERY_SECONDS: "recovery, in seconds,"}
-        raise ConfigError(f"--{options.get(key, key)} {problem}") from None
+        option_by_key = {"name": "community" if community else "currency", RECOVERY_SECONDS: "recovery, in seconds,"}
+        raise ConfigError(f"--{option_by_key.get(key, key)} {problem}") from None

@@ -1,4 +1,8 @@
-"""Command group `raclette db`: statistics, verification and indexing of a node's database."""
+"""Command group `raclette db`: statistics, verification and indexing of a node's database.
+
+The other `db` commands use this module's helpers to find a database, its genesis file and its node's settings. A file
+is *nearby* if it is in the database's folder or in one of the two folders above it.
+"""
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
@@ -35,7 +39,7 @@ from raclette.store.rocks import RocksStore
 from raclette.store.stats import TableCheck, check_table, table_stats
 from raclette.store.text_files import read_toml
 
-# Problems printed or returned; one damaged file can make a problem of every record in it.
+# Most problems to report. One damaged file can cause a problem for every record in it.
 PROBLEMS_MAX = 100
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
@@ -73,24 +77,24 @@ def stats(
 
     Reads and writes are counted from the moment when the node opened its database. What is not known is left empty.
     """
-    found = _stats_of(database_folder(path)) if path is not None else _stats_at(rpc)
+    statistics = _stats_from_files(database_folder(path)) if path is not None else _stats_from_node(rpc)
     if json:
-        print_json(found)
+        print_json(statistics)
         return
-    console.print(f"chain {found['chain_id']}, genesis {found['genesis']}", soft_wrap=True)
-    tables = found["tables"]
+    console.print(f"chain {statistics['chain_id']}, genesis {statistics['genesis']}", soft_wrap=True)
+    tables = statistics["tables"]
     if not tables:
         console.print("this node keeps its data in memory, which has no statistics")
         return
-    _print_columns(tables, _SIZES)
-    if found["counted_since"] is None:
+    _print_columns(tables, _SIZE_COLUMNS)
+    if statistics["counted_since"] is None:
         console.print("reads and writes are not known: an older version wrote to this database last")
         return
-    console.print(f"reads and writes since {format_utc(found['counted_since'])}")
-    _print_columns(tables, _COUNTS)
+    console.print(f"reads and writes since {format_utc(statistics['counted_since'])}")
+    _print_columns(tables, _COUNT_COLUMNS)
 
 
-def _stats_of(folder: Path) -> dict[str, Any]:
+def _stats_from_files(folder: Path) -> dict[str, Any]:
     """Read statistics from the files, which a node may be writing."""
     store, identity = open_existing(folder)
     try:
@@ -105,15 +109,15 @@ def _stats_of(folder: Path) -> dict[str, Any]:
         store.close()
 
 
-def _stats_at(rpc: str) -> dict[str, Any]:
+def _stats_from_node(rpc: str) -> dict[str, Any]:
     """Fetch statistics from a running node."""
-    info, found = ask(rpc, "raclette_nodeInfo"), ask(rpc, "raclette_storage")
-    return {"chain_id": info["chainId"], "genesis": info["genesisHash"], **found}
+    info, statistics = ask(rpc, "raclette_nodeInfo"), ask(rpc, "raclette_storage")
+    return {"chain_id": info["chainId"], "genesis": info["genesisHash"], **statistics}
 
 
 # Heading of a column, key in the statistics, and how a value is written.
 _Column = tuple[str, str, Callable[[Any], str]]
-_SIZES: Sequence[_Column] = (
+_SIZE_COLUMNS: Sequence[_Column] = (
     ("keys", "keys", "{:,}".format),
     ("on disk", "disk_bytes", in_bytes),
     ("in memory", "memory_bytes", in_bytes),
@@ -121,7 +125,7 @@ _SIZES: Sequence[_Column] = (
     ("compression", "compression", str),
     ("ratio", "compression_ratio", "{:.1f}".format),
 )
-_COUNTS: Sequence[_Column] = (
+_COUNT_COLUMNS: Sequence[_Column] = (
     ("reads", "reads", "{:,}".format),
     ("misses", "misses", "{:,}".format),
     ("scanned", "scanned", "{:,}".format),
@@ -134,11 +138,12 @@ _COUNTS: Sequence[_Column] = (
 
 def _print_columns(tables: list[dict[str, Any]], columns: Sequence[_Column]) -> None:
     """Print a table of the columns that have any value."""
-    known = [column for column in columns if any(row[column[1]] is not None for row in tables)]
+    filled = [column for column in columns if any(row[column[1]] is not None for row in tables)]
     rows = (
-        (row["table"], *("" if row[key] is None else written(row[key]) for _, key, written in known)) for row in tables
+        (row["table"], *("" if row[key] is None else format_value(row[key]) for _, key, format_value in filled))
+        for row in tables
     )
-    names = [name for name, _, _ in known]
+    names = [name for name, _, _ in filled]
     print_table("", ("table", *names), rows, numbers=[name for name in names if name != "compression"])
 
 
@@ -164,27 +169,27 @@ def check(
     folder = database_folder(path)
     store, identity = open_existing(folder)
     try:
-        chosen = None if records_only else matching_genesis(folder, genesis, store, identity)
-        if chosen is not None and _has_no_chain(store):
-            chosen = None  # a tracker's: it has an identity and peers, but no blocks
+        chain_genesis = None if records_only else matching_genesis(folder, genesis, store, identity)
+        if chain_genesis is not None and _has_no_chain(store):
+            chain_genesis = None  # a tracker's database has an identity and peers, but no blocks
         tables = _read_everything(store)
         problems = [table.damage for table in tables if table.damage is not None]
-        verified, first = chosen is not None and not problems, 0 if problems else read_kept(store).block
-        if chosen is not None and verified:
-            with closing(_verify(store, chosen, tables, jobs)) as found:
-                problems += _first(found)
+        verified, first_unpruned = chain_genesis is not None and not problems, 0 if problems else read_kept(store).block
+        if chain_genesis is not None and verified:
+            with closing(_verify(store, chain_genesis, tables, jobs)) as chain_problems:
+                problems += _limit_problems(chain_problems)
     finally:
         store.close()
     if json:
         rows = [asdict(row) for row in tables]
         print_json(
-            _whose(identity)
+            _identity_json(identity)
             | {"ok": not problems, "chain_verified": verified, "problems": problems}
-            | {"first": first, "tables": rows}
+            | {"first": first_unpruned, "tables": rows}
         )
     else:
-        _show(tables, problems, verified)
-        _print_pruned(first)
+        _print_check_result(tables, problems, verified)
+        _print_pruned(first_unpruned)
     if problems:
         raise typer.Exit(STORE)
 
@@ -204,26 +209,35 @@ def index(
     folder = database_folder(path)
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     try:
-        chosen = matching_genesis(folder, genesis, store, identity)
-        found = chain_in(store, chosen) if chosen.protocol == "dev" else open_checked(store, chosen).chain  # rewards
-        maker = Index(found, found.ledger, store)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        # Indexing needs the protocol's block rewards, which only `open_checked` provides.
+        chain = (
+            chain_in(store, chain_genesis)
+            if chain_genesis.protocol == "dev"
+            else open_checked(store, chain_genesis).chain
+        )
+        indexer = Index(chain, chain.ledger, store)
         with progress_bar() as progress:
             bar = progress.add_task("deleting the old one", total=None)
-            deleted = sum(maker.clear()) if again else 0
-            began, head = maker.reached, found.head.number
-            progress.update(bar, description=f"looking through {head - began:,} blocks", total=head - began)
-            while maker.turn():
-                progress.update(bar, completed=maker.reached - began)
+            deleted = sum(indexer.clear()) if again else 0
+            start_height, head = indexer.reached, chain.head.number
+            progress.update(
+                bar, description=f"looking through {head - start_height:,} blocks", total=head - start_height
+            )
+            # Each call indexes one batch of transactions.
+            while indexer.turn():
+                progress.update(bar, completed=indexer.reached - start_height)
     finally:
         store.close()
     if json:
         print_json(
-            _whose(identity) | {"first": found.first, "indexed_to": head, "blocks": head - began, "deleted": deleted}
+            _identity_json(identity)
+            | {"first": chain.first, "indexed_to": head, "blocks": head - start_height, "deleted": deleted}
         )
         return
-    count = head + 1 - found.first
-    console.print(f"[green]the index has all {count:,} blocks[/green]; {head - began:,} of them are new in it")
-    _print_pruned(found.first)
+    count = head + 1 - chain.first
+    console.print(f"[green]the index has all {count:,} blocks[/green]; {head - start_height:,} of them are new in it")
+    _print_pruned(chain.first)
 
 
 def _print_pruned(first: int) -> None:
@@ -236,22 +250,22 @@ def database_folder(path: Path) -> Path:
     return path / "db" if (path / "db" / "CURRENT").exists() else path
 
 
-def matching_genesis(database: Path, given: Path | None, store: RocksStore, identity: Identity) -> Genesis:
+def matching_genesis(database: Path, genesis_file: Path | None, store: RocksStore, identity: Identity) -> Genesis:
     """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError.
 
     Callers go on to execute the node's blocks, so this first disables compiled code if its node.toml does.
     """
     if not settings_nearby(database).node.compiled_code:
         disable_compiled_code()
-    if given is not None:
-        genesis = read_genesis(given)
-        if not _is_of(genesis, store, identity):
-            raise ConfigError(f"{given} is not the genesis of this database, 0x{identity.genesis_hash.hex()}")
+    if genesis_file is not None:
+        genesis = read_genesis(genesis_file)
+        if not _is_genesis_of(genesis, store, identity):
+            raise ConfigError(f"{genesis_file} is not the genesis of this database, 0x{identity.genesis_hash.hex()}")
         return genesis
-    for file in _nearby(database.resolve()):
+    for file in _genesis_files_nearby(database.resolve()):
         try:
             genesis = read_genesis(file)
-            if _is_of(genesis, store, identity):
+            if _is_genesis_of(genesis, store, identity):
                 return genesis
         except ConfigError:
             continue  # an unrelated file of that name
@@ -260,7 +274,7 @@ def matching_genesis(database: Path, given: Path | None, store: RocksStore, iden
 
 def settings_nearby(database: Path) -> NodeConfigFile:
     """Return the settings of a readable node.toml nearby, else the defaults. Raises EmptyVariable."""
-    for folder in _folders(database.resolve()):
+    for folder in _folders_nearby(database.resolve()):
         if (folder / "node.toml").exists():
             try:
                 return load_config(NodeConfigFile, folder / "node.toml")
@@ -271,12 +285,12 @@ def settings_nearby(database: Path) -> NodeConfigFile:
     return NodeConfigFile()
 
 
-def _folders(database: Path) -> tuple[Path, ...]:
+def _folders_nearby(database: Path) -> tuple[Path, ...]:
     return database, database.parent, database.parent.parent
 
 
-def _nearby(database: Path) -> Iterator[Path]:
-    folders = _folders(database)
+def _genesis_files_nearby(database: Path) -> Iterator[Path]:
+    folders = _folders_nearby(database)
     for folder in folders:
         try:
             named = read_toml(folder / "node.toml")["node"]["genesis"]
@@ -286,22 +300,22 @@ def _nearby(database: Path) -> Iterator[Path]:
     yield from (folder / "genesis.json" for folder in folders)
 
 
-def _is_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
+def _is_genesis_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
     """Return whether the database was created from this genesis."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
-    found = block_as_kept(store, genesis, block).hash
-    return (genesis.chain_id, found) == (identity.chain_id, identity.genesis_hash)
+    block_hash = block_as_kept(store, genesis, block).hash
+    return (genesis.chain_id, block_hash) == (identity.chain_id, identity.genesis_hash)
 
 
 def _read_everything(store: RocksStore) -> list[TableCheck]:
-    found = []
+    checks = []
     with progress_bar() as progress:
         bar = progress.add_task("reading", total=len(Table))
         for table in Table:
             progress.update(bar, description=f"reading {table.value}")
-            found.append(check_table(store, table))
+            checks.append(check_table(store, table))
             progress.advance(bar)
-    return found
+    return checks
 
 
 def _has_no_chain(store: RocksStore) -> bool:
@@ -326,33 +340,34 @@ def open_checked(store: RocksStore, genesis: Genesis) -> CheckedChain:
     if genesis.protocol == "dev":
         from raclette.dev.inspection import open_chain
 
-        # Manual state changes made before abandoned blocks are not stored.
+        # Side branches cannot be executed again: the manual state changes before their blocks are not stored.
         return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     try:
         return open_subject(store, genesis, block_as_kept(store, genesis, block))
-    except ConfigError:  # without validators, as a chain of a program's own may be
+    except ConfigError:  # a genesis that a user's program has made may lack validators
         return CheckedChain(chain_in(store, genesis), store)
 
 
 def chain_in(store: RocksStore, genesis: Genesis) -> Chain:
+    """Open the stored chain without a consensus engine, and therefore without its rule for block rewards."""
     ledger = ledger_of(genesis)
     block, state = make_genesis_block(genesis, ledger, root_of_state)
     block = block_as_kept(store, genesis, block)
     return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 
-def _first(problems: Iterator[str]) -> list[str]:
-    found: list[str] = []
+def _limit_problems(problems: Iterator[str]) -> list[str]:
+    collected: list[str] = []
     for problem in problems:
-        if len(found) == PROBLEMS_MAX:
-            found.append(f"more than {PROBLEMS_MAX} problems: stopped counting")
+        if len(collected) == PROBLEMS_MAX:
+            collected.append(f"more than {PROBLEMS_MAX} problems: stopped counting")
             break
-        found.append(problem)
-    return found
+        collected.append(problem)
+    return collected
 
 
-def _show(tables: list[TableCheck], problems: list[str], verified: bool) -> None:
+def _print_check_result(tables: list[TableCheck], problems: list[str], verified: bool) -> None:
     print_table(
         "",
         ("table", "records", "bytes", "readable"),
@@ -371,5 +386,5 @@ def _show(tables: list[TableCheck], problems: list[str], verified: bool) -> None
     )
 
 
-def _whose(identity: Identity) -> dict[str, Any]:
+def _identity_json(identity: Identity) -> dict[str, Any]:
     return {"chain_id": identity.chain_id, "genesis": identity.genesis_hash}

@@ -41,7 +41,7 @@ from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, included
 from raclette.wallet.rpc_errors import Unreachable
 
 TRANSFERS = 300
-# Sample accounts in genesis, which every node reads at each start: one for five transactions, within these bounds.
+# Bounds on the funded sample accounts in genesis, which every node reads at each start.
 ACCOUNTS_MIN, ACCOUNTS_MAX = 100, 1_000
 # Users with their own keys, whom the last sample accounts fund, and the number of encrypted messages that they send.
 WRITERS = ("alice", "bob", "carol", "dave", "erin")
@@ -52,7 +52,10 @@ PASSPHRASE = "raclette"  # of the keystores in the folder of --keep
 OUTSTANDING_MAX = 200
 # How long after the last transfer all five must agree.
 AGREE_TIMEOUT_S = 30.0
-VICTIM = 2
+# The node that is killed.
+VICTIM_INDEX = 2
+# When each event happens, in tenths of the transactions committed.
+KILL_AT_TENTHS, JOIN_AT_TENTHS, RESTART_AT_TENTHS = 3, 5, 6
 
 
 @examples(
@@ -73,8 +76,8 @@ def demo(
     json: bool = Json,
 ) -> None:
     """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
-    if wrong := unknown_ledger(ledger):
-        raise ConfigError(f"--ledger: {wrong}")
+    if problem := unknown_ledger(ledger):
+        raise ConfigError(f"--ledger: {problem}")
     if (fewest := find_protocol(protocol).fewest_nodes) > BFT_MIN:
         raise ConfigError(
             f"--protocol: the demo kills one of four validators, and {protocol} needs {fewest} to tolerate that; "
@@ -90,7 +93,7 @@ def demo(
             print_json(result)
         else:
             show(result)
-        if _faults(result):
+        if _failed_checks(result):
             raise typer.Exit(VERDICT_FAILED)
 
 
@@ -112,12 +115,12 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
     delete_folder(folder)
 
 
-def accounts_for(transfers: int) -> int:
+def account_count(transfers: int) -> int:
     """Return the number of sample accounts for a load."""
     return max(ACCOUNTS_MIN, min(ACCOUNTS_MAX, transfers // 5))
 
 
-def senders_of(plan: NetworkPlan) -> int:
+def sender_count(plan: NetworkPlan) -> int:
     """Return how many sample accounts sign the load; the others fund the wallets."""
     return plan.accounts - len(WRITERS)
 
@@ -126,8 +129,8 @@ async def run_live(
     folder: Path, protocol: str, ledger: str, transfers: int, wallet: Wallet | None, timeline: Timeline
 ) -> dict[str, Any]:
     """Run the demo on real processes, saving the users' keys in `wallet`. Raises LoadFailed, ProcessFailed."""
-    plan = NetworkPlan(folder, nodes=4, late=1, protocol=protocol, ledger=ledger, accounts=accounts_for(transfers))
-    plan = replace(plan, ledger_parameters=sample_parameters(ledger, senders_of(plan), transfers))
+    plan = NetworkPlan(folder, nodes=4, late=1, protocol=protocol, ledger=ledger, accounts=account_count(transfers))
+    plan = replace(plan, ledger_parameters=sample_parameters(ledger, sender_count(plan), transfers))
     network = LocalNetwork(plan)
     timeline.tell(f"starting a tracker and {plan.nodes} {protocol} nodes, each in its own process")
     timeline.doing("waiting for the nodes to start")
@@ -139,7 +142,7 @@ async def run_live(
         try:
             return await run_steps(network, transfers, wallet, timeline)
         except Unreachable:
-            network.check()  # a node that has ended says more about it
+            network.check()  # raises a more informative error if a node has exited
             raise
         finally:
             timeline.doing("stopping the nodes")
@@ -151,33 +154,33 @@ def _has_messages(ledger: str) -> bool:
 
 async def run_steps(network: LocalNetwork, transfers: int, wallet: Wallet | None, timeline: Timeline) -> dict[str, Any]:
     """Run the load, faults and messages, then report the final state of all nodes."""
-    loop, latecomer = await load(network, transfers, timeline)
+    loop, latecomer = await run_load(network, transfers, timeline)
     members = [*network.nodes, latecomer]
     keys = await make_accounts(network, wallet, timeline) if _has_messages(network.plan.ledger) else []
-    last = await send_messages(network, keys, timeline) if keys else 0
-    height = await agreement(members, last, timeline)
+    last_message_height = await send_messages(network, keys, timeline) if keys else 0
+    height = await await_agreement(members, last_message_height, timeline)
     timeline.doing("comparing the nodes' states")
-    rows = [await describe(node, height, network.plan.ledger) for node in members]
-    read = await read_messages(latecomer, keys, senders_of(network.plan)) if keys else 0
+    rows = [await node_row(node, height, network.plan.ledger) for node in members]
+    messages_read = await read_messages(latecomer, keys, sender_count(network.plan)) if keys else 0
     if keys:
-        timeline.tell(f"{read} of {MESSAGES} encrypted messages read from the late joiner's copy of the chain")
-    return report(loop, rows, read, network)
+        timeline.tell(f"{messages_read} of {MESSAGES} encrypted messages read from the late joiner's copy of the chain")
+    return report(loop, rows, messages_read, network)
 
 
-async def load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tuple[ClosedLoop, LocalNode]:
-    """Run the closed loop through a crash, a restart and a late join."""
+async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tuple[ClosedLoop, LocalNode]:
+    """Send the transactions, a fixed number in flight, during the faults. Return the generator and the late node."""
     nodes, latecomer = network.nodes, network.members[-1]
-    ledger, senders = network.plan.ledger, senders_of(network.plan)
+    ledger, senders = network.plan.ledger, sender_count(network.plan)
     timeline.doing(f"signing {transfers:,} transactions")
-    raws = sample_transactions(network.genesis, Demand(transfers, 1, senders))
-    turns = sample_turns_of(ledger, transfers, senders)
+    transactions = sample_transactions(network.genesis, Demand(count=transfers, seed=1, accounts=senders))
+    sender_indexes = sample_turns_of(ledger, transfers, senders)
     outstanding = min(OUTSTANDING_MAX, transfers // 5)
-    loop = ClosedLoop([node.client for node in nodes], raws, turns, outstanding)
-    moment = {share: asyncio.Event() for share in (3, 5, 6)}
+    loop = ClosedLoop([node.client for node in nodes], transactions, sender_indexes, outstanding)
+    milestones = {tenths: asyncio.Event() for tenths in (KILL_AT_TENTHS, JOIN_AT_TENTHS, RESTART_AT_TENTHS)}
 
     def progress(committed: int) -> None:
-        for share, event in moment.items():
-            if committed * 10 >= transfers * share:
+        for tenths, event in milestones.items():
+            if committed * 10 >= transfers * tenths:
                 event.set()
 
     loop.on_progress = progress
@@ -189,7 +192,7 @@ async def load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tup
 
     timeline.doing(status)
     running = asyncio.create_task(loop.run(nodes[0].client))
-    incidents = asyncio.create_task(disturb(loop, nodes[VICTIM], latecomer, moment, timeline))
+    incidents = asyncio.create_task(inject_faults(loop, nodes[VICTIM_INDEX], latecomer, milestones, timeline))
     try:
         await asyncio.gather(running, incidents)
     finally:
@@ -199,19 +202,20 @@ async def load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tup
     return loop, latecomer
 
 
-async def disturb(
-    loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, moment: dict[int, asyncio.Event], timeline: Timeline
+async def inject_faults(
+    loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, milestones: dict[int, asyncio.Event], timeline: Timeline
 ) -> None:
     """Kill one node, start the late joiner, then restart the killed node."""
-    await moment[3].wait()
-    loop.retire(VICTIM)
-    await loop.settled(VICTIM)
+    await milestones[KILL_AT_TENTHS].wait()
+    # Stop sending to the victim, and wait until nothing that was sent to it is in flight.
+    loop.retire(VICTIM_INDEX)
+    await loop.settled(VICTIM_INDEX)
     await victim.kill()
     timeline.tell(f"killed {victim.name} with SIGKILL; the others continue")
-    await moment[5].wait()
+    await milestones[JOIN_AT_TENTHS].wait()
     await latecomer.start()
     timeline.tell(f"{latecomer.name} joins late: it fetches and verifies the history")
-    await moment[6].wait()
+    await milestones[RESTART_AT_TENTHS].wait()
     await victim.start()
     timeline.tell(f"restarted {victim.name} from its own database")
 
@@ -221,18 +225,18 @@ async def make_accounts(network: LocalNetwork, wallet: Wallet | None, timeline: 
     timeline.doing(f"funding and registering {len(WRITERS)} new accounts")
     keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
 
-    async def settle(index: int) -> None:
+    async def fund_and_register(index: int) -> None:
         name, key = WRITERS[index], keys[index]
         if wallet is not None:
             wallet.keep(name, key, PASSPHRASE, work=SCRYPT_WORK_FAST)
         client = network.nodes[index % len(network.nodes)].client
         recipient = operations.Recipient(key.address, key.public_key, name)
-        sent = await operations.send(client, sample_key(senders_of(network.plan) + index), recipient, WALLET_MONEY)
+        sent = await operations.send(client, sample_key(sender_count(network.plan) + index), recipient, WALLET_MONEY)
         await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
         registered = await operations.register(client, key, name)
         await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
 
-    await asyncio.gather(*(settle(index) for index in range(len(WRITERS))))
+    await asyncio.gather(*(fund_and_register(index) for index in range(len(WRITERS))))
     timeline.tell(f"{len(WRITERS)} new accounts funded and registered by name: {', '.join(WRITERS)}")
     return keys
 
@@ -257,24 +261,24 @@ async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline:
     return max(heights)
 
 
-async def read_messages(node: LocalNode, keys: list[AccountKey], funder: int) -> int:
+async def read_messages(node: LocalNode, keys: list[AccountKey], funder_index: int) -> int:
     """Count the messages that their receivers can read. Raises RacletteError if another account can."""
-    read = 0
+    messages_read = 0
     for key in keys:
-        mine = [letter for letter in await operations.letters(node.client, key) if letter.receiver == text_of(key)]
-        read += sum(letter.text.startswith("message ") for letter in mine)
-    for third_party in (sample_key(0), sample_key(funder)):
+        mine = [letter for letter in await operations.letters(node.client, key) if letter.receiver == address_of(key)]
+        messages_read += sum(letter.text.startswith("message ") for letter in mine)
+    for third_party in (sample_key(0), sample_key(funder_index)):
         if await operations.letters(node.client, third_party):
             raise RacletteError("a third party could read an encrypted message")
-    return read
+    return messages_read
 
 
-def text_of(key: AccountKey) -> str:
+def address_of(key: AccountKey) -> str:
     """Return the checksummed address."""
     return checksum_address(key.address)
 
 
-async def agreement(nodes: list[LocalNode], least: int, timeline: Timeline) -> int:
+async def await_agreement(nodes: list[LocalNode], min_height: int, timeline: Timeline) -> int:
     """Wait until all nodes have the same block at their lowest head, at height `least` or above; return the height.
 
     Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
@@ -285,7 +289,7 @@ async def agreement(nodes: list[LocalNode], least: int, timeline: Timeline) -> i
         heights = [int(await node.client.call("eth_blockNumber"), 16) for node in nodes]
         lowest = min(heights)
         blocks = {(await block_at(node, lowest))["hash"] for node in nodes}
-        if len(blocks) == 1 and lowest >= least:
+        if len(blocks) == 1 and lowest >= min_height:
             timeline.tell(f"all five nodes have the same block at height {lowest}")
             return lowest
         if time.perf_counter() > deadline:
@@ -300,7 +304,7 @@ async def block_at(node: LocalNode, number: int) -> dict[str, Any]:
     return found or {"hash": "", "stateRoot": ""}
 
 
-async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
+async def node_row(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
     """Return a table row: the block at the common height, and the supply at the node's own head."""
     block = await block_at(node, height)
     supply = await node.client.call("raclette_supply")
@@ -318,14 +322,14 @@ async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
     }
 
 
-def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: LocalNetwork) -> dict[str, Any]:
+def report(loop: ClosedLoop, rows: list[dict[str, Any]], messages_read: int, network: LocalNetwork) -> dict[str, Any]:
     """Return the verdict and figures of the live run."""
     plan, ledger = network.plan, ledger_of(network.genesis)
-    letters = MESSAGES if _has_messages(plan.ledger) else 0
+    messages_sent = MESSAGES if _has_messages(plan.ledger) else 0
     times = [when for when, _ in loop.committed]
-    span = max(times) - min(when - latency for when, latency in loop.committed) if times else 0.0
+    duration_s = max(times) - min(when - latency for when, latency in loop.committed) if times else 0.0
     p50, p99 = percentiles([latency for _, latency in loop.committed])
-    genesis = ledger.supply(ledger.genesis(network.genesis.alloc).items())
+    genesis_supply = ledger.supply(ledger.genesis(network.genesis.alloc).items())
     agreed = len({(row["head"], row["state_root"]) for row in rows}) == 1
     return {
         "protocol": plan.protocol,
@@ -333,18 +337,19 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: Loc
         "agreed": agreed,
         "nodes": len(rows),
         "height": rows[0]["height"],
-        "transactions": len(loop.committed) + (letters + 2 * len(WRITERS) if letters else 0),
+        # Each writer also needed one payment to fund it and one registration.
+        "transactions": len(loop.committed) + (messages_sent + 2 * len(WRITERS) if messages_sent else 0),
         "state_root": rows[0]["state_root"],
-        "supply_conserved": all(row["supply"] == genesis + row["issued"] for row in rows),
+        "supply_conserved": all(row["supply"] == genesis_supply + row["issued"] for row in rows),
         "tokens_conserved": all(
             row["tokens"] == rows[0]["tokens"] and all(token["supply"] == token["held"] for token in row["tokens"])
             for row in rows
         ),
-        "committed_per_s": len(loop.committed) / span if span else 0.0,
+        "committed_per_s": len(loop.committed) / duration_s if duration_s else 0.0,
         "p50_ms": p50,
         "p99_ms": p99,
-        "letters": letters,
-        "letters_read": read,
+        "letters": messages_sent,
+        "letters_read": messages_read,
         "table": [row | {"supply": str(row["supply"]), "issued": str(row["issued"])} for row in rows],
     }
 
@@ -356,7 +361,7 @@ def run_simulated(protocol: str, ledger: str, transfers: int, timeline: Timeline
 
     timeline.tell("repeating the run in the simulator: the same node code, on a worldwide network")
     timeline.doing(f"signing {transfers:,} transactions")
-    simulation = Simulation(demo_config(protocol, ledger, transfers=transfers, accounts=accounts_for(transfers)))
+    simulation = Simulation(demo_config(protocol, ledger, transfers=transfers, accounts=account_count(transfers)))
     clock, clients = simulation.world.kernel, simulation.clients
     timeline.doing(lambda: f"{clients.executed:,} of {transfers:,} committed in {clock.now / SECOND:.1f} virtual s")
     return simulation.run().to_json()
@@ -390,19 +395,19 @@ def show(result: dict[str, Any]) -> None:
     )
     for token in result["table"][0]["tokens"]:
         console.print(f"token      {token['token']}: {format_amount(int(token['held']))}, the same balances everywhere")
-    if faults := _faults(result):
+    if faults := _failed_checks(result):
         console.print(f"[red]FAILED: {', and '.join(faults)}[/red]")
     else:
         what = "no money and no token" if traits.CONTRACTS in traits_of(result["ledger"]).capabilities else "no money"
         console.print(f"[green]agreed: one ledger everywhere, and {what} appeared or vanished[/green]")
 
 
-def _faults(result: dict[str, Any]) -> list[str]:
+def _failed_checks(result: dict[str, Any]) -> list[str]:
     """List the failed checks."""
-    held = {
+    passed_by_failure_text = {
         "the nodes differ": result["agreed"],
         "money appeared or vanished": result["supply_conserved"],
         "tokens appeared or vanished": result["tokens_conserved"],
         "encrypted messages cannot be read": result["letters_read"] == result["letters"],
     }
-    return [fault for fault, holds in held.items() if not holds]
+    return [fault for fault, holds in passed_by_failure_text.items() if not holds]

@@ -1,4 +1,8 @@
-"""Command `raclette node enroll`: assignment of an account's stake to a voting node."""
+"""Command `raclette node enroll`: assignment of an account's stake to a voting node.
+
+Under the proof-of-stake protocols `senate` and `ballot`, an account names the one node that votes with its balance. The
+command sends that transaction, and tells the user from which block on the change applies.
+"""
 
 import asyncio
 from contextlib import suppress
@@ -58,43 +62,50 @@ def enroll(
         raise ConfigError("accepted: the key of a node, or --leave")
     if drain and not wait:
         raise ConfigError("--drain waits for a block: accepted without --no-wait")
-    node = None if key_file is None else Ed25519Signer(load_key(key_file))
+    node_signer = None if key_file is None else Ed25519Signer(load_key(key_file))
     sending = Sender("enroll", wallet, wait, again, payment_id)
-    key, bid = signing_key(Wallet(wallet), sender, rpc), gas_price_source(fee)
+    key, fetch_gas_price = signing_key(Wallet(wallet), sender, rpc), gas_price_source(fee)
 
-    async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
+    async def send_enrolment(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
+        """Return the transaction's result as JSON, and lines of advice for the user."""
         state = await client.call("raclette_consensusState")
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
             raise Refused("no-stake", f"the protocol of this chain is {protocol}, which does not use stake")
 
         async def submit(keep: StepRecorder) -> dict[str, Any]:
-            return await operations.enroll(client, key, node, await bid(client), keep)
+            return await operations.enroll(client, key, node_signer, await fetch_gas_price(client), keep)
 
-        found = await sending.send(client, key, (None if node is None else node.public_key,), submit)
-        if not found.get("succeeded"):
-            return found, []
-        needed_until = found["block"] + _delay(state)
+        # The tuple identifies this enrolment, so that a repeated command does not send it twice.
+        result = await sending.send(client, key, (None if node_signer is None else node_signer.public_key,), submit)
+        if not result.get("succeeded"):
+            return result, []
+        # The last block for which the former node's votes are counted.
+        needed_until = result["block"] + _enrolment_delay_blocks(state)
         rules = declaration_of(protocol).election_rules(state)
+        # Without election rules, the protocol's blocks always become final.
         has_finality = rules is None or rules.is_final
         if drain and has_finality:
             await _wait_until_final(client, needed_until)
-        advice = [_former_node(needed_until, leave=leave, drained=drain, has_finality=has_finality)]
+        advice = [_former_node_advice(needed_until, leave=leave, drained=drain, has_finality=has_finality)]
         if not leave:
-            advice.append(await _new_node(client, key.address, needed_until + 1))
-        return found | {"needed_until": needed_until}, advice
+            advice.append(await _new_node_advice(client, key.address, needed_until + 1))
+        return result | {"needed_until": needed_until}, advice
 
-    what = "no node votes for it" if node is None else f"node {node.public_key.hex()} votes for it"
-    found, advice = at_node(rpc, work)
-    report_outcome(found, what, json, advice)
+    description = "no node votes for it" if node_signer is None else f"node {node_signer.public_key.hex()} votes for it"
+    result, advice = at_node(rpc, send_enrolment)
+    report_outcome(result, description, json, advice)
 
 
-def _delay(state: dict[str, Any]) -> int:
-    """Return the blocks until an enrolment takes effect; the maximum for older nodes, which do not report it."""
+def _enrolment_delay_blocks(state: dict[str, Any]) -> int:
+    """Return the number of blocks until an enrolment takes effect.
+
+    A node reports it as `stake_age`. For older nodes, which do not, this assumes the protocol's maximum.
+    """
     return int(state.get("stake_age", declaration_of(state["protocol"]).enroll_delay_max))
 
 
-def _former_node(needed_until: int, *, leave: bool, drained: bool, has_finality: bool) -> str:
+def _former_node_advice(needed_until: int, *, leave: bool, drained: bool, has_finality: bool) -> str:
     """Say when the account's former node can stop."""
     former = "the node" if leave else "the account's former node, if it had one,"
     if not has_finality:
@@ -107,7 +118,7 @@ def _former_node(needed_until: int, *, leave: bool, drained: bool, has_finality:
     return f"Keep {former} running until block {needed_until} is final: until then its votes are needed."
 
 
-async def _new_node(client: RpcClient, account: bytes, first_block: int) -> str:
+async def _new_node_advice(client: RpcClient, account: bytes, first_block: int) -> str:
     """Say when the enrolled node starts voting."""
     with suppress(RpcError):  # a custom ledger may have stake without balances
         if not int(await client.call("eth_getBalance", checksum_address(account), "latest"), 16):

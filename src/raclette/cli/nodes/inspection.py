@@ -1,4 +1,9 @@
-"""Commands `raclette status` and `raclette chain block`, `peers`, `votes` and `leader`: views of a running node."""
+"""Commands `raclette status` and `raclette chain block`, `peers`, `votes` and `leader`: views of a running node.
+
+Each command formats the answers of RPC methods (see docs/reference/rpc.md). The node may run an older release, so some
+methods and keys can be missing. A *term* is the period of one validator set, and a *condition* is a health problem. The
+*tracker* is the server at which nodes find peers; the *repository* is where a server uploads its backups.
+"""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -56,11 +61,20 @@ RIVAL = (
 )
 
 _TAGS = ("latest", "safe", "finalized", "pending", "earliest")
-# Fields of a block that are hexadecimal numbers in JSON, and that no transfer ever sets.
-_NUMBERS = ("number", "timestamp", "gasLimit", "gasUsed", "baseFeePerGas", "difficulty", "totalDifficulty", "size")
-# `protocols.terms.record.BORDER`, which help must not import.
+# Fields of a block that are shown as decimal numbers.
+_HEX_NUMBER_FIELDS = (
+    "number",
+    "timestamp",
+    "gasLimit",
+    "gasUsed",
+    "baseFeePerGas",
+    "difficulty",
+    "totalDifficulty",
+    "size",
+)
+# The nonce that marks a term's last block. It repeats `protocols.terms.record.BORDER`, which help must not import.
 _BORDER_NONCE = "0x" + b"\0\0border".hex()
-_ALWAYS_EMPTY = ("logsBloom", "uncles", "sha3Uncles")
+_HIDDEN_FIELDS = ("logsBloom", "uncles", "sha3Uncles")
 
 
 def ask(rpc: str, method: str, *parameters: Any) -> Any:
@@ -83,59 +97,61 @@ def status(
 
     Problems come first, worst first and with remedies, followed by notes on risky chain parameters.
     """
-    found = ask(rpc, "raclette_status")
-    found["consensus"] = ask(rpc, "raclette_consensusState")
-    found.setdefault("version", UNIDENTIFIED)
-    warning = backup_warning(found["host"].get("backup"))
-    has_problem = bool(warning or found.get("conditions"))
+    node_status = ask(rpc, "raclette_status")
+    node_status["consensus"] = ask(rpc, "raclette_consensusState")
+    node_status.setdefault("version", UNIDENTIFIED)
+    warning = backup_warning(node_status["host"].get("backup"))
+    has_problem = bool(warning or node_status.get("conditions"))
     if json:
-        print_json(found)
+        print_json(node_status)
     elif has_problem or not check:
-        _print_condition(found, found.pop("condition", None), found.pop("conditions", []))
+        _print_condition(node_status, node_status.pop("condition", None), node_status.pop("conditions", []))
         if warning:
             console.print(Text("backup", style="bold red"), Text(warning), sep="  ")
     if check and has_problem:
         raise typer.Exit(1)
     if json or check:
         return
-    for caution in at_node(rpc, _cautions):
+    for caution in at_node(rpc, _fetch_cautions):
         console.print(Text("note", style="bold yellow"), Text(readable(caution)), sep="  ")
     if everything:
-        found["consensus"] = _without_lists(found["consensus"])
-        found["host"] = {key: value for key, value in found["host"].items() if not isinstance(value, (list, dict))}
-        print_pairs("", _with_dates(found) | {"host": _with_dates(found["host"])})
+        node_status["consensus"] = _without_lists(node_status["consensus"])
+        node_status["host"] = {
+            key: value for key, value in node_status["host"].items() if not isinstance(value, (list, dict))
+        }
+        print_pairs("", _with_dates(node_status) | {"host": _with_dates(node_status["host"])})
         return
-    print_pairs("", _at_a_glance(found, at_node(rpc, lambda client: _rate(client, found["height"]))))
+    print_pairs("", _at_a_glance(node_status, at_node(rpc, lambda client: _fetch_rate(client, node_status["height"]))))
     console.print("Everything else: raclette status --all", style="dim")
 
 
-def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
+def _at_a_glance(node_status: dict[str, Any], rate: float) -> dict[str, Any]:
     """Return the summary lines of the status."""
-    host, final, pool = found["host"], found["finalized"]["number"], found["mempool"]
-    name = host.get("name") or short(found["nodeId"])
-    listed = (host.get("tracker") or {}).get("name", name)
-    called = name if listed == name else f"{listed} (the name {name} is taken at the tracker)"
-    names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {found["nodeId"]: name}
-    height, behind = found["height"], found["height"] - final
+    host, final, pool = node_status["host"], node_status["finalized"]["number"], node_status["mempool"]
+    name = host.get("name") or short(node_status["nodeId"])
+    tracker_name = (host.get("tracker") or {}).get("name", name)
+    display_name = name if tracker_name == name else f"{tracker_name} (the name {name} is taken at the tracker)"
+    names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {node_status["nodeId"]: name}
+    height, behind = node_status["height"], node_status["height"] - final
     shown = {
-        "node": f"{called}, up for {format_duration(host.get('uptime_s', 0))}",
-        "version": readable(found["version"]),
-        "chain": f"id {found['chainId']}, protocol {found['protocol']}, ledger {found['ledger']}",
-        "head": f"block {height:,}" + (f", {_age(found['timestamp'])}" if height else ", the genesis"),
+        "node": f"{display_name}, up for {format_duration(host.get('uptime_s', 0))}",
+        "version": readable(node_status["version"]),
+        "chain": f"id {node_status['chainId']}, protocol {node_status['protocol']}, ledger {node_status['ledger']}",
+        "head": f"block {height:,}" + (f", {_age(node_status['timestamp'])}" if height else ", the genesis"),
         "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
-        "pruned": f"the blocks below {first:,}" if (first := first_in(found)) else "",
-        "term": term_in_figures(found["term"], with_links=True) if found.get("term") else "",
-        "role": _role(found["term"]) if found.get("term") else "",
-        "peers": f"{found['peers']:,}",
+        "pruned": f"the blocks below {first:,}" if (first := first_in(node_status)) else "",
+        "term": term_in_figures(node_status["term"], with_links=True) if node_status.get("term") else "",
+        "role": _role(node_status["term"]) if node_status.get("term") else "",
+        "peers": f"{node_status['peers']:,}",
         "mempool": f"{pool['pending']:,} pending" + (f", {pool['queued']:,} queued" if pool["queued"] else ""),
         "backup": _backup_age(host["backup"]) if host.get("backup") else "",
         "rate": f"{rate:,.1f} transactions a second",
     }
-    turn = whose_turn(found["consensus"], names)
+    turn = whose_turn(node_status["consensus"], names)
     label = "difficulty" if turn.startswith("difficulty ") else "proposer"
     shown[label] = turn.removeprefix("difficulty ")
-    if found["syncing"]:
-        shown["syncing"] = ", ".join(f"{name} {value}" for name, value in found["syncing"].items())
+    if node_status["syncing"]:
+        shown["syncing"] = ", ".join(f"{name} {value}" for name, value in node_status["syncing"].items())
     return {name: value for name, value in shown.items() if value}
 
 
@@ -161,7 +177,8 @@ def _backup_age(backup: dict[str, Any]) -> str:
 def backup_warning(backup: dict[str, Any] | None) -> str:
     """Return what is wrong with a server's backups, and the remedy; empty if nothing is.
 
-    A single `db backup` promises no further one: another node may back the chain up.
+    `backup["repository"]` says whether the server uploads its backups. It is None after a manual `db backup`, which
+    gives no warning: no further backup is expected, since another node may back the chain up.
     """
     if not backup or backup["repository"] is None:
         return ""
@@ -175,18 +192,18 @@ def backup_warning(backup: dict[str, Any] | None) -> str:
     return f"{problem}. Run `raclette node backup .` in the node's folder; it names the cause if it fails.{timer}"
 
 
-async def _cautions(client: RpcClient) -> list[str]:
+async def _fetch_cautions(client: RpcClient) -> list[str]:
     """Return the risks of the chain's protocol parameters; empty if the node is too old to know the method."""
     try:
-        found: list[str] = await client.call("raclette_cautions")
+        cautions: list[str] = await client.call("raclette_cautions")
     except RpcError as error:
         if error.code != METHOD_NOT_FOUND:
             raise
         return []
-    return found
+    return cautions
 
 
-async def _rate(client: RpcClient, height: int) -> float:
+async def _fetch_rate(client: RpcClient, height: int) -> float:
     """Fetch the newest blocks, and return the present transactions per second."""
     numbers = [hex(number) for number in range(max(1, height - RATE_BLOCKS + 1), height + 1)]
     blocks = await client.batch([("eth_getBlockByNumber", (number, False)) for number in numbers]) if numbers else []
@@ -194,43 +211,45 @@ async def _rate(client: RpcClient, height: int) -> float:
     return transaction_rate(counts, time())
 
 
-def _print_condition(found: dict[str, Any], word: str | None, conditions: list[dict[str, Any]]) -> None:
+def _print_condition(report: dict[str, Any], health_state: str | None, conditions: list[dict[str, Any]]) -> None:
     """Print each problem with its remedy, or the health state, which older nodes do not report."""
     for condition in conditions:
         console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
         console.print(Text(f"  {readable(condition['helps'])}"))
-    if stall := stall_in(found | {"conditions": conditions}):
+    if stall := stall_in(report | {"conditions": conditions}):
         console.print(explain_stall(is_halted=stall.is_halted), markup=False, soft_wrap=True)
-    if word is not None and not conditions:
-        heights = f"block {found['height']:,}, final {found['finalized']['number']:,}, peers {found['peers']:,}"
-        console.print(Text(HEALTHY if word == LEVEL else word, style="bold green"), Text(heights), sep="  ")
+    if health_state is not None and not conditions:
+        heights = f"block {report['height']:,}, final {report['finalized']['number']:,}, peers {report['peers']:,}"
+        console.print(
+            Text(HEALTHY if health_state == LEVEL else health_state, style="bold green"), Text(heights), sep="  "
+        )
 
 
-def _with_dates(found: dict[str, Any]) -> dict[str, Any]:
+def _with_dates(fields: dict[str, Any]) -> dict[str, Any]:
     """Format timestamps as dates."""
-    return found | {
-        key: format_utc(found[key]) for key in ("timestamp", "started_at") if isinstance(found.get(key), int)
+    return fields | {
+        key: format_utc(fields[key]) for key in ("timestamp", "started_at") if isinstance(fields.get(key), int)
     }
 
 
 def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
     """Drop lists, votes, the inner engine's status and fields that the status shows elsewhere."""
-    known = ("protocol", "head", "height", "votes", "inner")
-    return {key: value for key, value in consensus.items() if key not in known and not isinstance(value, list)}
+    omitted = ("protocol", "head", "height", "votes", "inner")
+    return {key: value for key, value in consensus.items() if key not in omitted and not isinstance(value, list)}
 
 
 @examples("raclette chain peers", "raclette chain peers --rpc http://127.0.0.1:8546 --json")
 @one_line_errors
 def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> None:
     """List a node's peers with their version, address, round-trip time and the account that each gave the tracker."""
-    found = at_node(rpc, _peers)
+    peer_list = at_node(rpc, _fetch_peers)
     if json:
-        print_json(found)
+        print_json(peer_list)
         return
-    if not found:
+    if not peer_list:
         console.print("no peers")
         return
-    accounts = at_node(rpc, lambda client: _shown_accounts(client, Wallet(wallet), found))
+    accounts = at_node(rpc, lambda client: _shown_accounts(client, Wallet(wallet), peer_list))
     rows = [
         (
             readable(peer["name"]),
@@ -243,41 +262,46 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
             "yes" if peer["isValidator"] else "",
             accounts.get(peer["nodeId"], ""),
         )
-        for peer in sorted(found, key=lambda peer: (peer["name"] or "", peer["nodeId"]))
+        for peer in sorted(peer_list, key=lambda peer: (peer["name"] or "", peer["nodeId"]))
     ]
-    head = ("name", "node id", "address", "round trip", "height", "pruned below", "score", "validator", "account")
-    filled = [place for place in range(len(head)) if any(row[place] != "" for row in rows)]
-    shown = [tuple(row[place] for place in filled) for row in rows]
-    print_table("", [head[place] for place in filled], shown, numbers=("round trip", "height", "pruned below", "score"))
-    for version in sorted({peer["version"] for peer in found} - {None}):
-        names = [peer["name"] or short(peer["nodeId"]) for peer in found if peer["version"] == version]
-        remark("version", f"{version}: {'all peers' if len(names) == len(found) else ', '.join(names)}", "bold")
+    headings = ("name", "node id", "address", "round trip", "height", "pruned below", "score", "validator", "account")
+    filled = [column for column in range(len(headings)) if any(row[column] != "" for row in rows)]
+    shown = [tuple(row[column] for column in filled) for row in rows]
+    print_table(
+        "", [headings[column] for column in filled], shown, numbers=("round trip", "height", "pruned below", "score")
+    )
+    for version in sorted({peer["version"] for peer in peer_list} - {None}):
+        names = [peer["name"] or short(peer["nodeId"]) for peer in peer_list if peer["version"] == version]
+        remark("version", f"{version}: {'all peers' if len(names) == len(peer_list) else ', '.join(names)}", "bold")
 
 
-async def _shown_accounts(client: RpcClient, wallet: Wallet, found: list[dict[str, Any]]) -> dict[str, str]:
-    """Return the peers' accounts by node id. An address is abbreviated only if the peer's name can be typed for it."""
+async def _shown_accounts(client: RpcClient, wallet: Wallet, peer_list: list[dict[str, Any]]) -> dict[str, str]:
+    """Return the peers' accounts by node id. An address is abbreviated only if the peer's name resolves to it."""
     names, shown = names_at(client, wallet, is_bulk=True), {}
-    for peer in found:
+    for peer in peer_list:
         if account := peer["account"]:
-            is_clear = await names.label(peer["name"], parse_address(account)) == peer["name"]
-            shown[peer["nodeId"]] = short(account) if is_clear else account
+            is_unambiguous = await names.label(peer["name"], parse_address(account)) == peer["name"]
+            shown[peer["nodeId"]] = short(account) if is_unambiguous else account
     return shown
 
 
-def _peer_address(record: Mapping[str, Any], linked_at: str | None) -> str | None:
-    """Return where a peer listens, as seen from the node: a peer beside the tracker announces a loopback address."""
+def _peer_address(record: Mapping[str, Any], link_address: str | None) -> str | None:
+    """Return the address at which a peer listens by the tracker's `record`, or else the address of its link.
+
+    A peer on the tracker's machine announces a loopback address, so the host of its link may be the better one.
+    """
     from raclette.live.addresses import host_and_port, parse_host_port
     from raclette.live.peer_addresses import hosts_to_dial
 
     if not record.get("host"):
-        return linked_at
+        return link_address
     host = record["host"]
     with suppress(ConfigError):  # the link has no address
-        host = hosts_to_dial(host, "", parse_host_port(linked_at or "")[0])[0]
+        host = hosts_to_dial(host, "", parse_host_port(link_address or "")[0])[0]
     return host_and_port(host, record["port"])
 
 
-async def _peers(client: RpcClient) -> list[dict[str, Any]]:
+async def _fetch_peers(client: RpcClient) -> list[dict[str, Any]]:
     """Return `raclette_peers` plus `version`, `address` (listening, else source), `roundTripUs` and `account`.
 
     Unknown values are None. A node of the first release does not know its peers' versions, and up to 0.20
@@ -288,13 +312,13 @@ async def _peers(client: RpcClient) -> list[dict[str, Any]]:
     links = {f"0x{link['node_id']}": link for link in host.get("links", ())}
     tracked = {f"0x{peer['node_id']}": peer for peer in (host.get("tracker") or {}).get("peers", ())}
     accounts = {f"0x{person.node_id}": person.address for person in recipients.peers_in(host)}
-    found = []
+    peer_list = []
     for peer in peers:
         link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
         address = _peer_address(record, link.get("address"))
         about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
-        found.append(peer | about | {"name": record.get("name", peer["name"]), "version": link.get("version")})
-    return found
+        peer_list.append(peer | about | {"name": record.get("name", peer["name"]), "version": link.get("version")})
+    return peer_list
 
 
 @examples("raclette chain block", "raclette chain block 0", "raclette chain block finalized --json")
@@ -308,17 +332,18 @@ def block(
     json: bool = Json,
 ) -> None:
     """Show a block. One that is named by its hash and is not on the node's chain is marked as orphaned."""
-    method, reference = _reference(which)
-    found = ask(rpc, method, reference, False)
-    if found is not None and method == "eth_getBlockByHash":
-        chosen = ask(rpc, "eth_getBlockByNumber", found["number"], False)
-        if chosen is None or chosen["hash"] != found["hash"]:
-            found = {"orphaned": True, **found}
+    method, reference = _block_request(which)
+    # False asks for the transactions' hashes instead of their bodies.
+    rpc_block = ask(rpc, method, reference, False)
+    if rpc_block is not None and method == "eth_getBlockByHash":
+        canonical = ask(rpc, "eth_getBlockByNumber", rpc_block["number"], False)
+        if canonical is None or canonical["hash"] != rpc_block["hash"]:
+            rpc_block = {"orphaned": True, **rpc_block}
     if json:
-        print_json(found)
-    elif found is not None:
-        print_pairs("", block_for_people(found))
-    if found is None:
+        print_json(rpc_block)
+    elif rpc_block is not None:
+        print_pairs("", block_for_people(rpc_block))
+    if rpc_block is None:
         is_transaction = method == "eth_getBlockByHash" and ask(rpc, "eth_getTransactionByHash", reference)
         advice = f"; that is a transaction: `raclette chain tx {reference}`" if is_transaction else ""
         if method == "eth_getBlockByHash" and not advice:
@@ -326,7 +351,7 @@ def block(
         fail(f"there is no block {which}{advice}", REFUSED)
 
 
-def _reference(which: str) -> tuple[str, str]:
+def _block_request(which: str) -> tuple[str, str]:
     """Return the RPC method and parameter that fetch this block. Raises ConfigError."""
     typed = bare(which).lower()
     digits = typed.removeprefix("0x")
@@ -343,8 +368,8 @@ def _reference(which: str) -> tuple[str, str]:
 
 def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
     """Return an RPC block with decimal numbers, dates and a transaction count."""
-    shown = {key: value for key, value in block.items() if key not in _ALWAYS_EMPTY}
-    shown |= {key: int(shown[key], 16) for key in _NUMBERS if isinstance(shown.get(key), str)}
+    shown = {key: value for key, value in block.items() if key not in _HIDDEN_FIELDS}
+    shown |= {key: int(shown[key], 16) for key in _HEX_NUMBER_FIELDS if isinstance(shown.get(key), str)}
     if text := text_in(bytes.fromhex(str(shown.get("extraData", "0x"))[2:])):
         shown["extraData"] = f"{shown['extraData']} ({text})"
     if shown.get("nonce") == _BORDER_NONCE:
@@ -352,7 +377,7 @@ def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
     return _with_dates(shown) | {"transactions": len(block["transactions"])}
 
 
-def _stopped(rpc: str) -> str:
+def _stop_reason(rpc: str) -> str:
     """Return why the node runs no engine in its term; empty if it does."""
     why = ask(rpc, "raclette_consensusState").get("stopped")
     return f"the node has stopped: {why}" if why else ""
@@ -383,30 +408,31 @@ def votes(
             print_json(elections)
         elif elections:
             show(elections)
-        elif current := at_node(rpc, fetch_current):
-            console.print(f"no block {height or 1:,} yet: the chain ends at block {current['next']['block'] - 1:,}")
+        elif committees := at_node(rpc, fetch_current):
+            console.print(f"no block {height or 1:,} yet: the chain ends at block {committees['next']['block'] - 1:,}")
         else:
             console.print("no block was elected among rivals: the chain is shorter, or its protocol has no elections")
         return
-    found = ask(rpc, "raclette_votes")
+    # The answer depends on the protocol: None, the number of votes in the open round, or a dict of votes.
+    open_votes = ask(rpc, "raclette_votes")
     if json:
-        print_json(found)
+        print_json(open_votes)
     elif at_node(rpc, fetch_current):
         if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
             show(elections)
         else:
             console.print("no block yet; `raclette chain leader` shows who will vote on the first")
-        if found:
-            print_pairs("Open votes", found if isinstance(found, dict) else {"in this round": found})
-    elif found is None:
-        console.print(readable(_stopped(rpc) or "this protocol has no votes on individual blocks"), markup=False)
-    elif isinstance(found, int):
+        if open_votes:
+            print_pairs("Open votes", open_votes if isinstance(open_votes, dict) else {"in this round": open_votes})
+    elif open_votes is None:
+        console.print(readable(_stop_reason(rpc) or "this protocol has no votes on individual blocks"), markup=False)
+    elif isinstance(open_votes, int):
         with suppress(RpcError):  # an earlier release lacks the method
             if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
                 show(elections)
-        console.print(f"Votes: {found} in the round that is open")
-    elif found:
-        print_pairs("", found)
+        console.print(f"Votes: {open_votes} in the round that is open")
+    elif open_votes:
+        print_pairs("", open_votes)
     else:
         console.print("no votes are open: every block that was voted on is final")
 
@@ -418,13 +444,13 @@ def leader(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 
     Under senate and hybrid, its name and the committee follow; `raclette chain committees --json` has these as JSON.
     """
-    found = ask(rpc, "raclette_leader")
+    leader_id = ask(rpc, "raclette_leader")
     if json:
-        print_json(found)
-    elif current := at_node(rpc, fetch_current):
-        print_next(current)
+        print_json(leader_id)
+    elif committees := at_node(rpc, fetch_current):
+        print_next(committees)
     else:
         fallback = "this node knows of no leader"
-        if found is None:
-            fallback = _stopped(rpc) or "no leader: any node may propose"
-        console.print(readable(found or fallback), markup=False)
+        if leader_id is None:
+            fallback = _stop_reason(rpc) or "no leader: any node may propose"
+        console.print(readable(leader_id or fallback), markup=False)

@@ -1,4 +1,11 @@
-"""The later backups of a server, which `node restore` and `db sign-again` show before they give them up."""
+"""Finds and shows backups that may have blocks which a node's restored database lacks.
+
+`raclette node restore` and `db sign-again` show these *later* backups before they ask for confirmation. By confirming,
+the operator *gives them up*: they are not deleted, but no restore chooses them by default any more.
+
+A server keeps one local copy in its folder `backup`, and uploads it to a *repository* of the backup program restic.
+Each upload is a *snapshot*.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -19,23 +26,28 @@ from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.contract import Store
 from raclette.system.shell import command_line
 
-_PATIENCE_SECONDS = 60
+_LISTING_TIMEOUT_S = 60
 
 
 def fetch_later(folder: Path, store: Store, date: float) -> list[Snapshot] | None:
-    """Return the later snapshots in a node's repository; None if it has none, or that cannot be read."""
+    """Return the snapshots that have, or may have, blocks which `store` lacks.
+
+    `folder` is the node's folder. A snapshot whose blocks cannot be compared is judged against `date`, a Unix time.
+    Returns None if the node has no repository, or if the repository cannot be read.
+    """
     try:
         if (repository := Repository.of(folder)) is None:
             return None
         with progress_bar(elapsed=True) as progress:
             progress.add_task("listing the backups", total=None)
-            snapshots, unreadable = repository.listing(_PATIENCE_SECONDS)
+            snapshots, unreadable = repository.listing(_LISTING_TIMEOUT_S)
     except (ConfigError, StoreRefused) as error:
         say(f"warning: {error}. The repository may have later blocks; none of its backups is given up.", to=errors)
         return None
     warn_of_unreadable(unreadable)
-    counted = not_given_up(snapshots, read_marks(folder / DATA))
-    return later_snapshots(compare(counted, store, key_in(folder / DATA / KEY)), date)
+    # The marks record which backups the operator has given up before.
+    candidates = not_given_up(snapshots, read_marks(folder / DATA))
+    return later_snapshots(compare(candidates, store, key_in(folder / DATA / KEY)), date)
 
 
 def warn_of_unreadable(ids: Sequence[str]) -> None:
@@ -45,11 +57,14 @@ def warn_of_unreadable(ids: Sequence[str]) -> None:
 
 
 def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
-    """Show a server's local copy if the database does not continue it, and return what was shown."""
+    """Warn if the database does not continue the chain in the server's local copy.
+
+    Returns the range of blocks in that copy if a warning was printed, else None.
+    """
     file = data_dir.absolute().parent / FOLDER / CHAIN_FILE
     try:
         copy = extent_of(file, KIND)
-    except StoreRefused:  # no backup replaces such a file
+    except StoreRefused:  # the next backup refuses to overwrite such a file, so nothing is given up
         return None
     if copy is None or not (problem := why_not_continued(copy, Extent.of_database(store), Archive(store).canonical)):
         return None

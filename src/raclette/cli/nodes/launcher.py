@@ -1,4 +1,7 @@
-"""The program of the launcher (`deploy/launcher.py`): what it loads for all nodes, and the command that each runs."""
+"""Entry point of the launcher, a fork server that makes local nodes start quickly (see `deploy/launcher.py`).
+
+It imports a node's modules once, then forks for each request. The child runs an ordinary `raclette` command.
+"""
 
 from contextlib import suppress
 from importlib import import_module
@@ -24,7 +27,7 @@ _MODULES = (
 
 
 def preload() -> None:
-    """Load what all nodes share. Each loads its machine code itself, since its settings may forbid that."""
+    """Load what all nodes share. Each node loads its compiled code itself, since its settings may disable that code."""
     from raclette.cli.app import load
     from raclette.compiler.machine_code import load_llvm
     from raclette.version import software
@@ -33,12 +36,12 @@ def preload() -> None:
         import_module(module)
     with suppress(CodeUnavailable):
         load_llvm()
-    software()
-    load(("node",))
+    software()  # caches the version and the hash of the source files
+    load(("node",))  # imports the command `raclette node`
 
 
 if __name__ == "__main__":
     with importing():
         preload()
-    serve()
+    serve()  # returns only in a forked child, with `sys.argv` set
     main()

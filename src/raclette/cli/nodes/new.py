@@ -1,4 +1,9 @@
-"""Command group `raclette new`, and its command `network`."""
+"""Command `raclette new network`: writes a new chain's genesis file and a folder for each machine.
+
+This module turns the options into a `Plan` for `deploy.network_folders`, and prints how to start the result. The
+*tracker* is a server at which nodes find peers. The *newcomer* folder is a template for machines that join later.
+`founding` has the settings of a community's own currency, if --currency is given.
+"""
 
 import os
 import re
@@ -63,7 +68,7 @@ from raclette.store.paths import parse_path
 from raclette.store.table_files import read_table
 from raclette.system.shell import command_line, quote
 
-# Note for protocols with terms.
+# Note for protocols whose validator set can change.
 CHANGING_MEMBERS = "under {} a quorum of the validators can add and remove others: `raclette docs change-validators`"
 
 
@@ -193,37 +198,37 @@ def network(
         machines = _machines(hosts, port, rpc_port) if hosts or not tracker else []
     if compose:
         check_compose(machines, bool(tracker), manual.ROOT)
-    where = parse_tracker(tracker) if tracker else None
+    tracker_machine = parse_tracker(tracker) if tracker else None
     if alloc_cap and alloc is None:
         raise ConfigError("--alloc-cap has no balances to lower; accepted: with --alloc")
     founding = read_founding(currency, symbol, decimals, ceiling, community, recovery)
     if founding is not None and ledger == DEFAULT_LEDGER:
         ledger = CURRENCY_LEDGER
-    chosen = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas, founding=founding)
+    settings = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas, founding=founding)
     if founding is not None:
         founding.check(protocol, ledger)
         if coins != Plan.coins:
             raise ConfigError("--coins: a currency begins with all money in its reserve; accepted: --ceiling")
         coins, permissions = 0, f"{permissions},send"
-    parameters = chosen.protocol | {LEDGER + key: value for key, value in chosen.ledger.items()}
+    parameters = settings.protocol | {LEDGER + key: value for key, value in settings.ledger.items()}
     plan = Plan(
-        machines,
-        protocol,
-        ledger,
-        coins,
-        parameters,
-        chain_id,
-        where,
-        port,
-        rpc_port or RPC_PORT,
-        {},
-        parse_restricted(permissions),
-        [address(text, "--admin") for text in admin or ()],
-        founding,
+        machines=machines,
+        protocol=protocol,
+        ledger=ledger,
+        coins=coins,
+        parameters=parameters,
+        chain_id=chain_id,
+        tracker=tracker_machine,
+        peer_port=port,
+        rpc_port=rpc_port or RPC_PORT,
+        alloc={},
+        restricted=parse_restricted(permissions),
+        admins=[address(text, "--admin") for text in admin or ()],
+        founding=founding,
     )
     if alloc is not None:
-        cap, own = alloc_cap and alloc_cap * ETHER, founding and founding.settings.currency
-        plan = replace(plan, alloc=read_alloc(alloc, ledger, cap, plan.ledger_parameters, own))
+        cap_wei, own_currency = alloc_cap and alloc_cap * ETHER, founding and founding.settings.currency
+        plan = replace(plan, alloc=read_alloc(alloc, ledger, cap_wei, plan.ledger_parameters, own_currency))
     newcomer = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
     add_files = partial(
         write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
@@ -232,56 +237,63 @@ def network(
         raise ConfigError("--page and --compose exclude each other; for containers, see `raclette docs public-rpc`")
     if page:
         add_files = partial(write_page, plan=plan, host=page_host(page, plan), home=folder)
-    found = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
-    projects = [] if not compose else [folder / name for name in found.names] if hosts else [folder]
-    cautions = find_protocol(protocol).cautions(found.genesis.protocol_parameters)
-    of_genesis = (*fork_notes(found.genesis), *free_gas_notes(found.genesis), *(founding.notes() if founding else ()))
-    for note in (*_notes_on(protocol), *cautions, *of_genesis, *beneficiary_notes(plan)):
+    created = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
+    compose_folders = [] if not compose else [folder / name for name in created.names] if hosts else [folder]
+    cautions = find_protocol(protocol).cautions(created.genesis.protocol_parameters)
+    genesis_notes = (
+        *fork_notes(created.genesis),
+        *free_gas_notes(created.genesis),
+        *(founding.notes() if founding else ()),
+    )
+    for note in (*_notes_on(protocol), *cautions, *genesis_notes, *beneficiary_notes(plan)):
         errors.print(f"note: {note}", markup=False, soft_wrap=True)
-    tolerance = tolerance_of(found.genesis, len(machines)) if machines else None
+    tolerance = tolerance_of(created.genesis, len(machines)) if machines else None
     if tolerance is not None and tolerance.warning:
         errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
     if json:
-        files = {"compose": [str(project / "compose.yaml") for project in projects]} if compose else {}
-        print_json(_described(found, plan) | described_tolerance(tolerance) | files)
+        files = {"compose": [str(project / "compose.yaml") for project in compose_folders]} if compose else {}
+        print_json(_result_json(created, plan) | described_tolerance(tolerance) | files)
     else:
         if tolerance is not None:
             console.print(told_tolerance(tolerance), markup=False, soft_wrap=True)
-        told = _how_to_compose(found, plan, projects) if compose else _how_to_start(found, plan)
+        instructions = _how_to_compose(created, plan, compose_folders) if compose else _how_to_start(created, plan)
         if page:
-            told = _how_to_publish(found, plan, told)
-        console.print(told, markup=False, soft_wrap=True)
+            instructions = _how_to_publish(created, plan, instructions)
+        console.print(instructions, markup=False, soft_wrap=True)
 
 
 def _notes_on(protocol: str) -> Iterator[str]:
     """Yield what an operator should know about the protocol before deploying it."""
     from raclette.protocols.terms import has_terms
 
-    known = find_protocol(protocol)
+    definition = find_protocol(protocol)
     recommended = f"{DEFAULT_PROTOCOL} is recommended for deployment"
-    if known.own is not None:
+    if definition.own is not None:
         yield f"{protocol} is a custom protocol; {recommended}"
-    elif known.has_mining_rule:
+    elif definition.has_mining_rule:
         yield f"{protocol} is a mining rule for research; {recommended}"
-    elif known.declared.research:
+    elif definition.declared.research:
         yield f"{protocol} implements a research design without a published proof of this form; {recommended}"
     else:
         yield f"{protocol} follows a published, proven design; {recommended}"
-    if has_terms(known):
+    if has_terms(definition):
         yield CHANGING_MEMBERS.format(protocol)
 
 
 def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) -> list[Machine]:
-    """Return one node per machine, ignoring an inventory's slots: two on one machine would fail together."""
-    if not _is_inventory(hosts):
+    """Parse --hosts, which is a list of machines, a file with such a list, or a testbed's inventory file.
+
+    Each machine gets one node, even if the inventory allows more: two nodes on one machine would fail together.
+    """
+    if not _names_file(hosts):
         return parse_machines(hosts, port, rpc_port or RPC_PORT)
-    found = read_table(parse_path(hosts), _listed_hosts)
-    if found.items:
-        print_notes(found.summary)
-        machines = parse_machines(" ".join(host.word for host in found.items), port, rpc_port or RPC_PORT)
+    host_list = read_table(parse_path(hosts), _listed_hosts)
+    if host_list.items:
+        print_notes(host_list.summary)
+        machines = parse_machines(" ".join(host.word for host in host_list.items), port, rpc_port or RPC_PORT)
         return [
             replace(machine, ssh=f"-p {host.ssh_port} {machine.ssh}") if host.ssh_port and machine.ssh else machine
-            for machine, host in zip(machines, found.items, strict=True)
+            for machine, host in zip(machines, host_list.items, strict=True)
         ]
     return [
         Machine(
@@ -295,86 +307,86 @@ def _listed_hosts(text: str) -> Reading[ListedHost]:
     """Return the validated hosts of a list; none for a testbed inventory. Raises TextError with the line."""
     if has_inventory(text):
         return Reading([], [], ["a testbed inventory"])
-    found = hosts_in(text)
-    for host, line in zip(found.items, found.lines, strict=True):
+    host_list = hosts_in(text)
+    for host, line in zip(host_list.items, host_list.lines, strict=True):
         with at_line(line):
             parse_machines(host.word)
-    return found
+    return host_list
 
 
-def _is_inventory(hosts: str) -> bool:
+def _names_file(hosts: str) -> bool:
     """Return whether `hosts` names a file. A list of machines may be too long for a file name."""
     if re.search(r"[@,;\s]", hosts):
         return os.path.isfile(hosts)
     return hosts.endswith(".toml") or os.path.isfile(hosts)
 
 
-def _described(found: CreatedNetwork, plan: Plan) -> dict[str, Any]:
+def _result_json(created: CreatedNetwork, plan: Plan) -> dict[str, Any]:
     """Return the JSON output."""
     nodes = [
         {
             "name": name,
             "address": host_and_port(machine.host, machine.port),
-            "folder": str(found.folder / name),
-            "start": start_line(found, name, machine.ssh) if machine.ssh else None,
+            "folder": str(created.folder / name),
+            "start": start_line(created, name, machine.ssh) if machine.ssh else None,
         }
-        for name, machine in zip(found.names, plan.machines, strict=True)
+        for name, machine in zip(created.names, plan.machines, strict=True)
     ]
     tracker = plan.tracker and {
         "address": host_and_port(plan.tracker.host, plan.tracker.port),
-        "folder": str(found.folder / found.tracker),
-        "start": start_line(found, found.tracker, plan.tracker.ssh) if HAS_SERVICES else None,
+        "folder": str(created.folder / created.tracker),
+        "start": start_line(created, created.tracker, plan.tracker.ssh) if HAS_SERVICES else None,
     }
     return {
-        "folder": str(found.folder),
-        "genesis": str(found.folder / "genesis.json"),
-        "chain_id": found.genesis.chain_id,
-        "fingerprint": _fingerprint(found),
-        "wallet": str(found.folder / "wallet"),
+        "folder": str(created.folder),
+        "genesis": str(created.folder / "genesis.json"),
+        "chain_id": created.genesis.chain_id,
+        "fingerprint": _fingerprint(created),
+        "wallet": str(created.folder / "wallet"),
         "nodes": nodes,
-        "newcomer": str(found.folder / found.newcomer),
+        "newcomer": str(created.folder / created.newcomer),
         "tracker": tracker,
     }
 
 
-def _how_to_start(found: CreatedNetwork, plan: Plan) -> str:
+def _how_to_start(created: CreatedNetwork, plan: Plan) -> str:
     """Return the instructions for starting the network."""
     tracker = ", a folder for the tracker" if plan.tracker else ""
     folders = (", a folder for each machine" if plan.machines else "") + tracker
     content = "the first account" if plan.founding else "the money"
-    wallet = f", and a wallet with {content}" if (found.folder / "wallet").exists() else ""
-    lines = [f"{found.folder} has the chain's genesis{folders}{wallet}."]
+    wallet = f", and a wallet with {content}" if (created.folder / "wallet").exists() else ""
+    lines = [f"{created.folder} has the chain's genesis{folders}{wallet}."]
     if plan.tracker is not None:
-        lines += _how_to_track(found, plan.tracker)
+        lines += _how_to_start_tracker(created, plan.tracker)
     if plan.machines:
-        lines += _how_to_start_nodes(found, plan.machines)
+        lines += _how_to_start_nodes(created, plan.machines)
     else:
         lines.append("Then let peers join, one by one. On each machine:")
     entrance = plan.tracker or plan.machines[0]
-    lines += ["", f"  raclette join {_address(entrance)} --fingerprint {_fingerprint(found)}", ""]
+    lines += ["", f"  raclette join {_address(entrance)} --fingerprint {_fingerprint(created)}", ""]
     if plan.machines:
-        lines.append(f"Or copy {found.folder / found.newcomer} to it.")
+        lines.append(f"Or copy {created.folder / created.newcomer} to it.")
     return "\n".join([*lines, "More: raclette docs create-a-network"])
 
 
-def _how_to_publish(found: CreatedNetwork, plan: Plan, starting: str) -> str:
-    """Return the instructions for --page. A sole node on this machine needs no others for `starting`."""
+def _how_to_publish(created: CreatedNetwork, plan: Plan, start_instructions: str) -> str:
+    """Return the instructions for --page. They omit `start_instructions` for a single local node without a tracker."""
     first = plan.machines[0]
-    script = Path(found.folder if is_loopback(first.host) else "", found.names[0], SCRIPT)
-    lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [starting, ""]
+    script = Path(created.folder if is_loopback(first.host) else "", created.names[0], SCRIPT)
+    lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [start_instructions, ""]
     lines += [f"On {first.host}, this starts the node and adds its pages to Caddy, with sudo:", ""]
     guide = "own-currency" if plan.founding else "secret-elections"
     return "\n".join([*lines, f"  sh {quote(str(script))}", "", f"More: raclette docs {guide}"])
 
 
-def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:
+def _how_to_compose(created: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:
     """Return the instructions for starting the Compose projects in these folders."""
     up = "docker compose up --build --detach"
-    if projects == [found.folder]:
+    if projects == [created.folder]:
         lines = [
-            f"{found.folder} has the chain's genesis and a container for each node. Start them:",
+            f"{created.folder} has the chain's genesis and a container for each node. Start them:",
             "",
-            f"  cd {quote(str(found.folder))} && {up} --wait",
+            f"  cd {quote(str(created.folder))} && {up} --wait",
         ]
     else:
         lines = ["Copy each folder to its machine:", ""]
@@ -384,24 +396,25 @@ def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path])
     return "\n".join([*lines, "", rpc, "More: raclette docs containers"])
 
 
-def _how_to_track(found: CreatedNetwork, tracker: Machine) -> list[str]:
+def _how_to_start_tracker(created: CreatedNetwork, tracker: Machine) -> list[str]:
     """Return the instructions for starting the tracker."""
-    folder = found.folder / found.tracker
-    here = command_line(["raclette", "node", "tracker", "--config", str(folder / "tracker.toml")])
+    folder = created.folder / created.tracker
+    local_command = command_line(["raclette", "node", "tracker", "--config", str(folder / "tracker.toml")])
+    runs_here = is_loopback(tracker.host) or not HAS_SERVICES
     return [
         "Start the tracker first:",
         "",
-        f"  {here if is_loopback(tracker.host) or not HAS_SERVICES else start_line(found, found.tracker, tracker.ssh)}",
+        f"  {local_command if runs_here else start_line(created, created.tracker, tracker.ssh)}",
         "",
     ]
 
 
-def _how_to_start_nodes(found: CreatedNetwork, machines: Sequence[Machine]) -> list[str]:
-    named = list(zip(found.names, machines, strict=True))
+def _how_to_start_nodes(created: CreatedNetwork, machines: Sequence[Machine]) -> list[str]:
+    named = list(zip(created.names, machines, strict=True))
     return [
         "This copies the folders by SSH, and starts the nodes, now and whenever their machines start:",
         "",
-        *(f"  {start_line(found, name, machine.ssh)}" for name, machine in named if machine.ssh),
+        *(f"  {start_line(created, name, machine.ssh)}" for name, machine in named if machine.ssh),
         *(f"  {name}: send it to the owner of {machine.host}" for name, machine in named if not machine.ssh),
         "",
         "Without SSH or systemd: copy a folder, and in it: raclette node --config node.toml",
@@ -414,6 +427,6 @@ def _address(machine: Machine) -> str:
     return machine.host if machine.port == PEER_PORT else host_and_port(machine.host, machine.port)
 
 
-def _fingerprint(found: CreatedNetwork) -> str:
+def _fingerprint(created: CreatedNetwork) -> str:
     """Return the hash of block 0."""
-    return f"0x{chain_identity(read_genesis(found.folder / 'genesis.json')).genesis_hash.hex()}"
+    return f"0x{chain_identity(read_genesis(created.folder / 'genesis.json')).genesis_hash.hex()}"

@@ -1,4 +1,8 @@
-"""Commands `raclette node` and `node tracker`, which each run one process of a network."""
+"""Commands `raclette node` and `node tracker`, which each run one process of a network.
+
+The tracker is the server at which nodes find peers. `live.process` builds both; this module loads the settings and adds
+a node's servers for clients: JSON-RPC, the block explorer and the wallet page.
+"""
 
 import json
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
@@ -45,7 +49,7 @@ EndWithInput = Annotated[
     bool,
     typer.Option(help="Exit when standard input closes, as when a parent process with a pipe exits."),
 ]
-_FOR_STUDY = "Raclette on Windows is for study, and tested only under Wine: keep a chain of value on Linux."
+_WINDOWS_WARNING = "Raclette on Windows is for study, and tested only under Wine: keep a chain of value on Linux."
 
 
 @examples(
@@ -83,8 +87,8 @@ def node(
 
     settings = load_config(NodeConfigFile, config)
     if trust:
-        own = settings.node.model_copy(update={"trust": str(TrustedBlock.parse(trust))})
-        settings = settings.model_copy(update={"node": own})
+        node_section = settings.node.model_copy(update={"trust": str(TrustedBlock.parse(trust))})
+        settings = settings.model_copy(update={"node": node_section})
     if id_:
         from raclette.live.keyfile import load_or_create_key
         from raclette.primitives.signing import Ed25519Signer
@@ -95,6 +99,7 @@ def node(
     profile = file_for(profile, "--profile")
     is_quiet = check and settings.log.level in ("debug", "info")  # a check shows warnings, but no events of a node
     set_up_logs("warning" if is_quiet else settings.log.level, settings.log.format)
+    # Raise the limit of open files, and lower the connection limits if they still do not fit into it.
     settings = fitted(settings, raise_limit())
     with restartable(), profiled(None if check else profile):
         check_threads()
@@ -108,7 +113,7 @@ def _print_check(settings: "NodeConfigFile") -> None:
     from raclette.compiler.machine_code import disable_compiled_code
     from raclette.live.preflight import check_settings
 
-    disable_compiled_code()  # its cache is on the disk too
+    disable_compiled_code()  # compiling would write to its cache, and --check must change nothing
     print_pairs("", check_settings(settings, prepare_node))
 
 
@@ -129,12 +134,12 @@ def profiled(path: Path | None) -> Iterator[None]:
         profile.dump_stats(path)
 
 
-def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
+def _check_genesis(genesis: Path, config: Path | None, default_config: str) -> None:
     """Raise ConfigError, with advice on getting one, if the genesis file is missing."""
     if genesis.exists():
         return
-    if config is None and Path(usual).exists():
-        raise ConfigError(f"genesis file {genesis}: there is none; did you mean `--config {usual}`?")
+    if config is None and Path(default_config).exists():
+        raise ConfigError(f"genesis file {genesis}: there is none; did you mean `--config {default_config}`?")
     raise ConfigError(
         f"genesis file {genesis}: there is none; `raclette new network` makes one, also with a tracker (--tracker), "
         "`raclette up` a network on this machine; `raclette join` fetches that of another network"
@@ -158,13 +163,13 @@ async def run_node(
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
 
-    async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as ending:
-        ending.enter_context(exiting_without(settings.node.data_dir / "db"))
+    async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as cleanup:
+        cleanup.enter_context(exiting_without(settings.node.data_dir / "db"))
         await start()
         if IS_WINDOWS:
-            Logger("process").warning("for-study-only", why=_FOR_STUDY)
+            Logger("process").warning("for-study-only", why=_WINDOWS_WARNING)
         if beside is not None:
-            ending.callback(asyncio.create_task(beside(process.node.view)).cancel)
+            cleanup.callback(asyncio.create_task(beside(process.node.view)).cancel)
         end_when_told(process.host.end, with_input=end_with_input)
         report_ready()
         await process.host.wait()
@@ -174,21 +179,24 @@ async def run_node(
 
 @asynccontextmanager
 async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterator["PreparedProcess"]:
-    """Prepare a node with its servers for clients, for the start and for `--check`. Raises as `prepare_process`."""
+    """Build a node with its RPC and wallet-page servers, and yield it with a function that starts them all.
+
+    Both a real start and `--check` use this. Raises the same errors as `prepare_process`.
+    """
     from raclette.live.addresses import host_and_port
     from raclette.live.process import PreparedProcess, prepare_process
 
-    async with prepare_process(settings, disk, serves_clients=True) as prepared, AsyncExitStack() as ending:
+    async with prepare_process(settings, disk, serves_clients=True) as prepared, AsyncExitStack() as cleanup:
         pages = []
         if settings.wallet_page.listen:
             from raclette.webapp.server import wallet_page_servers
 
             pages = wallet_page_servers(prepared.process, _rpc_config(settings.rpc))
         for page in pages:
-            ending.push_async_callback(page.stop)
+            cleanup.push_async_callback(page.stop)
         server = _rpc_server(prepared.process) if settings.rpc.enabled else None
         if server is not None:
-            ending.push_async_callback(server.stop)
+            cleanup.push_async_callback(server.stop)
 
         async def start() -> None:
             await prepared.start()
@@ -211,8 +219,8 @@ def _rpc_server(process: "NodeProcess") -> "RpcServer":
 
     section, explorer = process.config.rpc, None
     if _has_explorer(section):
-        called = (one.rpartition("=") for one in section.names)
-        names = {parse_address(address): name for name, _, address in called}
+        name_address_pairs = (one.rpartition("=") for one in section.names)
+        names = {parse_address(address): name for name, _, address in name_address_pairs}
         explorer = Explorer(_EXPLORER_PATH, keep_in=process.config.node.data_dir / "contracts", names=names)
     return RpcServer(process.host, _rpc_config(section), method_table(section.methods), explorer)
 

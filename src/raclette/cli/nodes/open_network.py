@@ -1,4 +1,7 @@
-"""What `raclette up --open` tells its user about the other machines."""
+"""Instructions that `raclette up --open` prints for people who join from other machines, as in a classroom.
+
+`plan.open_at` lists the addresses at which those machines can reach this one, the likeliest first.
+"""
 
 from ipaddress import ip_address
 
@@ -16,29 +19,30 @@ OPEN_WARNING = (
 
 def open_addresses(preferred: str) -> list[str]:
     """Return this machine's addresses for other machines, the likeliest first. Raises ConfigError if it has none."""
-    found = list(dict.fromkeys(filter(None, (preferred, *map(str, own_addresses())))))
-    if not found:
+    addresses = list(dict.fromkeys(filter(None, (preferred, *map(str, own_addresses())))))
+    if not addresses:
         raise ConfigError(
             "--open: this machine has no IPv4 address besides loopback; connect it to the others' network"
         )
-    return found
+    return addresses
 
 
 def laptop_commands(network: LocalNetwork) -> list[str]:
     """Return the commands with which a newcomer joins and, if the chain has test money, gets some and pays."""
     protocol = find_protocol(network.plan.protocol)
-    # A laptop that miners elect to a committee would halt the chain with its firewall, or by closing its lid.
+    # A protocol with both proof of work (`seals`) and validators elects its committee from the miners. A laptop must
+    # not mine there: once elected, it could halt the chain because of its firewall, or when its lid is closed.
     elects_miners = protocol.seals and "validators" in protocol.parameters.model_fields
     tracker = host_and_port(network.plan.open_at[0], network.tracker_port)
     join = f"raclette join {tracker} --name NAME --account NAME" + (" --no-mining" if elects_miners else "")
-    if sample_payer(network.genesis, b"") is None:
+    if sample_payer(network.genesis, owner=b"") is None:  # the chain has no test money
         return [join]
     return [join, "raclette register NAME --from NAME --fund 10", "raclette send OTHER 2 --from NAME"]
 
 
 def laptop_instructions(network: LocalNetwork) -> list[str]:
     """Return the lines about other machines; commands are indented."""
-    join, *then = laptop_commands(network)
+    join, *payment_commands = laptop_commands(network)
     ports = ", ".join(map(str, (network.tracker_port, *(node.port for node in network.nodes))))
     lines = [OPEN_WARNING, f"This machine's firewall must admit TCP ports {ports}."]
     if others := network.plan.open_at[1:]:
@@ -46,6 +50,6 @@ def laptop_instructions(network: LocalNetwork) -> list[str]:
     if not ip_address(address := network.plan.open_at[0]).is_global:
         lines.append(f"{address} is private: from outside a cloud or router, use the public address instead.")
     lines += ["On each laptop, with a NAME of its own in lower case:", f"  {join}"]
-    if then:
+    if payment_commands:
         lines += ["In a second terminal there, get money and pay OTHER, who has joined too:"]
-    return lines + [f"  {command}" for command in then]
+    return lines + [f"  {command}" for command in payment_commands]

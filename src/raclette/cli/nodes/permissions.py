@@ -1,4 +1,8 @@
-"""Commands `raclette permissions`, `permissions grant` and `permissions revoke`."""
+"""Commands `raclette permissions`, `permissions grant` and `permissions revoke`.
+
+A chain's genesis can restrict actions to the holders of a permission, which administrators grant and revoke by
+transactions. The *subject* of a permission is an account's address or, for `connect`, a node id.
+"""
 
 import secrets
 from collections.abc import Collection
@@ -69,36 +73,40 @@ def permissions(
     user_wallet = Wallet(wallet)
 
     async def listing(client: RpcClient) -> tuple[Any, list[str]]:
-        lists = await _lists(client)
+        holder_lists = await _fetch_holder_lists(client)
         if of is not None:
-            subject = await _subject(client, user_wallet, of, is_node=len(of) >= 64)
-            held = await _held(client, subject) if lists else []
-            found = {"subject": format_subject(subject), "permissions": held, "restricted": list(lists)}
-            return found, [await _describe(client, of, subject, held, lists) if lists else _OPEN]
-        return lists, [_OPEN] if not lists else [] if json else await _lines(client, user_wallet, lists)
+            subject = await _resolve_subject(client, user_wallet, of, is_node=len(of) >= 2 * NODE_ID_BYTES)
+            held = await _fetch_permissions(client, subject) if holder_lists else []
+            answer = {"subject": format_subject(subject), "permissions": held, "restricted": list(holder_lists)}
+            return answer, [
+                await _describe(client, of, subject, held, holder_lists) if holder_lists else _UNRESTRICTED_TEXT
+            ]
+        return holder_lists, [_UNRESTRICTED_TEXT] if not holder_lists else [] if json else await _holder_lines(
+            client, user_wallet, holder_lists
+        )
 
-    found, lines = at_node(rpc, listing)
+    answer, lines = at_node(rpc, listing)
     if json:
-        print_json(found)
+        print_json(answer)
     for line in () if json else lines:
         console.print(line, markup=False, soft_wrap=True)
 
 
-_OPEN = "this chain's genesis has no permissions: every account may send and deploy"
+_UNRESTRICTED_TEXT = "this chain's genesis has no permissions: every account may send and deploy"
 
 
-async def _lists(client: RpcClient) -> dict[str, Any]:
-    """Return the answer of the ledger's query; {} on a chain without permissions."""
+async def _fetch_holder_lists(client: RpcClient) -> dict[str, Any]:
+    """Return {"count", "holders"} for each restricted permission; {} on a chain without permissions."""
     try:
-        found = await client.call("raclette_query", PERMISSIONS, [])
+        answer = await client.call("raclette_query", PERMISSIONS, [])
     except RpcError as error:
         if repr(PERMISSIONS) not in str(error):  # else the ledger has no such query
             raise
         return {}
-    return found if isinstance(found, dict) and ADMIN in found else {}
+    return answer if isinstance(answer, dict) and ADMIN in answer else {}
 
 
-async def _held(client: RpcClient, subject: bytes) -> list[str]:
+async def _fetch_permissions(client: RpcClient, subject: bytes) -> list[str]:
     return list(await client.call("raclette_query", PERMISSIONS, [format_subject(subject)]))
 
 
@@ -114,24 +122,26 @@ async def _describe(client: RpcClient, who: str, subject: bytes, held: list[str]
     return readable(f"{who} has {', '.join(held) or 'no permission'}")
 
 
-async def _lines(client: RpcClient, wallet: Wallet, lists: dict[str, Any]) -> list[str]:
+async def _holder_lines(client: RpcClient, wallet: Wallet, holder_lists: dict[str, Any]) -> list[str]:
     """Format each permission and its holders, with their names in the wallet or else on the chain."""
-    accounts = sorted({holder for name in lists if name != CONNECT for holder in lists[name]["holders"]})
+    accounts = sorted({holder for name in holder_lists if name != CONNECT for holder in holder_lists[name]["holders"]})
     labels: dict[str, str] = {}
     for start in range(0, len(accounts), operations.ASKED_MAX):
-        part = accounts[start : start + operations.ASKED_MAX]
-        answers = await client.batch([("raclette_query", ("account", [account])) for account in part])
+        batch = accounts[start : start + operations.ASKED_MAX]
+        answers = await client.batch([("raclette_query", ("account", [account])) for account in batch])
         labels |= {
-            one: said.get("name") or "" for one, said in zip(part, answers, strict=True) if isinstance(said, dict)
+            address: answer.get("name") or ""
+            for address, answer in zip(batch, answers, strict=True)
+            if isinstance(answer, dict)
         }
     labels |= {checksum_address(account.address): account.name for account in wallet.accounts()}
     lines = []
     for name in NAMES:
-        if name not in lists:
+        if name not in holder_lists:
             if name not in (ORGANISE, ISSUE):  # without them, genesis has fixed the organisers and the money
                 lines.append(f"{name}: not restricted")
             continue
-        count, holders = lists[name]["count"], lists[name]["holders"]
+        count, holders = holder_lists[name]["count"], holder_lists[name]["holders"]
         implied = "" if name == ADMIN else f", and the {'validators' if name == CONNECT else 'administrators'}"
         lines.append(f"{name}: {count:,} {'node' if name == CONNECT else 'account'}{'s' * (count != 1)}{implied}")
         lines += [readable(f"  {holder}  {labels.get(holder, '')}").rstrip() for holder in holders]
@@ -140,14 +150,17 @@ async def _lines(client: RpcClient, wallet: Wallet, lists: dict[str, Any]) -> li
     return lines
 
 
-async def _subject(client: RpcClient, wallet: Wallet, who: str, *, is_node: bool) -> bytes:
-    """Resolve an account, or parse a node id: peers choose their own names. Raises ConfigError."""
+async def _resolve_subject(client: RpcClient, wallet: Wallet, who: str, *, is_node: bool) -> bytes:
+    """Resolve an account's name or address, or parse a node id. Raises ConfigError.
+
+    A node's name is not accepted, because any node can claim any name.
+    """
     if not is_node:
         return (await names_at(client, wallet).resolve(who)).address
     try:
         return parse_node_id(who)
-    except ValueError as wrong:
-        raise ConfigError(f"{wrong}; `raclette node --id` prints it on the node's machine") from None
+    except ValueError as error:
+        raise ConfigError(f"{error}; `raclette node --id` prints it on the node's machine") from None
 
 
 @examples(
@@ -170,7 +183,7 @@ def grant(
     json: bool = Json,
 ) -> None:
     """Grant permissions, as an administrator. They apply from the next block on."""
-    _change(Sender("grant", wallet, wait, again, payment_id), who, permissions, sender, fee, rpc, json)
+    _send_change(Sender("grant", wallet, wait, again, payment_id), who, permissions, sender, fee, rpc, json)
 
 
 @examples("raclette permissions revoke bob carol send", "raclette permissions revoke alice admin --from bob")
@@ -192,49 +205,62 @@ def revoke(
 
     Only another administrator can revoke an account's admin.
     """
-    _change(Sender("revoke", wallet, wait, again, payment_id), who, permissions, sender, fee, rpc, json)
+    _send_change(Sender("revoke", wallet, wait, again, payment_id), who, permissions, sender, fee, rpc, json)
 
 
-def _change(
-    sending: Sender, whom: list[str], listed: str, sender: str | None, fee: str | None, rpc: str, json: bool
+def _send_change(
+    sending: Sender,
+    subject_texts: list[str],
+    permissions_text: str,
+    sender: str | None,
+    fee: str | None,
+    rpc: str,
+    json: bool,
 ) -> None:
     """Send the change that `sending.command` names, and print the resulting permissions."""
     try:
-        names = parse_names(listed.lower())
-    except Refused as wrong:
-        raise ConfigError(str(wrong)) from None
-    if len(whom) > SUBJECTS_MAX:
-        raise ConfigError(f"{len(whom)} accounts or nodes; accepted: at most {SUBJECTS_MAX} in one command")
-    wallet, bid, grants = Wallet(sending.wallet), gas_price_source(fee), sending.command == "grant"
+        names = parse_names(permissions_text.lower())
+    except Refused as error:
+        raise ConfigError(str(error)) from None
+    if len(subject_texts) > SUBJECTS_MAX:
+        raise ConfigError(f"{len(subject_texts)} accounts or nodes; accepted: at most {SUBJECTS_MAX} in one command")
+    wallet, fetch_gas_price, is_grant = Wallet(sending.wallet), gas_price_source(fee), sending.command == "grant"
     key = signing_key(wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
-        if not (lists := await _lists(client)):
-            raise Refused("no-permissions", f"{_OPEN}; only a new chain can have them (raclette docs permissions)")
-        subjects = tuple([await _subject(client, wallet, who, is_node=CONNECT in names) for who in whom])
-        data = Change(grants, names, subjects).encode()
+        if not (holder_lists := await _fetch_holder_lists(client)):
+            raise Refused(
+                "no-permissions", f"{_UNRESTRICTED_TEXT}; only a new chain can have them (raclette docs permissions)"
+            )
+        subjects = tuple(
+            [await _resolve_subject(client, wallet, who, is_node=CONNECT in names) for who in subject_texts]
+        )
+        data = Change(is_grant, names, subjects).encode()
 
         async def submit(keep: StepRecorder) -> Sent:
-            return await _submit(client, key, data, await bid(client), keep)
+            return await _submit(client, key, data, await fetch_gas_price(client), keep)
 
         async def is_in_effect() -> bool:
-            held = [await _held(client, subject) for subject in subjects]
-            return all((name in now) == grants for name in names for now in held)
+            held = [await _fetch_permissions(client, subject) for subject in subjects]
+            return all((name in current) == is_grant for name in names for current in held)
 
         result = await sending.send(client, key, (data,), submit)
         if result.get("succeeded") and "sent_before" in result and "id" not in result and not await is_in_effect():
-            # A later change has undone the earlier attempt, whose record is closed now.
+            # `send` took this command for a repetition of an earlier one and sent nothing, but a later change has
+            # undone that one. The wallet has now closed its record of it, so this call sends a new transaction.
             result = await sending.send(client, key, (data,), submit)
         if not result.get("succeeded"):
             return result, []
-        held = {subject: await _held(client, subject) for subject in subjects}
-        notes = [await _describe(client, format_subject(one), one, now, lists) for one, now in held.items()]
-        return result | {"permissions": {format_subject(one): now for one, now in held.items()}}, notes
+        held = {subject: await _fetch_permissions(client, subject) for subject in subjects}
+        notes = [
+            await _describe(client, format_subject(one), one, current, holder_lists) for one, current in held.items()
+        ]
+        return result | {"permissions": {format_subject(one): current for one, current in held.items()}}, notes
 
     result, notes = at_node(rpc, work)
     report_outcome(
         result,
-        readable(f"{sending.command} {','.join(names)} {'to' if grants else 'from'} {', '.join(whom)}"),
+        readable(f"{sending.command} {','.join(names)} {'to' if is_grant else 'from'} {', '.join(subject_texts)}"),
         json,
         notes,
     )
@@ -242,16 +268,17 @@ def _change(
 
 async def _submit(client: RpcClient, key: AccountKey, data: bytes, fee: int, keep: StepRecorder) -> Sent:
     """Sign the change in the format of the chain's ledger, and submit it."""
-    chain = await operations.chain_id(client)
+    chain_id = await operations.chain_id(client)
     if has_own_entries(await operations.capabilities_of(client)):
+        # This ledger has no nonces, so a random salt distinguishes equal changes.
         entry = PERMISSIONS_ADDRESS + secrets.token_bytes(SALT_BYTES) + data
-        return await operations.hand_over(client, sign_entry(key, chain_id=chain, data=entry), None, keep)
+        return await operations.hand_over(client, sign_entry(key, chain_id=chain_id, data=entry), None, keep)
     # Covers the floor price of data (EIP-7623), which is 2.5 times the ordinary one.
     gas = intrinsic_gas(data * 3)
 
     def sign(nonce: int) -> bytes:
         return sign_transaction(
-            key, chain_id=chain, nonce=nonce, to=PERMISSIONS_ADDRESS, data=data, gas=gas, max_fee=fee
+            key, chain_id=chain_id, nonce=nonce, to=PERMISSIONS_ADDRESS, data=data, gas=gas, max_fee=fee
         )
 
     return await operations.send_next(client, key.address, sign, keep=keep)

@@ -1,7 +1,8 @@
-"""Exit code for failures of a node that pass by themselves or once an operator has acted.
+"""Chooses the exit code of a failed node or tracker, which decides whether its service manager restarts it.
 
-Services restart a node after any exit code but those for mistakes in its files, for damage and for a failed self-check.
-A full disk, too few open files, or an address that the machine gets only later must not end a node for good.
+The service restarts after any exit code except those for configuration errors and for damage (STORE). A full disk, too
+few open files, or an address that the machine gets only later must not stop a node for good, so these give TRY_LATER. A
+failed self-check is a bug, and gives STORE so that the node stays down.
 """
 
 import errno
@@ -12,8 +13,7 @@ from contextlib import contextmanager
 from raclette.cli.output import STORE, TRY_LATER, describe_os_error, fail
 from raclette.primitives.errors import MachineRefuses, RacletteError, SelfCheckFailed, StoreRefused
 
-# Errors of the operating system that may be temporary.
-_PASSING = frozenset(
+_TEMPORARY_ERRNOS = frozenset(
     {
         errno.ENOSPC,
         errno.EDQUOT,
@@ -34,19 +34,19 @@ _PASSING = frozenset(
 
 @contextmanager
 def restartable() -> Iterator[None]:
-    """End the command with TRY_LATER if what fails may pass, and with STORE after a failed self-check."""
+    """Exit with TRY_LATER after a temporary failure, and with STORE after a failed self-check. Re-raise the rest."""
     try:
         yield
     except SelfCheckFailed as failure:
         fail(f"{failure}. This is a bug, and the node has stopped signing: see `raclette docs troubleshooting`", STORE)
     except (RacletteError, OSError, MemoryError) as error:
-        if not may_pass(error):
+        if not is_temporary(error):
             raise
         fail(describe_os_error(error) if isinstance(error, OSError) else str(error) or "out of memory", TRY_LATER)
 
 
-def may_pass(error: BaseException | None) -> bool:
-    """Return whether the same start may work later: the error, or one that caused it, is the machine's refusal."""
+def is_temporary(error: BaseException | None) -> bool:
+    """Return whether the same start may work later, judging by the error and its chain of causes."""
     while error is not None:
         if isinstance(error, StoreRefused):
             return error.may_pass
@@ -54,7 +54,7 @@ def may_pass(error: BaseException | None) -> bool:
             return True
         if isinstance(error, socket.gaierror):
             return error.errno == socket.EAI_AGAIN
-        if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in _PASSING):
+        if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in _TEMPORARY_ERRNOS):
             return True
         error = error.__cause__
     return False

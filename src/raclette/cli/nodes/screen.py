@@ -1,4 +1,8 @@
-"""Status screen of a local network: sampled over RPC once a second, drawn as a table and a sparkline."""
+"""The status screen of `raclette up`: a table of the nodes, and a sparkline of the transaction rate.
+
+`up` samples all nodes over RPC once a second. A *term* is the period of one validator set, and a *day* is the period of
+one committee under the protocol `hybrid`.
+"""
 
 import asyncio
 import shutil
@@ -22,27 +26,29 @@ from raclette.wallet.client import RpcError, Unreachable
 
 # A node that answers later than this counts as not answering in this sample.
 ANSWER_TIMEOUT_S = 2.0
-# Blocks counted in one sample: more than a second of the fastest chain here.
+# Most blocks whose transactions one sample counts. The fastest chain makes fewer than this in a second.
 BLOCKS_PER_SAMPLE_MAX = 200
-RATES_KEPT = 30
-# With less room than this a node ends: the database needs more for its next block.
+SPARKLINE_LENGTH = 30
+# With less free space than this, a node's exit is attributed to a full disk.
 DISK_FULL_BYTES = 1024 * KIBIBYTE
 _COLUMNS = ("node", "height", "newest block", "final", "peers", "pending", "whose turn", "process")
-_NUMBERS = ("height", "final", "peers", "pending", "process")
+_NUMERIC_COLUMNS = ("height", "final", "peers", "pending", "process")
 # Columns that a narrow terminal omits, in this order, so that no cell is cut.
-_OPTIONAL = ("newest block", "pending", "final", "whose turn", "peers")
-_USUAL_WIDTH = 80
+_OPTIONAL_COLUMNS = ("newest block", "pending", "final", "whose turn", "peers")
+_DEFAULT_WIDTH = 80
 # Fields of an engine's status that identify the current leader.
-_TURN = ("view", "leader", "day", "own_seats", "difficulty", "mining")
+_TURN_FIELDS = ("view", "leader", "day", "own_seats", "difficulty", "mining")
 _BARS = " ▁▂▃▄▅▆▇█"
 
 
 @dataclass(frozen=True)
 class NodeSample:
-    """One node's status at one moment; fields after `answers` are empty if it does not answer.
+    """One node's status at one moment. If the node does not answer, its status fields keep their defaults.
 
-    `last_line` is the reason for its exit, if any. `turn` is the view or day and its leader, or the difficulty.
-    `condition` is the node's health state and `detail` its explanation. `term` is that of `raclette_status`.
+    `pid` is None if the process that `up` started is not running; the user may have restarted the node by hand.
+    `last_line` says why the node exited, or which RPC error it returned. `turn` has the view or day and its leader, or
+    the mining difficulty. `condition` is the node's health state, which `detail` explains. `term` is the field of that
+    name in `raclette_status`.
     """
 
     name: str
@@ -68,32 +74,33 @@ class NodeSample:
 class Rates:
     """Committed transactions a second, counted from new blocks of whichever node is ahead."""
 
-    kept: deque[float] = field(default_factory=lambda: deque(maxlen=RATES_KEPT))
+    # The latest rates, oldest first.
+    kept: deque[float] = field(default_factory=lambda: deque(maxlen=SPARKLINE_LENGTH))
     transactions: int = 0
     _counted: int | None = None  # height up to which blocks have been counted
-    _at: float = 0.0
+    _at: float = 0.0  # monotonic time of the last count
 
     async def take(self, network: LocalNetwork, samples: Sequence[NodeSample]) -> float:
-        """Count the blocks since the last call."""
+        """Count the transactions in the blocks since the last call; record and return their rate per second."""
         now = time.monotonic()
         height = max((sample.height for sample in samples), default=0)
         if self._counted is None:
             self._counted, self._at = height, now
-        found = 0
+        new_transactions = 0
         if height > self._counted:
-            leading = next(i for i, sample in enumerate(samples) if sample.answers and sample.height == height)
-            found = await _transactions(
-                network.members[leading], max(self._counted, height - BLOCKS_PER_SAMPLE_MAX), height
+            highest_index = next(i for i, sample in enumerate(samples) if sample.answers and sample.height == height)
+            new_transactions = await _count_transactions(
+                network.members[highest_index], max(self._counted, height - BLOCKS_PER_SAMPLE_MAX), height
             )
             self._counted = height
-        rate = found / (now - self._at) if now > self._at else 0.0
+        rate = new_transactions / (now - self._at) if now > self._at else 0.0
         self._at = now
-        self.transactions += found
+        self.transactions += new_transactions
         self.kept.append(rate)
         return rate
 
 
-async def _transactions(node: LocalNode, after: int, last: int) -> int:
+async def _count_transactions(node: LocalNode, after: int, last: int) -> int:
     """Count the transactions in the blocks above `after` up to `last`."""
     calls = [("eth_getBlockTransactionCountByNumber", (hex(number),)) for number in range(after + 1, last + 1)]
     try:
@@ -131,7 +138,7 @@ async def _sample_node(node: LocalNode) -> NodeSample:
         finalized=status["finalized"]["number"],
         peers=status["peers"],
         mempool=pool["pending"] + pool["queued"],
-        turn={key: consensus[key] for key in _TURN if key in consensus},
+        turn={key: consensus[key] for key in _TURN_FIELDS if key in consensus},
         condition=status.get("condition", ""),
         detail=conditions[0].get("detail", ""),
         term=status.get("term"),
@@ -144,10 +151,10 @@ def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
     `disk_free` is in bytes; on a full disk the error may be missing from the log.
     """
     lines = log.splitlines()
-    for mark in ("error: ", "node-failed"):
-        found = [line for line in lines if mark in line]
-        if found:
-            return found[-1][found[-1].index(mark) :].removeprefix("error: ")
+    for marker in ("error: ", "node-failed"):
+        matches = [line for line in lines if marker in line]
+        if matches:
+            return matches[-1][matches[-1].index(marker) :].removeprefix("error: ")
     if disk_free < DISK_FULL_BYTES:
         return "its disk is full"
     if exit_code is not None and exit_code < 0:
@@ -160,7 +167,7 @@ def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
 
 
 def draw(
-    samples: Sequence[NodeSample], rates: Rates, names: Mapping[str, str], footer: str, width: int = _USUAL_WIDTH
+    samples: Sequence[NodeSample], rates: Rates, names: Mapping[str, str], footer: str, width: int = _DEFAULT_WIDTH
 ) -> RenderableType:
     """Render the status screen for `width` columns. `names` maps node ids to names."""
     rows = [dict(zip(_COLUMNS, _row(node, names), strict=True)) for node in samples]
@@ -169,13 +176,14 @@ def draw(
     def fits(gap: int) -> bool:
         return sum(widths.values()) + gap * (len(widths) - 1) <= width
 
-    for column in _OPTIONAL:
+    for column in _OPTIONAL_COLUMNS:
         if not fits(1):
             del widths[column]
+    # Top, right, bottom, left. Columns are two spaces apart if that fits, else one.
     padding = (0, 1 if fits(2) else 0, 0, 0)
     table = Table(box=SIMPLE_HEAD, show_edge=False, pad_edge=False, padding=padding, header_style="bold")
     for column in widths:
-        table.add_column(column, justify="right" if column in _NUMBERS else "left", no_wrap=True)
+        table.add_column(column, justify="right" if column in _NUMERIC_COLUMNS else "left", no_wrap=True)
     for node, row in zip(samples, rows, strict=True):
         table.add_row(*(Text(row[column]) for column in widths), style="" if node.answers else "red")
     parts: list[RenderableType] = [table, Text(_rate_line(rates)), *map(Text, _term_lines(samples))]
@@ -183,7 +191,7 @@ def draw(
     parts += [
         Text(f"{node.name} reports {node.condition}{node.detail and ': '}{readable(node.detail)}", style="yellow")
         for node in samples
-        if node.condition not in ("", LEVEL)
+        if node.condition not in ("", LEVEL)  # LEVEL is the healthy state
     ]
     return Group(*parts, Text(footer, style="dim"))
 
@@ -207,8 +215,8 @@ def _term_lines(samples: Sequence[NodeSample]) -> list[str]:
 
 
 def _rate_line(rates: Rates) -> str:
-    now = rates.kept[-1] if rates.kept else 0.0
-    return f"{sparkline(rates.kept)} {now:,.0f} transactions a second, {rates.transactions:,} in all"
+    latest_rate = rates.kept[-1] if rates.kept else 0.0
+    return f"{sparkline(rates.kept)} {latest_rate:,.0f} transactions a second, {rates.transactions:,} in all"
 
 
 def sparkline(values: Sequence[float]) -> str:

@@ -1,4 +1,8 @@
-"""Command `raclette node backup`, and the options that name a repository."""
+"""Command `raclette node backup`, and the options that it shares with `node restore`.
+
+The command refreshes a local copy of a server's node, and uploads it to a *repository*: an encrypted store of the
+backup program restic, usually on another machine.
+"""
 
 import os
 import secrets
@@ -22,7 +26,7 @@ from raclette.system.shell import quote
 
 PASSWORD = "RESTIC_PASSWORD"
 # Without the letters and digits that look alike on paper. Six groups of four have 117 bits.
-_LETTERS, _GROUPS, _GROUP = "abcdefghjkmnpqrstuvwxy23456789", 6, 4
+_PASSWORD_ALPHABET, _PASSWORD_GROUPS, _GROUP_LENGTH = "abcdefghjkmnpqrstuvwxy23456789", 6, 4
 
 NodeFolder = Annotated[Path, typer.Argument(help="The node's folder, which has node.toml.")]
 Address = Annotated[
@@ -66,42 +70,47 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
     if env and repository is None:
         raise ConfigError("--env has nothing to apply to; accepted: with --repository")
     address, variables = None if repository is None else address_of(repository), variables_of(env)
-    # A refusal after the repository's creation would lose its new password.
+    # Lock first: if the lock were refused after the repository's creation, its new password would be lost.
     with backup_lock(folder):
-        new = None if address is None else _created(folder, address, variables, json=json)
+        new_repository = None if address is None else _set_up_repository(folder, address, variables, json=json)
         with progress_bar(elapsed=True) as progress:
             progress.add_task("backing up", total=None)
-            copies = back_up(folder, new)
-    if new is not None:
-        # The timer may be missing, or be an earlier release's, which uploads nothing.
-        renew_scripts(folder, folder)
+            status = back_up(folder, new_repository)
+    if new_repository is not None:
+        # Reinstall the backup timer. It may be missing, or come from an earlier release whose timer uploads nothing.
+        renew_scripts(folder, folder)  # the folder is already at its final path
         publish(folder)
-    used = Repository.of(folder)
+    active_repository = Repository.of(folder)
     for link in links_without_content(folder):
         say(f"warning: the backup has only the link {link}, not its target; back that up yourself", to=errors)
-    if copies.lacks:
-        say(f"warning: {LACKS.format(number=copies.lacks)}", to=errors)
-    elif copies.rival:
+    # `lacks` is the number of a final block that the repository has and this node does not. `rival` is the time at
+    # which another server was found to upload there. Both are 0 if there is none. `local` is the local copy's time.
+    if status.lacks:
+        say(f"warning: {LACKS.format(number=status.lacks)}", to=errors)
+    elif status.rival:
         say(f"warning: {RIVAL}", to=errors)
     if json:
         print_json(
             {
                 "folder": str(folder / FOLDER),
-                "time": copies.local,
-                "repository": used and used.name,
-                "rival": copies.rival or (copies.local if copies.lacks else None),
-                "lacks": copies.lacks or None,
+                "time": status.local,
+                "repository": active_repository and active_repository.name,
+                "rival": status.rival or (status.local if status.lacks else None),
+                "lacks": status.lacks or None,
             }
         )
-    elif used is None:
+    elif active_repository is None:
         say(f"Renewed {folder / FOLDER}. No copy has left this server: name a repository with --repository.")
     else:
-        say(f"Renewed {folder / FOLDER}, and copied it to {used.name}.")
+        say(f"Renewed {folder / FOLDER}, and copied it to {active_repository.name}.")
 
 
-def _created(folder: Path, address: str, variables: dict[str, str], *, json: bool) -> Repository:
-    """Create or open a repository, and say what its owner must keep. A second one has the first's password."""
-    node_name(folder)
+def _set_up_repository(folder: Path, address: str, variables: dict[str, str], *, json: bool) -> Repository:
+    """Create or open a repository, and print what its owner must write down.
+
+    If the node had a repository before, its password is reused, unless RESTIC_PASSWORD gives another.
+    """
+    node_name(folder)  # raises unless this is a server's folder
     former = Repository.of(folder)
     if Path(address).is_relative_to(folder.resolve()):
         raise ConfigError(f"repository {address}: lies in the folder that it would back up; name another machine's")
@@ -110,7 +119,7 @@ def _created(folder: Path, address: str, variables: dict[str, str], *, json: boo
     password = os.environ.get(PASSWORD) or (former.password if former else _new_password())
     repository = Repository(address, password, variables)
     repository.open_or_create()
-    # Output that is no terminal may be a log.
+    # Print the password only on a terminal, because other output may end up in a log.
     shown = password if console.is_terminal and not json else f"see {quote(str(folder / restic.FILE))}"
     lines = [
         "Keep this on paper, away from the server. No backup opens without it:",
@@ -126,4 +135,6 @@ def _created(folder: Path, address: str, variables: dict[str, str], *, json: boo
 
 
 def _new_password() -> str:
-    return "-".join("".join(secrets.choice(_LETTERS) for _ in range(_GROUP)) for _ in range(_GROUPS))
+    return "-".join(
+        "".join(secrets.choice(_PASSWORD_ALPHABET) for _ in range(_GROUP_LENGTH)) for _ in range(_PASSWORD_GROUPS)
+    )

@@ -1,4 +1,8 @@
-"""Command `raclette node publish`, which a server's script `publish` runs."""
+"""Command `raclette node publish`, which a server's script `publish` runs.
+
+A *server* is a node that offers the wallet and election pages to the public, behind the web server Caddy. The command
+starts the services of the node and its backups, configures Caddy, and exports the static files for Caddy to serve.
+"""
 
 import typer
 
@@ -27,19 +31,22 @@ def publish(folder: NodeFolder, json: bool = Json) -> None:
     Exit code 1 if a step fails; Caddy's configuration is then as it was.
     """
     folder = folder.resolve()
-    name, host = node_name(folder), site_host(folder)
-    renew_scripts(folder, folder)
+    service_name, host = node_name(folder), site_host(folder)
+    renew_scripts(folder, folder)  # the folder is already at its final path
     try:
-        sites = sites_file()
-        start_services(folder, name)
-        install_site(folder, host, sites)
+        caddyfile = sites_file()
+        start_services(folder, service_name)
+        install_site(folder, host, caddyfile)
     except MachineRefuses as error:
         say(*f"error: {error}".splitlines(), to=errors)
         raise typer.Exit(1) from None
-    export = export_folder(sites, host)
-    is_exported = export_files(StaticSite().fixed_files(), export)
+    static_folder = export_folder(caddyfile, host)
+    is_exported = export_files(StaticSite().fixed_files(), static_folder)
     if not is_exported:
-        say(f"warning: {export} was not written, so the node serves those files, and a crowd waits longer.", to=errors)
+        say(
+            f"warning: {static_folder} was not written, so the node serves those files, and a crowd waits longer.",
+            to=errors,
+        )
     has_repository = (folder / restic.FILE).exists()
     if json:
         print_json({"url": f"https://{host}", "exported": is_exported, "repository": has_repository})

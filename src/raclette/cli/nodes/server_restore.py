@@ -1,4 +1,13 @@
-"""Command `raclette node restore`, which replaces a lost server."""
+"""Command `raclette node restore`, which replaces a lost server.
+
+The source is a copy of the server's folder `backup`, or a *snapshot* in a repository of the backup program restic. The
+command builds and verifies the node in a staging folder, asks the operator, moves the folder into place, and starts the
+node with its public pages.
+
+*Later* snapshots may have blocks that the restored one lacks. The operator *gives them up*, so that no restore chooses
+them by default. A *recovery* is a pending move of a member's account to a new key. The member may have refused it after
+the backup was made, so the command offers to cancel it.
+"""
 
 import asyncio
 import os
@@ -55,7 +64,7 @@ from raclette.store.text_files import read_text
 from raclette.system.shell import command_line
 from raclette.wallet.folder import Wallet
 
-# In the data folder: the options of the restore that has made it.
+# A file in the data folder that names the restore's source, so that a repeated command recognises its own result.
 SOURCE_FILE = "restored-from"
 QUESTION = "Everything after this backup is lost, and the old server must never run again. Continue?"
 REVOKE = "If the old server may start again, revoke its login to the storage, and have its provider delete it."
@@ -103,41 +112,46 @@ def restore(
     if (repository is None) == (copy is None) or (copy and (snapshot or only_list or env)):
         raise ConfigError("accepted: either --copy, or --repository with its options --snapshot, --list and --env")
     folder = folder.resolve()
-    source = copy.resolve() if copy else _repository(repository or "", env)
+    source = copy.resolve() if copy else _repository_from_options(repository or "", env)
     if only_list and isinstance(source, Repository):
         _print_list(source, json=json)
         return
-    origin = str(source) if isinstance(source, Path) else f"{source.name} {snapshot or 'newest'}"
-    if _is_restored(folder, origin):
-        found: dict[str, Any] = {"status": "already"}
+    source_label = str(source) if isinstance(source, Path) else f"{source.name} {snapshot or 'newest'}"
+    if _is_restored(folder, source_label):
+        result: dict[str, Any] = {"status": "already"}
         advice = "To restore again, stop its node and move it away."
         say(f"{folder} is restored already, and keeps its chain. {advice}", to=errors)
     else:
         with staged(folder) as staging:
             if isinstance(source, Path):
-                found, later = _restore_copy(source, staging)
+                result, later_snapshots = _restore_copy(source, staging)
             else:
-                found, later = _restore_snapshot(source, snapshot, staging, folder)
-            show_later(later)
-            say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
+                result, later_snapshots = _restore_snapshot(source, snapshot, staging, folder)
+            show_later(later_snapshots)
+            say(
+                f"Verified {result['head']:,} blocks of chain {result['chain_id']}.", *restored_lines(result), to=errors
+            )
             renew_scripts(staging, folder)
-            if later:
-                say(f"Later backups that you give up, listed above: {len(later):,}.", to=errors)
-            found["signs"] = _sign_again_if_alone(staging, yes=yes)
-            refuse_former_node(staging)  # after the question, so that a rehearsal works beside it
-            found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
+            if later_snapshots:
+                say(f"Later backups that you give up, listed above: {len(later_snapshots):,}.", to=errors)
+            result["signs"] = _sign_again_if_alone(staging, yes=yes)
+            # Check this after the confirmation, so that the operator can rehearse up to there while the old node runs.
+            refuse_former_node(staging)
+            result["cancelled"] = result["signs"] and _decide_recoveries(
+                staging, result, cancel, administrator, yes=yes
+            )
             if Repository.of(staging):
-                give_up(staging / DATA, later)
-            found["given_up"] = [one.id for one in later]
-            write_file(staging / DATA / SOURCE_FILE, origin)
+                give_up(staging / DATA, later_snapshots)
+            result["given_up"] = [one.id for one in later_snapshots]
+            write_file(staging / DATA / SOURCE_FILE, source_label)
         if isinstance(source, Repository):
             say(REVOKE, to=errors)
     publish(folder)
     if json:
-        print_json({"status": "restored", "folder": str(folder)} | found)
+        print_json({"status": "restored", "folder": str(folder)} | result)
 
 
-def _repository(address: str, names: list[str] | None) -> Repository:
+def _repository_from_options(address: str, names: list[str] | None) -> Repository:
     address, variables = address_of(address), variables_of(names)
     password = os.environ.get(PASSWORD) or prompts.ask("Password of the repository", is_hidden=True)
     return Repository(address, password, variables)
@@ -147,34 +161,34 @@ def _print_list(repository: Repository, *, json: bool) -> None:
     snapshots, unreadable = repository.listing()
     warn_of_unreadable(unreadable)
     if json:
-        counted = set(not_given_up(snapshots))
-        print_json([_described(one) | {"given_up": one not in counted} for one in snapshots])
+        eligible = set(not_given_up(snapshots))
+        print_json([_snapshot_json(one) | {"given_up": one not in eligible} for one in snapshots])
     else:
         say(*listed(snapshots) or [f"The repository has no {'readable ' if unreadable else ''}backup."])
 
 
-def _described(snapshot: Snapshot) -> dict[str, Any]:
+def _snapshot_json(snapshot: Snapshot) -> dict[str, Any]:
     last = snapshot.last_transaction
     return snapshot._asdict() | {"last_transaction": last and last._asdict()}
 
 
-def _is_restored(folder: Path, origin: str) -> bool:
+def _is_restored(folder: Path, source_label: str) -> bool:
     """Return whether the same command has made the folder. Raises StoreRefused if it has other files."""
     if not folder.is_file() and not visible(folder):
         return False
-    note = folder / DATA / SOURCE_FILE
-    if note.is_file() and read_text(note) == origin:
+    source_file = folder / DATA / SOURCE_FILE
+    if source_file.is_file() and read_text(source_file) == source_label:
         return True
     raise StoreRefused(f"{folder}: exists, and a restore replaces nothing; stop its node and move it away first")
 
 
 def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snapshot]]:
-    """Restore a folder in `staging`. Return what it brings back, and the later snapshots of its repository."""
+    """Restore the folder `copy` into `staging`. Return the JSON result, and its repository's later snapshots."""
     check_complete(copy)
     shutil.copytree(copy, staging, ignore=_broken_links, dirs_exist_ok=True)
-    found = _verify(staging)
+    result = _restore_and_verify(staging)
     with closing(open_existing(staging / DATA / "db")[0]) as store:
-        return found, fetch_later(staging, store, time.time()) or []
+        return result, fetch_later(staging, store, time.time()) or []
 
 
 def _broken_links(folder: str, names: list[str]) -> list[str]:
@@ -186,28 +200,35 @@ def _broken_links(folder: str, names: list[str]) -> list[str]:
 
 
 def _restore_snapshot(
-    source: Repository, wanted: str | None, staging: Path, folder: Path
+    source: Repository, snapshot_id: str | None, staging: Path, folder: Path
 ) -> tuple[dict[str, Any], list[Snapshot]]:
-    """Restore a snapshot in the `staging` of `folder`. Return what it brings back, and the later ones."""
+    """Restore a snapshot into `staging`, which will become `folder`. Return the JSON result and the later snapshots.
+
+    Without `snapshot_id`, this chooses a snapshot itself, but raises if there is any doubt that it is the best one.
+    """
     with progress_bar(elapsed=True) as progress:
         progress.add_task("fetching the backup", total=None)
         snapshots, damaged = source.listing()
-        if wanted is None and damaged:
+        if snapshot_id is None and damaged:
             raise needs_choice(f"damaged backups ({', '.join(damaged)}), which may have more blocks than the others")
         warn_of_unreadable(damaged)
-        chosen = choose_snapshot(snapshots, wanted)
+        chosen = choose_snapshot(snapshots, snapshot_id)
         try:
-            source.download(chosen._replace(id=wanted or chosen.id), staging)  # restic checks the rest of a long id
+            source.download(
+                chosen._replace(id=snapshot_id or chosen.id), staging
+            )  # restic checks the rest of a long id
         except StoreRefused as error:
             raise StoreRefused(
-                f"backup {wanted or chosen.id} cannot be fetched: {error}. If it is damaged, show the backups with "
-                "--list, and choose an earlier one with --snapshot"
+                f"backup {snapshot_id or chosen.id} cannot be fetched: {error}. If it is damaged, show the backups "
+                "with --list, and choose an earlier one with --snapshot"
             ) from error
     check_complete(staging)
     source.save(staging)
-    found = _verify(staging)
+    result = _restore_and_verify(staging)
     with closing(open_existing(staging / DATA / "db")[0]) as store:
-        decision = decide_restore(chosen, snapshots, store, key_in(staging / DATA / KEY), is_named=wanted is not None)
+        decision = decide_restore(
+            chosen, snapshots, store, key_in(staging / DATA / KEY), is_named=snapshot_id is not None
+        )
     if decision.lacks_only_empty_blocks:
         raise ConfigError(
             f"the repository has {decision.doubt}. Backup {chosen.id} has every transaction, and lacks only empty "
@@ -216,29 +237,33 @@ def _restore_snapshot(
     if decision.doubt:
         raise needs_choice(decision.doubt)
     say(f"Backup {chosen.id} of the series {chosen.series} was made on {format_utc(chosen.time)}.", to=errors)
-    return found, decision.later
+    return result, decision.later
 
 
 def _command_for(snapshot: Snapshot, source: Repository, folder: Path) -> str:
-    """Return the command that restores a snapshot. It asks for an address that contains a password."""
+    """Return the command that restores a snapshot. An address with a password becomes `-`, which prompts for it."""
     address = source.address if source.address == source.name else "-"
     options = ["--repository", address, *(f"--env={name}" for name in source.variables), "--snapshot", snapshot.id]
     return command_line(["raclette", "node", "restore", str(folder), *options])
 
 
-def _verify(staging: Path) -> dict[str, Any]:
-    """Create the database of the copy in `staging`, and return what it brings back."""
+def _restore_and_verify(staging: Path) -> dict[str, Any]:
+    """Create and verify the database of the backup in `staging`. Return the JSON result of `db restore`."""
     (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
     genesis = server_settings(staging).node.genesis
-    found = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
-    del found["warnings"]  # they concern the files of other operators
-    if not found["head"]:
-        refuse_empty_chain(staging / DATA, bytes.fromhex(found["genesis"].removeprefix("0x")))
-    return found
+    result = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
+    del result["warnings"]  # they are meant for backups that come from another operator
+    if not result["head"]:
+        refuse_empty_chain(staging / DATA, bytes.fromhex(result["genesis"].removeprefix("0x")))
+    return result
 
 
 def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
-    """Ask, and let the node sign if it is the only validator; return whether it is."""
+    """Ask for confirmation, and let the node sign if it is the only validator. Return whether it is.
+
+    A restored node has forgotten its votes, and normally does not sign until the other validators allow it. A sole
+    validator has nobody who could do that.
+    """
     node_id = Ed25519Signer(load_or_create_key(folder / DATA / KEY)).public_key
     store, identity = open_existing(folder / DATA / "db", read_only=False)
     with closing(store):
@@ -256,10 +281,10 @@ def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
 
 
 def _decide_recoveries(
-    folder: Path, found: Mapping[str, Any], cancel: bool | None, administrator: str | None, *, yes: bool
+    folder: Path, result: Mapping[str, Any], cancel: bool | None, administrator: str | None, *, yes: bool
 ) -> bool:
     """Cancel the open recoveries if the operator wants that; return whether any was cancelled."""
-    if not (accounts := [parse_address(one["old"]) for one in found.get("recoveries", ())]):
+    if not (accounts := [parse_address(one["old"]) for one in result.get("recoveries", ())]):
         return False
     if cancel is None and yes:
         raise ConfigError("the backup has open recoveries; add --cancel-recoveries or --keep-recoveries")
@@ -271,7 +296,7 @@ def _decide_recoveries(
     if administrator is None and not (folder / OWNER_FILE).exists():
         raise ConfigError(f"the backup has no {OWNER_FILE}; {advice}")
     key = unlocked(Wallet(None if administrator else folder), administrator or OWNER)
-    if checksum_address(key.address) not in (one["address"] for one in found["administrators"]):
+    if checksum_address(key.address) not in (one["address"] for one in result["administrators"]):
         raise ConfigError(f"{administrator or OWNER} is no administrator in this backup; {advice}")
     asyncio.run(cancel_recoveries(folder, key, accounts))
     say(f"Cancelled recoveries: {len(accounts)}.", to=errors)

@@ -21,7 +21,7 @@ class Timeline:
 
     def __init__(self, quiet: bool) -> None:
         self._quiet = quiet
-        self._start = self._printed = time.perf_counter()
+        self._start = self._last_output_at = time.perf_counter()
         self._status: Callable[[], str] = lambda: "starting"
         self._lock, self._ended = threading.Lock(), threading.Event()
         self._thread = threading.Thread(target=self._keep_reporting, name="timeline", daemon=True)
@@ -45,23 +45,24 @@ class Timeline:
         if not self._quiet:
             with self._lock:
                 self._live.update(Text(), refresh=self._live.is_started)
-                console.print(self._line(text, style), soft_wrap=True)
+                console.print(self._stamp_line(text, style), soft_wrap=True)
 
     def doing(self, status: str | Callable[[], str]) -> None:
         """Set the status of the current step; a function is called on the timeline's thread."""
         self._status = (lambda: status) if isinstance(status, str) else status
 
     def _keep_reporting(self) -> None:
-        while not self._ended.wait(self._printed + SILENCE_S - time.perf_counter()):
+        while not self._ended.wait(self._last_output_at + SILENCE_S - time.perf_counter()):
             with self._lock:
-                if time.perf_counter() - self._printed < SILENCE_S:
+                if time.perf_counter() - self._last_output_at < SILENCE_S:
                     continue
-                line = self._line(f"… {self._status()}", "dim")
+                line = self._stamp_line(f"… {self._status()}", "dim")
                 if self._live.is_started:
                     self._live.update(line, refresh=True)
                 else:
                     console.print(line, soft_wrap=True)
 
-    def _line(self, text: str, style: str) -> Text:
-        self._printed = time.perf_counter()
-        return Text.assemble((f"{self._printed - self._start:6.1f} s", "dim"), "  ", (text, style))
+    def _stamp_line(self, text: str, style: str) -> Text:
+        """Prefix the text with the elapsed time, and restart the wait for the next status line."""
+        self._last_output_at = time.perf_counter()
+        return Text.assemble((f"{self._last_output_at - self._start:6.1f} s", "dim"), "  ", (text, style))

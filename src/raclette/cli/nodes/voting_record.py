@@ -1,4 +1,10 @@
-"""Commands `raclette db sign-again` and `raclette db mark-lost`."""
+"""Commands `raclette db sign-again` and `raclette db mark-lost`.
+
+A validator stores its votes, its *voting record*, so that it never contradicts them. If the record is marked as lost,
+as after a restore, the node does not sign. The safe remedy is a *renewal*: the other validators begin a new *term*
+(period of one validator set) that gives the node's *seat* in the set to its present database. `sign-again` is the
+unsafe remedy, which simply removes the mark; `mark-lost` sets it.
+"""
 
 import time
 from collections.abc import Iterator
@@ -75,30 +81,36 @@ def sign_again(
     Exit code 1 if you decline, 3 if the node runs, is `replaced`, or has lost all its blocks.
     """
     with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
-        chosen = matching_genesis(folder, genesis, store, identity)
-        chain, _, engine, _ = open_checked(store, chosen)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        chain, _, engine, _ = open_checked(store, chain_genesis)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
-        past = read_past(folder.parent, identity.genesis_hash)
-        node_id = read_stamp(store)[0] or (past.node_id if past else b"")
+        folder_metadata = read_past(folder.parent, identity.genesis_hash)
+        # The id of the node that last ran on this database, or else in this folder; empty if it is unknown.
+        node_id = read_stamp(store)[0] or (folder_metadata.node_id if folder_metadata else b"")
         silence = silence_of(store, node_id, terms)
         if silence.is_replaced:
             raise StoreRefused(REPLACED)
-        is_lost = keeps_votes(find_protocol(chosen.protocol)) and (bool(silence.salt) or is_outdated(store, past))
+        # A salt is the mark of a lost record. A database that is older than the folder's last run lacks votes too.
+        is_lost = keeps_votes(find_protocol(chain_genesis.protocol)) and (
+            bool(silence.salt) or is_outdated(store, folder_metadata)
+        )
         if not chain.head.number:
             refuse_empty_chain(folder.parent, identity.genesis_hash)
         if is_lost:
             lines = RISK if terms is None else (*RISK, _advice_in(terms.current, node_id))
             block = f"{final.number}:0x{final.hash.hex()}"
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
-            later = fetch_later(folder.absolute().parent.parent, store, time.time())
-            show_later(later)
-            copy = show_later_copy(folder.parent, store)
+            # On a server, `folder` is <node's folder>/data/db.
+            later_backups = fetch_later(folder.absolute().parent.parent, store, time.time())
+            show_later(later_backups)
+            later_copy = show_later_copy(folder.parent, store)
             if not yes:
                 confirm(QUESTION)
-            if copy is not None:
-                add_marks(folder.parent, [copy.last_hash])
-            if later is not None:
-                give_up(folder.parent, later)
+            # Record that the operator gives up the blocks in those backups, then allow the node to sign.
+            if later_copy is not None:
+                add_marks(folder.parent, [later_copy.last_hash])
+            if later_backups is not None:
+                give_up(folder.parent, later_backups)
             waive(store, terms)
             accept_database(folder.parent, identity.genesis_hash, final.number)
     if json:
@@ -111,7 +123,10 @@ def sign_again(
 
 
 def _advice_in(term: Term, node_id: bytes) -> str:
-    """Return how to avoid the risk; only a seat can be renewed. `node_id` is empty if the folder does not name it."""
+    """Return advice on avoiding the risk of a fork. A renewal is possible only for a validator of `term`.
+
+    `node_id` is empty if it is unknown.
+    """
     return NO_SEAT.format(term=term.number) if node_id and node_id not in term.record.validators else RENEWAL
 
 
@@ -151,7 +166,10 @@ def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tup
 
 
 def _create_if_deleted(path: Path, *, needs_blocks: bool) -> None:
-    """Give a configured node's folder the empty database that its next start would make."""
+    """If `path` is a node's data folder with a key but no database, create an empty one, as the next start would.
+
+    With `needs_blocks`, first check that the node may continue from an empty chain. Raises StoreRefused.
+    """
     settings = settings_nearby(path / "db")
     node = settings.node
     if node.data_dir.resolve() == path.resolve() and settings.key_path.exists() and not (path / "db").exists():

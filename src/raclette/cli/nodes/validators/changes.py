@@ -1,4 +1,8 @@
-"""A change of validators as an operator types it, and the record that it stands for."""
+"""Parses the arguments of `raclette validators` into a `Change`, and computes the record to approve.
+
+A *term* is the period of one validator set. Its *record* has the ordered validators, their weights (`seats`), the
+protocol's parameters (encoded as `settings`), and the version number of the consensus `rules`.
+"""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -77,6 +81,7 @@ class Change:
         """
         term = terms.current
         seats = term.record.seats
+        # Former validators are accepted too, so that a command can be repeated after it has taken effect.
         for node_id in (*self.remove, *(old for old, _ in self.replace)):
             if all(node_id not in earlier.record.validators for earlier in terms.all):
                 raise ConfigError(f"0x{node_id.hex()} is no validator; `raclette validators` lists them")
@@ -85,18 +90,23 @@ class Change:
                 raise ConfigError(f"0x{new.hex()} is a validator already; accepted: a node that is none")
             if old not in seats and new not in seats:
                 raise ConfigError(f"0x{old.hex()} is no validator any more; `raclette validators add` adds a node")
-        heirs = dict(self.replace)
-        seats = {heirs.get(node_id, node_id): weight for node_id, weight in seats.items() if node_id not in self.remove}
+        replacements = dict(self.replace)
+        seats = {
+            replacements.get(node_id, node_id): weight
+            for node_id, weight in seats.items()
+            if node_id not in self.remove
+        }
         seats |= {node_id: weight or seats.get(node_id, 1) for node_id, weight in self.add.items()}
         joining = iter(sorted(seats.keys() - term.record.validators))
-        places = [node_id if node_id in seats else next(joining, None) for node_id in term.record.validators]
-        seats = {node_id: seats[node_id] for node_id in (*places, *joining) if node_id is not None}
+        positions = [node_id if node_id in seats else next(joining, None) for node_id in term.record.validators]
+        seats = {node_id: seats[node_id] for node_id in (*positions, *joining) if node_id is not None}
         if self.rules is not None and self.rules < term.record.rules:
             raise ConfigError(f"--rules {self.rules}: the chain has rules {term.record.rules}; accepted: later ones")
         record = term.successor(seats, self.parameters, self.rules)
-        # A record may gain `alternate` (TERM-9), which alone is no reason for a change.
-        asked = replace(record, settings=encode_parameters({**term.record.parameters, **self.parameters}))
-        return None if is_in_effect(asked, term.record) else record
+        # `successor` may add the parameter `alternate`, which sets the order of leaders (TERM-9). That alone is not a
+        # change, so compare only the parameters that the operator asked for.
+        requested = replace(record, settings=encode_parameters({**term.record.parameters, **self.parameters}))
+        return None if is_in_effect(requested, term.record) else record
 
 
 def is_in_effect(record: TermRecord, current: TermRecord) -> bool:

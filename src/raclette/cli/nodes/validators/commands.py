@@ -1,6 +1,8 @@
-"""Command `raclette validators` and its subcommands.
+"""Command `raclette validators` and its subcommands, which show and change the validator set.
 
-The other modules are imported by the commands: help needs none of them.
+A *term* is the period of one validator set. A change is a *proposal* for the next term, and takes effect once a quorum
+has signed approvals of it. `signing.py` and `reset.py` do the work. The commands import them lazily, so that printing
+help stays fast.
 """
 
 import os
@@ -21,7 +23,7 @@ Config = Annotated[
 Rpc = Annotated[str | None, typer.Option("--rpc", help="URL of any node's JSON-RPC (default: the node of --config).")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 Wait = Annotated[bool, typer.Option("--wait", help="Wait until the new term has begun; exit code 1 if it does not.")]
-ANN, BEN = "0x" + "a1" * 32, "0x" + "b2" * 32
+EXAMPLE_ID, OTHER_EXAMPLE_ID = "0x" + "a1" * 32, "0x" + "b2" * 32
 
 
 @examples("raclette validators", "raclette validators --config node.toml --json")
@@ -39,23 +41,23 @@ def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> Non
     from raclette.wallet.terms import ask_terms, reading_terms
 
     if config is None:
-        said = at_node(rpc or os.environ.get("RACLETTE_RPC") or DEFAULT_RPC, ask_terms)
+        terms_json = at_node(rpc or os.environ.get("RACLETTE_RPC") or DEFAULT_RPC, ask_terms)
     else:
         settings = load_settings(config)
         standing = at_node(rpc or rpc_of(settings), reader_of(settings).read)
-        said = standing.described()
+        terms_json = standing.described()
         if is_inactive_member(settings, standing.terms.current.record, *(one.record for one in standing.proposals)):
             say(f"warning: {INACTIVE}", to=errors)
     with reading_terms():
-        said.pop("proof", None)
-        lines = list(term_lines(said))
+        terms_json.pop("proof", None)
+        lines = list(term_lines(terms_json))
     if json:
-        print_json(said | {"verified": config is not None})
+        print_json(terms_json | {"verified": config is not None})
     else:
         say(*lines)
 
 
-@examples(f"raclette validators add {ANN} --config node.toml")
+@examples(f"raclette validators add {EXAMPLE_ID} --config node.toml")
 @one_line_errors
 @signs
 def add(
@@ -74,7 +76,7 @@ def add(
     change(add=ids, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
 
 
-@examples(f"raclette validators remove {ANN} --config node.toml --yes")
+@examples(f"raclette validators remove {EXAMPLE_ID} --config node.toml --yes")
 @one_line_errors
 @signs
 def remove(
@@ -89,7 +91,7 @@ def remove(
     change(remove=ids, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
 
 
-@examples(f"raclette validators replace {ANN} {BEN} --config node.toml --wait")
+@examples(f"raclette validators replace {EXAMPLE_ID} {OTHER_EXAMPLE_ID} --config node.toml --wait")
 @one_line_errors
 @signs
 def replace(
@@ -108,7 +110,7 @@ def replace(
 
 
 @examples(
-    f"raclette validators change --add {ANN}=2 --remove {BEN} --config node.toml",
+    f"raclette validators change --add {EXAMPLE_ID}=2 --remove {OTHER_EXAMPLE_ID} --config node.toml",
     "raclette validators change --set pipeline=2 --config node.toml",
 )
 @one_line_errors
@@ -213,11 +215,11 @@ def withdraw(config: Config = None, rpc: Rpc = None, yes: Yes = False, json: boo
     """
     from raclette.cli.nodes.validators.signing import Signing
 
-    Signing(config, rpc, yes, False, json).withdraw()
+    Signing(config, rpc, yes, wait=False, json=json).withdraw()
 
 
 @examples(
-    f"raclette validators reset {ANN} {BEN} --config node.toml",
+    f"raclette validators reset {EXAMPLE_ID} {OTHER_EXAMPLE_ID} --config node.toml",
     "raclette validators reset --file term-3.json --config node.toml",
 )
 @one_line_errors

@@ -1,4 +1,12 @@
-"""Text about terms and proposals, from their JSON form (`rpc.methods.terms`), and the warnings about a change."""
+"""Formats the output of `raclette validators`: terms, proposals, and warnings about a change.
+
+A *term* is the period of one validator set, and its last block is the *border*. Its *record* has the validators, their
+weights (*seats*), the parameters, and the version of the consensus *rules*. A *proposal* is a record for the next term
+that collects approvals. A *silent* validator does not sign; a *renewal* lets it sign again (`renewals.py`).
+
+A `Standing` is what one node reports about terms, proposals and peers. `terms_json` is its JSON form, which
+`rpc.methods.terms` defines. That form also has all keys of the current term's record.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -46,35 +54,42 @@ def say(*lines: str, to: Console = console) -> None:
         to.print(readable(line), markup=False, soft_wrap=True)
 
 
-def short_id(proposal: str) -> str:
+def short_id(proposal_id: str) -> str:
     """Return the part of a proposal's id that operators compare."""
-    return "0x" + proposal.removeprefix("0x")[:ID_DIGITS]
+    return "0x" + proposal_id.removeprefix("0x")[:ID_DIGITS]
 
 
 def _quoted(name: str) -> str:
-    """Return a name that a node has chosen, so that it cannot pass for the text around it."""
+    """Quote a name that a node has chosen itself, so that it cannot be mistaken for the text around it."""
     return dumps(name, ensure_ascii=False)
 
 
-def names_of(said: Json) -> dict[str, str]:
+def names_of(terms_json: Json) -> dict[str, str]:
     """Return the quoted names of the nodes by id."""
-    return {node["id"]: _quoted(node["name"]) for node in said["nodes"] if node["name"]}
+    return {node["id"]: _quoted(node["name"]) for node in terms_json["nodes"] if node["name"]}
 
 
 def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
     """Yield the record's validators and tolerance, with every difference from the record `before`."""
-    seats, old = ({one["id"]: one["weight"] for one in of["validators"]} for of in (record, before or record))
-    renewed, silent = _codes(record) - _codes(before or record), record.get("silent", ())
-    for node_id, weight in (old | seats).items():
-        mark = "added" if node_id not in old else "removed" if node_id not in seats else ""
-        mark = mark or (f"was {old[node_id]}" if weight != old[node_id] else "")
+    seats, old_seats = (
+        {validator["id"]: validator["weight"] for validator in source["validators"]}
+        for source in (record, before or record)
+    )
+    renewed, silent = _renewal_codes(record) - _renewal_codes(before or record), record.get("silent", ())
+    for node_id, weight in (old_seats | seats).items():
+        change = "added" if node_id not in old_seats else "removed" if node_id not in seats else ""
+        change = change or (f"was {old_seats[node_id]}" if weight != old_seats[node_id] else "")
         is_renewed = any(code.names(parse_node_id(node_id)) for code in renewed)
         state = "renewed" if is_renewed else "does not sign" if node_id in silent else ""
-        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", mark, state, names.get(node_id, ""))))
+        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", change, state, names.get(node_id, ""))))
     if before is not None:
-        new, was = record["parameters"], before["parameters"]
-        for key in sorted(key for key in {*new, *was} if _value(new, key) != _value(was, key)):
-            yield f"  parameter {key}: {_value(new, key)}, was {_value(was, key)}"
+        new_values, old_values = record["parameters"], before["parameters"]
+        for key in sorted(
+            key
+            for key in {*new_values, *old_values}
+            if _parameter_text(new_values, key) != _parameter_text(old_values, key)
+        ):
+            yield f"  parameter {key}: {_parameter_text(new_values, key)}, was {_parameter_text(old_values, key)}"
         if record["rules"] != before["rules"]:
             yield f"  rules: {record['rules']}, was {before['rules']}"
     quorum = f"a quorum is {record['quorum']} of {record['seats']} seats"
@@ -82,42 +97,42 @@ def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None
     yield f"  {record['may_be_offline']} of {validators} may be offline; {quorum}."
 
 
-def _codes(record: Json) -> set[Code]:
+def _renewal_codes(record: Json) -> set[Code]:
     return set(codes_in(str(record["parameters"].get("renewal", ""))))
 
 
-def _value(parameters: Json, key: str) -> str:
+def _parameter_text(parameters: Json, key: str) -> str:
     return dumps(parameters[key]) if key in parameters else "the default"
 
 
-def term_lines(said: Json) -> Iterator[str]:
+def term_lines(terms_json: Json) -> Iterator[str]:
     """Yield the current term, its proposals, the nodes that are too old, and a block to trust."""
-    names = names_of(said)
-    began = f"above block {said['above']}" if said["term"] else "since genesis"
-    yield f"Term {said['term']}, {began}, rules {said['rules']}:"
-    yield from set_lines(said, names)
-    for proposal in said["proposals"]:
-        yield from proposal_lines(said, proposal, proposal["id"])
+    names = names_of(terms_json)
+    began = f"above block {terms_json['above']}" if terms_json["term"] else "since genesis"
+    yield f"Term {terms_json['term']}, {began}, rules {terms_json['rules']}:"
+    yield from set_lines(terms_json, names)
+    for proposal in terms_json["proposals"]:
+        yield from proposal_lines(terms_json, proposal, proposal["id"])
         yield f"  {progress(proposal['lacks'])}"
-    if not said["proposals"]:
+    if not terms_json["proposals"]:
         yield "No proposal is open."
-    if old := [KnownNode(**node) for node in said["nodes"] if not node["rules"]]:
+    if old := [KnownNode(**node) for node in terms_json["nodes"] if not node["rules"]]:
         yield f"Too old for validator changes: {listed(old)}"
-    for reset in said["resets"]:
+    for reset in terms_json["resets"]:
         yield f"Term {reset['term']} began with reset {reset['id']}."
-    if said["stopped"]:
-        yield f"The node has stopped: {said['stopped']}"
-    if said["syncing"]:
+    if terms_json["stopped"]:
+        yield f"The node has stopped: {terms_json['stopped']}"
+    if terms_json["syncing"]:
         yield f"warning: {SYNCING}"
-    yield f"For new nodes: --trust {said['trust']}"
+    yield f"For new nodes: --trust {terms_json['trust']}"
 
 
-def proposal_lines(said: Json, record: Json, proposal: str) -> Iterator[str]:
+def proposal_lines(terms_json: Json, record: Json, proposal_id: str) -> Iterator[str]:
     """Yield a record's differences from the current term, and who has approved it so far."""
-    names = names_of(said)
-    yield f"Proposal {short_id(proposal)} for term {record['term']}:"
-    yield from set_lines(record, names, said)
-    for signers in (one["approved_by"] for one in said["proposals"] if one["id"] == proposal):
+    names = names_of(terms_json)
+    yield f"Proposal {short_id(proposal_id)} for term {record['term']}:"
+    yield from set_lines(record, names, terms_json)
+    for signers in (one["approved_by"] for one in terms_json["proposals"] if one["id"] == proposal_id):
         yield "  Approved by: " + ", ".join(f"{one[:10]}… {names.get(one, '')}".rstrip() for one in signers)
 
 
@@ -148,6 +163,7 @@ def withdrawal_warning(standing: Standing) -> str:
 
 
 def _without_alternate(record: TermRecord) -> TermRecord:
+    """Drop the parameter `alternate`, which sets the order of leaders and which newer releases add by themselves."""
     others = {name: value for name, value in record.parameters.items() if name != "alternate"}
     return replace(record, settings=encode_parameters(others))
 
@@ -155,19 +171,21 @@ def _without_alternate(record: TermRecord) -> TermRecord:
 def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
     """Yield the risks of a change."""
     term, nodes = standing.terms.current, standing.nodes
-    now, then = (describe_record(term, one, standing.silent)["may_be_offline"] for one in (term.record, record))
+    tolerance_now, tolerance_after = (
+        describe_record(term, one, standing.silent)["may_be_offline"] for one in (term.record, record)
+    )
     committee = term.committee_of(record)
     if committee.seats - seats_of(committee, {*standing.silent, *term.renewed(record)}) < committee.quorum:
         yield NEEDS_SILENT
     if standing.is_syncing:
         yield SYNCING
-    if then < now:
-        yield f"the change lowers the tolerance: {now} may be offline now, {then} afterwards"
+    if tolerance_after < tolerance_now:
+        yield f"the change lowers the tolerance: {tolerance_now} may be offline now, {tolerance_after} afterwards"
     remaining = set(record.validators)
     if not remaining.issuperset(term.record.validators) and remaining.isdisjoint(standing.keep_history):
         yield NO_HISTORY
-    known = set(term.protocol.cautions(term.record.parameters))
-    yield from (caution for caution in term.protocol.cautions(record.parameters) if caution not in known)
+    current_cautions = set(term.protocol.cautions(term.record.parameters))
+    yield from (caution for caution in term.protocol.cautions(record.parameters) if caution not in current_cautions)
     for other in (proposal.record for proposal in standing.proposals):
         if other != record and _without_alternate(other) == _without_alternate(record):
             name = short_id(other.hash.hex())
@@ -179,5 +197,5 @@ def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
             yield f"the new validator 0x{node_id.hex()} does not run, or has no link to this node: {waits}"
         elif node_id not in nodes:
             yield f"validator 0x{node_id.hex()} has no link to this node: it may be offline, or too old"
-    if old := [node for node in nodes.values() if node.rules < record.rules]:
-        yield f"these nodes stop at the border until they are upgraded: {listed(old)}"
+    if outdated := [node for node in nodes.values() if node.rules < record.rules]:
+        yield f"these nodes stop at the border until they are upgraded: {listed(outdated)}"

@@ -1,4 +1,9 @@
-"""The work of `raclette validators reset`, on the database of a stopped node."""
+"""The work of `raclette validators reset`, on the database of a stopped node.
+
+A *term* is the period of one validator set; its *record* lists the validators and their weights (*seats*). A `Border`
+begins the next term above a given block, normally with a quorum's approval. A *reset* is a border that the operators
+order without approval, after a quorum is lost. One node creates it as a file, and all others apply that file.
+"""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -41,6 +46,7 @@ TERMS_BETWEEN = (
     "This node is in term {term}. If other resets lie between that term and this one, apply their files too."
 )
 _REFETCH = f"{GIVE_UP_DATABASE}; also move away any reset file that this node has made, and repeat the command"
+# Advice to append to the engine's refusal, by reason code.
 REMEDIES = {
     "reset-block": (
         ". The reset would abandon final blocks of this node, with their transactions, so the quorum may not be lost: "
@@ -56,36 +62,45 @@ REMEDIES = {
 def reset_node(
     settings: NodeConfigFile, seats: Mapping[bytes, int | None], file: Path | None, *, yes: bool, json: bool
 ) -> None:
-    """Store the reset in `file`, or else a new one to `seats` at the last final block, and report it."""
-    own, protocol = settings.node, read_genesis(settings.node.genesis).protocol
+    """Apply the reset in `file`, or else create one at the last final block. Show it, ask, store it, and report.
+
+    `seats` maps the new validators to their weights; None keeps a validator's weight, and gives a new one weight 1. If
+    `seats` is empty (--same), the validators stay as they are.
+    """
+    node_settings, protocol = settings.node, read_genesis(settings.node.genesis).protocol
     if not has_terms(find_protocol(protocol)):
         raise no_terms(protocol)
-    if holder := lock_holder(own.data_dir / "db"):
+    if holder := lock_holder(node_settings.data_dir / "db"):
         raise StoreRefused(f"the node runs, as {process_called(holder)}; stop it first: a reset changes its database")
     signer = Ed25519Signer(load_or_create_key(settings.key_path))
     with stopped_node(
-        own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options(), allows_gap=file is not None
+        node_settings.genesis,
+        node_settings.data_dir,
+        signer,
+        node_settings.history_depth,
+        settings.storage.options(),
+        allows_gap=file is not None,
     ) as node:
         assert node.terms is not None
         terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
         if file is None:
-            _check_reached(stored_resets(own.data_dir, genesis_hash), terms.current)
+            _refuse_pending_reset(stored_resets(node_settings.data_dir, genesis_hash), terms.current)
         reset = _new_reset(node, terms.current, seats) if file is None else read_reset(file, genesis_hash)
         try:
             node.terms.engine.check_reset(reset)
         except Refused as refused:
             raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
         is_new, header, term = reset not in terms.borders, reset.header, terms.current
-        warnings = _check_second(node, term, reset, yes=yes) if is_new and file is None else []
+        warnings = _check_repeated_reset(node, term, reset, yes=yes) if is_new and file is None else []
         if is_new and file is None and not seats:
             warnings.append(SAME_AS_STORED.format(number=header.number))
         warnings += [INACTIVE] * is_inactive_member(settings, reset.record)
         final = node.chain.finalized.number
-        described = describe_record(term, reset.record)
-        before = describe_record(term, term.record) if term.precedes(reset.record) else None
+        new_record_json = describe_record(term, reset.record)
+        old_record_json = describe_record(term, term.record) if term.precedes(reset.record) else None
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
-            *set_lines(described, {"0x" + signer.public_key.hex(): "this node"}, before),
+            *set_lines(new_record_json, {"0x" + signer.public_key.hex(): "this node"}, old_record_json),
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
             *[ONE_FILE] * (is_new and file is None),
@@ -95,21 +110,25 @@ def reset_node(
         )
         if is_new and not yes:
             confirm("Reset the validators of this node?")
-        stored = write_reset(own.data_dir, genesis_hash, reset)
-        node.reset_validators(0, reset)
-        needed = _write_resets_at(header, node, own.data_dir)
+        reset_file = write_reset(node_settings.data_dir, genesis_hash, reset)
+        node.reset_validators(now=0, border=reset)
+        files_by_term = _write_resets_at(header, node, node_settings.data_dir)
     if json:
-        found = {"status": "changed" if is_new else "already", "id": reset_id(reset), "file": str(stored)}
-        files = [str(path) for path in needed.values()]
-        print_json(described | found | {"files": files, "block": f"{header.number}:0x{header.hash.hex()}"})
+        result = {"status": "changed" if is_new else "already", "id": reset_id(reset), "file": str(reset_file)}
+        files = [str(path) for path in files_by_term.values()]
+        print_json(new_record_json | result | {"files": files, "block": f"{header.number}:0x{header.hash.hex()}"})
         return
-    say(f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {stored}.", *_next_steps(needed))
+    say(
+        f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {reset_file}.",
+        *_next_steps(files_by_term),
+    )
 
 
 def _write_resets_at(header: Header, node: Node, data_dir: Path) -> dict[int, Path]:
-    """Return the files of all resets at this block by term, oldest first; write those of the terms that have begun.
+    """Return the files of all resets at this block, by term number and oldest first.
 
-    Deleting a file does not undo such a term, and the other nodes must pass through it.
+    This first rewrites the files of the resets that have taken effect. Deleting such a file does not undo its term, and
+    the other nodes need the file to pass through that term.
     """
     assert node.terms is not None
     genesis_hash = node.chain.genesis.hash
@@ -132,20 +151,23 @@ def _next_steps(files: Mapping[int, Path]) -> Iterator[str]:
 
 
 def _new_reset(node: Node, term: Term, wanted: Mapping[bytes, int | None]) -> Border:
-    """Return the reset to these validators, or else the present ones, at the last final block. It may be `term`'s."""
+    """Return a reset at the last final block to the `wanted` validators, or to the present ones if that is empty.
+
+    If the same reset has begun the current term, this returns it, so that repeating the command changes nothing.
+    """
     seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in wanted} or term.record.seats
-    last = _reset_to(term, seats)
+    last = _opening_reset_with(term, seats)
     if last is not None and last.header.hash == node.chain.finalized.hash:
         return last
     return term.reset_at(node.chain.finalized, seats)
 
 
-def _reset_to(term: Term, seats: Mapping[bytes, int]) -> Border | None:
+def _opening_reset_with(term: Term, seats: Mapping[bytes, int]) -> Border | None:
     """Return the reset that began the term, if it has these seats."""
     return term.border if term.border is not None and term.border.is_reset and seats == term.record.seats else None
 
 
-def _check_reached(stored: Mapping[Path, Border], term: Term) -> None:
+def _refuse_pending_reset(stored: Mapping[Path, Border], term: Term) -> None:
     """Raise Refused if a stored reset lies ahead of the node, since a new one would conflict with it."""
     for file, reset in stored.items():
         if reset.record.number > term.number:
@@ -157,18 +179,21 @@ def _check_reached(stored: Mapping[Path, Border], term: Term) -> None:
             )
 
 
-def _check_second(node: Node, term: Term, reset: Border, *, yes: bool) -> list[str]:
-    """Return the warnings about a new reset to the validators of the last one.
+def _check_repeated_reset(node: Node, term: Term, reset: Border, *, yes: bool) -> list[str]:
+    """Return a warning if the current term began with a reset to the same validators.
 
-    Raises Refused if it is unconfirmed and the node still has its votes, which a restored one has not: a script that
-    runs twice would take the node out of a working chain.
+    With --yes this raises Refused instead, because a script that runs twice would take the node out of a working chain.
+    It does not refuse a sole validator, or a node without stored votes, as after a restore.
     """
     assert node.terms is not None
-    last, instance = _reset_to(term, reset.record.seats), node.terms.engine.instance
+    last, instance = _opening_reset_with(term, reset.record.seats), node.terms.engine.instance
     if last is None:
         return []
-    said = SAME_AGAIN.format(id=reset_id(last), number=last.header.number)
+    warning_text = SAME_AGAIN.format(id=reset_id(last), number=last.header.number)
+    # `instance` runs the protocol in the current term; its `keys` are those of the records that it has stored.
     has_votes = instance is not None and bool(instance.keys)
     if yes and has_votes and reset.record.validators != (node.config.signer.public_key,):
-        raise Refused("reset-again", f"{said}. If the chain works, just start this node; to reset again, omit --yes")
-    return [said]
+        raise Refused(
+            "reset-again", f"{warning_text}. If the chain works, just start this node; to reset again, omit --yes"
+        )
+    return [warning_text]

@@ -1,4 +1,12 @@
-"""The steps of an approval or its withdrawal: read the terms, show the record, ask, sign, submit, optionally wait."""
+"""Signs and submits an operator's approval of a validator change, or its withdrawal, for `raclette validators`.
+
+The steps are: read the node's terms, show the change, ask, sign, submit, and optionally wait for the outcome.
+
+A *term* is the period of one validator set. Its *record* has the validators, their weights (*seats*), the parameters,
+and the version of the consensus *rules*. A *proposal* is a record for the next term with its approvals so far; its id
+is the record's hash. With enough approvals, a *border* block ends the term. A `Standing` is what one node reports about
+terms, proposals and peers. A *silent* validator does not sign; a *renewal* lets it sign again (`renewals.py`).
+"""
 
 import asyncio
 import time
@@ -45,20 +53,19 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.terms import Standing, TermReader
 
-# Seconds between two looks at the node.
-LOOK_S = 0.2
-# Seconds for which blocks, or the proposal to approve, may still be on their way to the node.
+POLL_INTERVAL_S = 0.2
+# How long to wait for the node to finish syncing, or to receive the proposal to approve.
 LAG_S = 3.0
-# Seconds in which a renewed validator gets the border and tells its peers that it signs, even if one status is lost.
+# How long to wait for a renewed validator to report that it signs. This allows for one lost status message.
 REPORT_S = 8.0
-# Digits of an id that name a past change. Fewer could by chance be those of a proposal that has expired.
+# Fewest digits of an id that identify a past change. A shorter prefix could by chance also match an expired proposal.
 PAST_ID_DIGITS = 4
-# Seconds after a change in which an approval without an id can be one that has come after the quorum.
+# For this long after a change, `approve` without an id counts as a late approval of that change.
 LATE_APPROVAL_S = 600
 
 
 def load_settings(config: Path | None) -> NodeConfigFile:
-    """Load a node's configuration; without a file the environment's. Raises ConfigError."""
+    """Load a node's configuration from the file, or else from environment variables. Raises ConfigError."""
     settings = load_config(NodeConfigFile, config)
     if config is None and not (settings.key_path.exists() and settings.node.genesis.exists()):
         raise ConfigError("--config is missing; accepted: the node.toml of your node, which names its key and genesis")
@@ -79,16 +86,19 @@ def reader_of(settings: NodeConfigFile) -> TermReader:
 
 
 def is_inactive_member(settings: NodeConfigFile, *records: TermRecord) -> bool:
-    """Return whether one of the records names the configured node, although that only follows."""
+    """Return whether a record makes the configured node a validator, although it has `active = false`."""
     if settings.node.active or not settings.key_path.exists():
         return False
-    own = Ed25519Signer(load_key(settings.key_path)).public_key
-    return any(own in record.validators for record in records)
+    own_id = Ed25519Signer(load_key(settings.key_path)).public_key
+    return any(own_id in record.validators for record in records)
 
 
 @dataclass
 class Signing:
-    """One operator's approval, with the key of `config`, at the node at `rpc` (default: that of `config`)."""
+    """One run of a command that approves or withdraws a change. The fields are the command's options.
+
+    It signs with the node key that `config` names, and talks to the node at `rpc` (default: the node of `config`).
+    """
 
     config: Path | None
     rpc: str | None
@@ -106,62 +116,72 @@ class Signing:
     def change(self, wanted: Change) -> None:
         """Approve a change and report the outcome."""
         standing = self._read_current(awaits_proposal=False)
-        self._run(standing, wanted.record(standing.terms), "the change")
+        self._approve_record(standing, wanted.record(standing.terms), "the change")
 
     def approve(self, prefix: str) -> None:
         """Approve the open proposal whose id begins with `prefix`, and report the outcome."""
         standing, digits = self._read_current(awaits_proposal=True), prefix.lower().removeprefix("0x")
-        found = [one.approvals for one in standing.proposals if one.record.hash.hex().startswith(digits)]
-        if len(found) > 1:
-            ids = ", ".join(short_id(one.record.hash.hex()) for one in found)
-            raise ConfigError(f"{len(found)} proposals are open: name one of {ids}; `raclette validators` shows them")
-        if not found and not digits and _means_last_change(standing):
-            named = _last_change(standing.terms.current)
+        matches = [
+            candidate.approvals for candidate in standing.proposals if candidate.record.hash.hex().startswith(digits)
+        ]
+        if len(matches) > 1:
+            ids = ", ".join(short_id(candidate.record.hash.hex()) for candidate in matches)
+            raise ConfigError(f"{len(matches)} proposals are open: name one of {ids}; `raclette validators` shows them")
+        if not matches and not digits and _means_last_change(standing):
+            last_change = _last_change(standing.terms.current)
             if self.json:
-                self._warnings.append(f"no proposal is open, so this approval is taken to mean {named}")
-            self._run(standing, None, f"{named},")
+                self._warnings.append(f"no proposal is open, so this approval is taken to mean {last_change}")
+            self._approve_record(standing, None, f"{last_change},")
             return
-        if not found:
+        if not matches:
             _check_in_effect(standing.terms, digits)
-        if found and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in found[0].signers:
-            self._warnings += _check_unseen(standing.terms.current, found[0])
-        self._run(standing, found[0].record if found else None, "that proposal")
+        # With --yes and without the id as it is displayed, the operator may never have seen this proposal.
+        if matches and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in matches[0].signers:
+            self._warnings += _check_blind_approval(standing.terms.current, matches[0])
+        self._approve_record(standing, matches[0].record if matches else None, "that proposal")
 
     def withdraw(self) -> None:
         """Withdraw this validator's approvals and report the outcome."""
-        standing, own = self._read_current(awaits_proposal=False), self._signer.public_key
-        term, earlier = standing.terms.current, self._own_approvals(standing)
-        if own not in term.record.validators:
+        standing, own_id = self._read_current(awaits_proposal=False), self._signer.public_key
+        term, own_approvals = standing.terms.current, self._own_approvals(standing)
+        if own_id not in term.record.validators:
             newcomer = "a new validator's node approves by itself, unless it has active = false"
-            raise Refused("no-validator", f"0x{own.hex()} is no validator of this term; {newcomer}")
-        if not earlier:
+            raise Refused("no-validator", f"0x{own_id.hex()} is no validator of this term; {newcomer}")
+        if not own_approvals:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
             raise Refused("no-approval", f"the node holds no approval of yours for term {term.number + 1}: {why}")
-        record = earlier[0][0]
-        if any(not term.shortfall(one.record, one.approvals.signers) for one in standing.proposals):
+        record, _ = own_approvals[0]
+        if any(not term.shortfall(proposal.record, proposal.approvals.signers) for proposal in standing.proposals):
             self._warnings.append(UNDER_WAY)
-        for other, _ in earlier:
+        for other, _ in own_approvals:
             self._say(*proposal_lines(standing.described(), describe_record(term, other), "0x" + other.hash.hex()))
         self._say(*(f"warning: {warning}" for warning in self._warnings))
         if not self.yes:
-            confirm(f"Withdraw the approval of validator 0x{own.hex()}?")
+            confirm(f"Withdraw the approval of validator 0x{own_id.hex()}?")
         # Dated a second back if possible, so that a new approval can follow at once.
-        self._submit("raclette_withdraw", withdraw(record, self._signer, _date_after(earlier, int(time.time()) - 1)))
-        standing = self._read()
+        self._submit(
+            "raclette_withdraw", withdraw(record, self._signer, _date_after(own_approvals, int(time.time()) - 1))
+        )
+        standing = self._read_standing()
         if standing.terms.current.number >= record.number:
             fail(f"too late: term {record.number} has begun; another change can revert it")
-        lacks = _shortfall(standing, record)
+        shortfall = _shortfall(standing, record)
         if unreached := withdrawal_warning(standing):
             self._warnings.append(unreached)
             self._say(f"warning: {unreached}")
-        rest = "The proposal is no longer open here." if lacks is None else progress(lacks)
+        rest = "The proposal is no longer open here." if shortfall is None else progress(shortfall)
         self._report(standing, record, "withdrawn", f"Withdrawn at this node. {rest}")
         if not unreached and term.committee.size > 1:
             self._say(UNCONFIRMED)
 
     def _own_approvals(self, standing: Standing) -> list[tuple[TermRecord, Approval]]:
-        own = self._signer.public_key
-        return [(one.record, mine) for one in standing.proposals for mine in one.approvals.signed if mine.signer == own]
+        own_id = self._signer.public_key
+        return [
+            (proposal.record, approval)
+            for proposal in standing.proposals
+            for approval in proposal.approvals.signed
+            if approval.signer == own_id
+        ]
 
     def _submit(self, method: str, signed: Approvals) -> None:
         try:
@@ -173,55 +193,59 @@ class Signing:
                 raise
 
     def _read_current(self, *, awaits_proposal: bool) -> Standing:
-        standing = self._read(lambda seen: not seen.is_syncing and (bool(seen.proposals) or not awaits_proposal), LAG_S)
-        warn_of_doubt()  # before the operator decides, and before a wait without an end
+        """Read the standing, waiting briefly for a lagging node. Raises Refused if its term cannot be followed."""
+        standing = self._read_standing(
+            lambda latest: not latest.is_syncing and (bool(latest.proposals) or not awaits_proposal), LAG_S
+        )
+        # If the node's data may be outdated, say so before the operator decides, and before --wait blocks.
+        warn_of_doubt()
         if standing.terms.current.problem:
             raise Refused("stopped", standing.terms.current.problem)
         return standing
 
-    def _run(self, standing: Standing, record: TermRecord | None, done: str) -> None:
-        """Approve the record; without one, report that `done` is in effect."""
+    def _approve_record(self, standing: Standing, record: TermRecord | None, description: str) -> None:
+        """Approve the record. If it is None, report that the change with this `description` is already in effect."""
         if record is None:
             self._warnings += [SYNCING] * standing.is_syncing
             self._say(*(f"warning: {warning}" for warning in self._warnings))
-            self._report(standing, None, "already", f"Nothing to sign: {done} is already in effect.")
+            self._report(standing, None, "already", f"Nothing to sign: {description} is already in effect.")
             return
         is_signed = self._sign(standing, record)
-        standing = self._read()
+        standing = self._read_standing()
         if self.wait:
             standing = self._await_border(standing, record)
-        self._conclude(standing, record, is_signed)
+        self._report_outcome(standing, record, is_signed)
 
     def _say(self, *lines: str) -> None:
         say(*lines, to=errors) if self.json else say(*lines)
 
-    def _read(self, until: Callable[[Standing], bool] = bool, seconds: float = 0) -> Standing:
-        """Return the node's terms as soon as they fulfil `until`, or after `seconds`."""
+    def _read_standing(self, until: Callable[[Standing], bool] = bool, seconds: float = 0) -> Standing:
+        """Poll the node until its standing satisfies `until`, or `seconds` have passed. By default, read it once."""
 
         async def read(client: RpcClient) -> Standing:
             deadline = time.monotonic() + seconds
             while not until(standing := await self._reader.read(client)) and time.monotonic() < deadline:
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
             return standing
 
         return at_node(self._url, read)
 
     def _sign(self, standing: Standing, record: TermRecord) -> bool:
-        """Show the record, ask, and submit the approval; return False for a newcomer, whose node approves."""
-        term, own = standing.terms.current, self._signer.public_key
+        """Show the record, ask, and submit the approval. Return False for a new validator, whose node does that."""
+        term, own_id = standing.terms.current, self._signer.public_key
         _check_upgraded(standing, record)
         self._warnings += check_renewal(standing, record)
-        if own in term.newcomers(record):
+        if own_id in term.newcomers(record):
             if not self._settings.node.active:
                 raise ConfigError(INACTIVE)
             return False
-        if own not in term.record.validators:
-            raise Refused("no-validator", f"0x{own.hex()} ({self._settings.key_path}) is no validator of this term")
-        earlier = self._own_approvals(standing)
+        if own_id not in term.record.validators:
+            raise Refused("no-validator", f"0x{own_id.hex()} ({self._settings.key_path}) is no validator of this term")
+        own_approvals = self._own_approvals(standing)
         self._warnings += [*warnings_about(standing, record), *[INACTIVE] * is_inactive_member(self._settings, record)]
         self._warnings += [
             f"this replaces your approval of proposal {short_id(other.hash.hex())}"
-            for other, _ in earlier
+            for other, _ in own_approvals
             if other != record
         ]
         described = describe_record(term, record, standing.silent)
@@ -230,69 +254,81 @@ class Signing:
             *(f"warning: {warning}" for warning in self._warnings),
         )
         if not self.yes:
-            confirm(f"Sign this as validator 0x{own.hex()}?")
-        self._submit("raclette_approve", approve(record, self._signer, _date_after(earlier, int(time.time()))))
+            confirm(f"Sign this as validator 0x{own_id.hex()}?")
+        self._submit("raclette_approve", approve(record, self._signer, _date_after(own_approvals, int(time.time()))))
         return True
 
     def _await_border(self, standing: Standing, record: TermRecord) -> Standing:
         """Report each step of the proposal until its term has begun or it is no longer open."""
-        while (lacks := _shortfall(standing, record)) is not None:
-            self._say(progress(lacks))
-            standing = self._read(lambda seen: _shortfall(seen, record) != lacks, float("inf"))
+        while (shortfall := _shortfall(standing, record)) is not None:
+            self._say(progress(shortfall))
+            standing = self._read_standing(lambda latest: _shortfall(latest, record) != shortfall, float("inf"))
         return standing
 
     def _await_renewed(self, standing: Standing, renewed: set[bytes]) -> Standing:
         """Give the `renewed` validators time to report that they sign, and warn of those that do not."""
         if not renewed.isdisjoint(standing.silent):
-            standing = self._read(lambda seen: renewed.isdisjoint(seen.silent), REPORT_S)
+            standing = self._read_standing(lambda latest: renewed.isdisjoint(latest.silent), REPORT_S)
         for node_id in sorted(renewed.intersection(standing.silent)):
             warning = f"the renewed validator 0x{node_id.hex()} does not sign yet: see `raclette status` there"
             self._warnings.append(warning)
             self._say(f"warning: {warning}")
         return standing
 
-    def _conclude(self, standing: Standing, record: TermRecord, is_signed: bool) -> None:
-        terms, lacks = standing.terms.all, _shortfall(standing, record)
-        done = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
-        if len(terms) > record.number:
+    def _report_outcome(self, standing: Standing, record: TermRecord, is_signed: bool) -> None:
+        terms, shortfall = standing.terms.all, _shortfall(standing, record)
+        action_text = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
+        if len(terms) > record.number:  # the proposed term has begun
             if not is_in_effect(record, terms[record.number].record):
                 fail(f"another proposal has begun term {record.number}; repeat the command if it is still needed")
             standing = self._await_renewed(standing, set(terms[record.number - 1].renewed(record)))
-            self._report(standing, record, "changed", f"{done} The change is in effect.")
-        elif lacks is None and (is_signed or self.wait):
+            self._report(standing, record, "changed", f"{action_text} The change is in effect.")
+        elif shortfall is None and (is_signed or self.wait):
             fail(
                 "the proposal is not open at this node: its approvals have expired or were replaced, or there are none"
             )
         else:
-            self._report(standing, record, "pending", done if lacks is None else f"{done} {progress(lacks)}")
+            self._report(
+                standing,
+                record,
+                "pending",
+                action_text if shortfall is None else f"{action_text} {progress(shortfall)}",
+            )
 
     def _report(self, standing: Standing, record: TermRecord | None, status: str, text: str) -> None:
-        said = standing.described()
+        terms_json = standing.described()
         if self.json:
             proposal = None if record is None else record.hash
-            print_json(said | {"status": status, "proposal": proposal, "warnings": self._warnings})
+            print_json(terms_json | {"status": status, "proposal": proposal, "warnings": self._warnings})
             return
         say(text)
         if status == "withdrawn":
             return
         if status != "pending":
-            say(f"Term {said['term']}:", *set_lines(said, names_of(said)))
+            say(f"Term {terms_json['term']}:", *set_lines(terms_json, names_of(terms_json)))
         if record is not None and standing.terms.all[record.number - 1].record.seats.keys() - record.validators:
             say(f"Keep removed validators running until term {record.number} has a final block.")
 
 
-def _date_after(earlier: list[tuple[TermRecord, Approval]], now: int) -> int:
-    """Return the first second from `now` on that outranks the approvals; those dated ahead rank lowest (TERM-12)."""
-    return max([now, *(mine.issued + 1 for _, mine in earlier if mine.issued <= now + DRIFT_S)])
+def _date_after(own_approvals: list[tuple[TermRecord, Approval]], now: int) -> int:
+    """Return the Unix time, `now` or later, that a new approval or withdrawal needs to replace `own_approvals`.
+
+    Nodes keep a validator's latest approval. One that is dated more than DRIFT_S ahead ranks below all others, so it
+    can be ignored here (TERM-12).
+    """
+    return max([now, *(approval.issued + 1 for _, approval in own_approvals if approval.issued <= now + DRIFT_S)])
 
 
 def _shortfall(standing: Standing, record: TermRecord) -> str | None:
     """Return what the record's proposal lacks; None if it is not open."""
-    return next((one.shortfall for one in standing.proposals if one.record == record), None)
+    return next((proposal.shortfall for proposal in standing.proposals if proposal.record == record), None)
 
 
 def _means_last_change(standing: Standing) -> bool:
-    """Return whether approvals have just begun the term, and a current node has seen no proposal since."""
+    """Return whether `approve` without an id probably refers to the change that has just taken effect.
+
+    That requires a recent change by approvals, and a node that is up to date and has seen no proposal since.
+    """
     term = standing.terms.current
     if term.border is None or term.border.is_reset or command_horizon().doubted is not None:
         return False
@@ -318,7 +354,7 @@ def _check_in_effect(terms: Terms, digits: str) -> None:
     raise Refused("no-proposal", f"no proposal {f'0x{digits} ' if digits else ''}is open: {cause}; {start}")
 
 
-def _check_unseen(term: Term, approvals: Approvals) -> list[str]:
+def _check_blind_approval(term: Term, approvals: Approvals) -> list[str]:
     """Return the warnings about signing a proposal unseen, if its approvers may all be Byzantine.
 
     Raises Refused if it would let them control or stop the chain.
@@ -339,17 +375,18 @@ def _check_unseen(term: Term, approvals: Approvals) -> list[str]:
 
 
 def _check_upgraded(standing: Standing, record: TermRecord) -> None:
-    """Raise Refused if this release cannot follow the record, or validators run a release without terms.
+    """Raise Refused if this release cannot follow the record, or validators are too old for validator changes.
 
-    Those that leave may, if the others are a quorum: a stolen key must not prevent its removal by claiming to be old.
+    A validator that leaves may be too old, provided that the others are a quorum. Otherwise the thief of a key could
+    prevent its removal by claiming to run an old release.
     """
     if record.rules > RULES_KNOWN:
         known = f"release {VERSION} knows rules up to {RULES_KNOWN}"
         raise Refused("rules-unknown", f"rules {record.rules} would stop this node: {known}; upgrade first")
     current = standing.terms.current.committee
-    old = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
-    has_quorum = seats_of(current, current.numbers.keys() - old) >= current.quorum
+    outdated = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
+    has_quorum = seats_of(current, current.numbers.keys() - outdated) >= current.quorum
     needed = record.validators if has_quorum else (*record.validators, *current.ids)
-    if blocking := [node for node_id, node in old.items() if node_id in needed]:
+    if blocking := [node for node_id, node in outdated.items() if node_id in needed]:
         cause = "these validators are too old for validator changes"
         raise Refused("too-old", f"{cause}; upgrade or remove them: {listed(blocking)}")
