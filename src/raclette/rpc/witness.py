@@ -9,7 +9,7 @@ from raclette.chain.ledger import StateWriter
 
 
 class Witness:
-    """Implements `StateWriter` over another. `seen` has the first value of each key that was read."""
+    """Implements `StateWriter` over another. `seen` has the original value of each key that was read."""
 
     def __init__(self, state: StateWriter) -> None:
         self._state = state
@@ -21,7 +21,7 @@ class Witness:
 
     def get(self, key: bytes) -> bytes | None:
         value = self._state.get(key)
-        self.seen.setdefault(key, value)
+        self.seen.setdefault(key, self._written.get(key, value))
         return value
 
     def set(self, key: bytes, value: bytes | None) -> None:
