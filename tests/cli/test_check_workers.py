@@ -24,7 +24,7 @@ from raclette.chain.verify_blocks import RANGE_BLOCKS, BlockCheck, CheckPlan, Ra
 from raclette.cli.benchmarks.signed_chain import VALIDATORS, SignedChain, certify, write_genesis
 from raclette.cli.nodes import check_workers
 from raclette.cli.nodes.check_workers import plan_check
-from raclette.cli.nodes.db import open_checked
+from raclette.cli.nodes.db import open_chain_with_engine
 from raclette.lab.workers import Workers
 from raclette.live.backup import write_backup
 from raclette.live.open_database import read_genesis
@@ -103,7 +103,7 @@ def problems(shell: Shell, jobs: int = 1) -> list[str]:
 
 
 def opener() -> Callable:
-    return partial(open_checked, genesis=read_genesis(Path("genesis.json")))
+    return partial(open_chain_with_engine, genesis=read_genesis(Path("genesis.json")))
 
 
 @pytest.mark.parametrize(("cores", "jobs", "expected"), [(2, None, 2), (64, None, 4), (64, 16, 16)])

@@ -10,7 +10,7 @@ from cli.shell import Shell
 from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, even_alloc, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
-from raclette.cli.nodes.db import in_bytes
+from raclette.cli.nodes.db import format_size
 from raclette.engine.contract import Draft
 from raclette.exams.store import batch_of
 from raclette.ledgers import ledger_of
@@ -221,7 +221,7 @@ def test_a_trackers_database_has_no_chain_to_verify(shell: Shell, data: Path) ->
 
 
 def test_sizes_have_binary_units() -> None:
-    assert [in_bytes(size) for size in (0, 1023, 1024, 1536, 5 << 30)] == [
+    assert [format_size(size) for size in (0, 1023, 1024, 1536, 5 << 30)] == [
         "0 B",
         "1023 B",
         "1.0 KiB",

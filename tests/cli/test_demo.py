@@ -25,12 +25,12 @@ def test_timeline_reports_the_status_of_a_silent_step(is_terminal: bool, monkeyp
     monkeypatch.setattr(timeline, "console", Console(file=out, force_terminal=is_terminal, _environ={}))
     monkeypatch.setattr(timeline, "SILENCE_S", 0.005)
     with timeline.Timeline(quiet=False) as lines:
-        lines.tell("began [1]")
+        lines.print_event("began [1]")
         for count in (3, 7):
-            lines.doing(lambda count=count: f"{count} of 9")
+            lines.set_status(lambda count=count: f"{count} of 9")
             eventually(lambda count=count: f"… {count} of 9" in out.getvalue(), "the status is shown")
-        lines.doing("waiting")
-        lines.tell("ended")
+        lines.set_status("waiting")
+        lines.print_event("ended")
     text = out.getvalue()
     assert "7 of 9" not in text.partition("ended")[2]
     assert "began [1]\n" in text

@@ -66,7 +66,7 @@ def test_enroll_leave_reports_when_node_can_be_switched_off(
         assert "Keep the node running until block 5 is final" in told
         assert shell("enroll", "data/node.key", "--json").json["needed_until"] == 6
         # --leave is in block 4; three more are needed.
-        monkeypatch.setattr(enroll, "LOOK_S", 0)
+        monkeypatch.setattr(enroll, "POLL_INTERVAL_S", 0)
         world.backend.blocks_follow = True
         assert "Block 7 is final: the node can be switched off." in shell("enroll", "--leave", "--drain").out
         assert world.backend.finalized.number == 7

@@ -14,7 +14,7 @@ import typer
 
 from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.commands import examples
-from raclette.cli.nodes.db import Database, GenesisFile, chain_in, database_folder, matching_genesis
+from raclette.cli.nodes.db import Database, GenesisFile, database_folder, matching_genesis, open_plain_chain
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import print_notes
 from raclette.deploy.balance_lists import accounts_listed, accounts_of
@@ -100,7 +100,7 @@ def _export_accounts(path: Path, genesis: Path | None, full: bool | None) -> tup
     store, identity = open_existing(folder)
     try:
         chain_genesis = matching_genesis(folder, genesis, store, identity)
-        chain = chain_in(store, chain_genesis)
+        chain = open_plain_chain(store, chain_genesis)
         head, state = chain.head, dict(chain.entries())
     finally:
         store.close()

@@ -26,9 +26,9 @@ from raclette.cli.nodes.db import (
     Database,
     GenesisFile,
     database_folder,
-    in_bytes,
+    format_size,
     matching_genesis,
-    open_checked,
+    open_chain_with_engine,
     settings_nearby,
 )
 from raclette.cli.nodes.restored_state import restored_lines, restored_state
@@ -81,7 +81,7 @@ def backup(
     if json:
         print_json(result | {"file": str(file), "bytes": size})
     else:
-        console.print(f"wrote {file} ({in_bytes(size)}): {_summary(result)}", markup=False, soft_wrap=True)
+        console.print(f"wrote {file} ({format_size(size)}): {_summary(result)}", markup=False, soft_wrap=True)
     if result["kept"]:
         message = (
             f"the earlier backup has blocks below {result['first']:,}, which this node lacks: kept as {result['kept']}"
@@ -159,11 +159,11 @@ def snapshot(
         progress.add_task("writing the snapshot", total=None)
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
-        chain_genesis = matching_genesis(folder, genesis, store, identity)
-        chain, _, engine, _ = open_checked(store, chain_genesis)
+        definition = matching_genesis(folder, genesis, store, identity)
+        chain, _, engine, _ = open_chain_with_engine(store, definition)
         if not isinstance(engine, TermsEngine):
             raise ConfigError(
-                f"protocol {chain_genesis.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
+                f"protocol {definition.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
                 "use `raclette db backup`"
             )
         frozen_chain = Moment(chain, store, engine.terms)
@@ -172,7 +172,9 @@ def snapshot(
     if json:
         print_json(frozen_chain.manifest | {"file": str(file), "bytes": size})
     else:
-        line = f"wrote {file} ({in_bytes(size)}): chain {chain.chain_id} at block {block.number}:0x{block.hash.hex()}"
+        line = (
+            f"wrote {file} ({format_size(size)}): chain {chain.chain_id} at block {block.number}:0x{block.hash.hex()}"
+        )
         console.print(line, markup=False, soft_wrap=True)
 
 
@@ -203,7 +205,7 @@ def _verify_restored(
 ) -> CheckedChain:
     """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
     try:
-        open_chain = partial(open_checked, genesis=_genesis_of(file, store, genesis_file))
+        open_chain = partial(open_chain_with_engine, genesis=_genesis_of(file, store, genesis_file))
         plan = plan_check(store, open_chain, row_counts, jobs, progress)
         restored = open_chain(store)
         GrantBook(store)  # a damaged grant would keep the node from starting

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from raclette.cli.names import names_at
-from raclette.cli.nodes.committees import print_blocks
+from raclette.cli.nodes.committees import print_block_committees
 from raclette.cli.output import console, print_table, readable, short
 from raclette.primitives.keys import checksum_address, parse_address
 from raclette.wallet.client import RpcClient
@@ -51,7 +51,7 @@ def print_elections(elections: Sequence[Json], labels: Mapping[str, str]) -> Non
     `labels` are the `account_labels`.
     """
     if "committee" in elections[0]:
-        print_blocks([election["committee"] for election in elections])
+        print_block_committees([election["committee"] for election in elections])
         return
     rows = (row for election in elections for row in _rows(election, labels, show_all=len(elections) == 1))
     print_table("", ("height", "candidate", "miner", "result", "weight", "voters"), rows, numbers=("height", "weight"))

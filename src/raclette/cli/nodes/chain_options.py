@@ -11,8 +11,8 @@ from raclette.deploy.founding import Founding
 from raclette.deploy.genesis_defaults import with_contracts, with_free_gas
 from raclette.ledgers import traits_of
 
-LEDGER = "ledger."
-Put = Annotated[
+LEDGER_PREFIX = "ledger."
+SetOption = Annotated[
     list[str] | None,
     typer.Option(
         "--set",
@@ -46,8 +46,8 @@ def read_settings(assignments: Sequence[str] | None) -> Settings:
     """Parse the values of --set. Raises ConfigError."""
     values = read_parameters(assignments or [])
     return Settings(
-        {name: value for name, value in values.items() if not name.startswith(LEDGER)},
-        {name.removeprefix(LEDGER): value for name, value in values.items() if name.startswith(LEDGER)},
+        {name: value for name, value in values.items() if not name.startswith(LEDGER_PREFIX)},
+        {name.removeprefix(LEDGER_PREFIX): value for name, value in values.items() if name.startswith(LEDGER_PREFIX)},
     )
 
 

@@ -34,7 +34,7 @@ def committees(
 
     Where each block has a committee of its own, as under senate, it shows that of the next block.
     """
-    overview = at_node(rpc, fetch_current)
+    overview = at_node(rpc, fetch_committees)
     if day is not None:
         chosen = _find_day(overview["days"] if overview else [], day)
         if json:
@@ -63,7 +63,7 @@ def _find_day(days: Sequence[Mapping[str, Any]], number: int) -> Mapping[str, An
     return found
 
 
-async def fetch_current(client: RpcClient) -> dict[str, Any] | None:
+async def fetch_committees(client: RpcClient) -> dict[str, Any] | None:
     """Return the overview, or None if the protocol has no committees or the node is too old. Raises RpcError."""
     try:
         answer: dict[str, Any] | None = await client.call("raclette_committees")
@@ -74,7 +74,7 @@ async def fetch_current(client: RpcClient) -> dict[str, Any] | None:
     return answer
 
 
-def print_next(overview: Mapping[str, Any]) -> None:
+def print_next_leader(overview: Mapping[str, Any]) -> None:
     """Print the next block's leader and committee. The first line has only the leader's id, for scripts."""
     committee = overview["next"]
     if leader := committee["leader"]:
@@ -89,7 +89,7 @@ def print_next(overview: Mapping[str, Any]) -> None:
         console.print("Elections and handovers: raclette chain committees", style="dim")
 
 
-def print_blocks(block_committees: Sequence[Mapping[str, Any]]) -> None:
+def print_block_committees(block_committees: Sequence[Mapping[str, Any]]) -> None:
     """Print a row for each block's committee, and all members of the last."""
     _print_table(texts.blocks_table(block_committees))
     _print_line(texts.roles(block_committees[-1]))

@@ -21,7 +21,7 @@ from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.commands import examples
 from raclette.cli.formatting import format_utc
 from raclette.cli.nodes.check_workers import Jobs, plan_check
-from raclette.cli.nodes.inspection import ask
+from raclette.cli.nodes.inspection import call_node
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
@@ -44,7 +44,7 @@ PROBLEMS_MAX = 100
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
-def in_bytes(size: int) -> str:
+def format_size(size: int) -> str:
     """Format a size with a binary unit: 1536 is "1.5 KiB"."""
     value, index = float(size), 0
     while value >= 1024 and index < len(_UNITS) - 1:
@@ -111,7 +111,7 @@ def _stats_from_files(folder: Path) -> dict[str, Any]:
 
 def _stats_from_node(rpc: str) -> dict[str, Any]:
     """Fetch statistics from a running node."""
-    info, statistics = ask(rpc, "raclette_nodeInfo"), ask(rpc, "raclette_storage")
+    info, statistics = call_node(rpc, "raclette_nodeInfo"), call_node(rpc, "raclette_storage")
     return {"chain_id": info["chainId"], "genesis": info["genesisHash"], **statistics}
 
 
@@ -119,9 +119,9 @@ def _stats_from_node(rpc: str) -> dict[str, Any]:
 _Column = tuple[str, str, Callable[[Any], str]]
 _SIZE_COLUMNS: Sequence[_Column] = (
     ("keys", "keys", "{:,}".format),
-    ("on disk", "disk_bytes", in_bytes),
-    ("in memory", "memory_bytes", in_bytes),
-    ("raw", "raw_bytes", in_bytes),
+    ("on disk", "disk_bytes", format_size),
+    ("in memory", "memory_bytes", format_size),
+    ("raw", "raw_bytes", format_size),
     ("compression", "compression", str),
     ("ratio", "compression_ratio", "{:.1f}".format),
 )
@@ -129,10 +129,10 @@ _COUNT_COLUMNS: Sequence[_Column] = (
     ("reads", "reads", "{:,}".format),
     ("misses", "misses", "{:,}".format),
     ("scanned", "scanned", "{:,}".format),
-    ("bytes read", "read_bytes", in_bytes),
+    ("bytes read", "read_bytes", format_size),
     ("writes", "writes", "{:,}".format),
     ("deletes", "deletes", "{:,}".format),
-    ("bytes written", "written_bytes", in_bytes),
+    ("bytes written", "written_bytes", format_size),
 )
 
 
@@ -210,11 +210,11 @@ def index(
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     try:
         chain_genesis = matching_genesis(folder, genesis, store, identity)
-        # Indexing needs the protocol's block rewards, which only `open_checked` provides.
+        # Indexing needs the protocol's block rewards, which only `open_chain_with_engine` provides.
         chain = (
-            chain_in(store, chain_genesis)
+            open_plain_chain(store, chain_genesis)
             if chain_genesis.protocol == "dev"
-            else open_checked(store, chain_genesis).chain
+            else open_chain_with_engine(store, chain_genesis).chain
         )
         indexer = Index(chain, chain.ledger, store)
         with progress_bar() as progress:
@@ -327,7 +327,7 @@ def _verify(
 ) -> Generator[str, None, None]:
     """Yield the chain's problems as they are found."""
     with progress_bar() as progress:
-        open_chain = partial(open_checked, genesis=genesis)
+        open_chain = partial(open_chain_with_engine, genesis=genesis)
         plan = plan_check(store, open_chain, {Table(row.table): row.records for row in tables}, jobs, progress)
         try:
             yield from examine(open_chain(store), plan=plan)
@@ -335,7 +335,7 @@ def _verify(
             yield damage.what
 
 
-def open_checked(store: RocksStore, genesis: Genesis) -> CheckedChain:
+def open_chain_with_engine(store: RocksStore, genesis: Genesis) -> CheckedChain:
     """Open the chain as its node would. Raises StoreDamaged."""
     if genesis.protocol == "dev":
         from raclette.dev.inspection import open_chain
@@ -346,10 +346,10 @@ def open_checked(store: RocksStore, genesis: Genesis) -> CheckedChain:
     try:
         return open_subject(store, genesis, block_as_kept(store, genesis, block))
     except ConfigError:  # a genesis that a user's program has made may lack validators
-        return CheckedChain(chain_in(store, genesis), store)
+        return CheckedChain(open_plain_chain(store, genesis), store)
 
 
-def chain_in(store: RocksStore, genesis: Genesis) -> Chain:
+def open_plain_chain(store: RocksStore, genesis: Genesis) -> Chain:
     """Open the stored chain without a consensus engine, and therefore without its rule for block rewards."""
     ledger = ledger_of(genesis)
     block, state = make_genesis_block(genesis, ledger, root_of_state)
@@ -371,7 +371,10 @@ def _print_check_result(tables: list[TableCheck], problems: list[str], verified:
     print_table(
         "",
         ("table", "records", "bytes", "readable"),
-        ((row.table, f"{row.records:,}", in_bytes(row.bytes), "yes" if row.damage is None else "NO") for row in tables),
+        (
+            (row.table, f"{row.records:,}", format_size(row.bytes), "yes" if row.damage is None else "NO")
+            for row in tables
+        ),
         numbers=("records", "bytes"),
     )
     for problem in problems:

@@ -132,20 +132,20 @@ async def run_live(
     plan = NetworkPlan(folder, nodes=4, late=1, protocol=protocol, ledger=ledger, accounts=account_count(transfers))
     plan = replace(plan, ledger_parameters=sample_parameters(ledger, sender_count(plan), transfers))
     network = LocalNetwork(plan)
-    timeline.tell(f"starting a tracker and {plan.nodes} {protocol} nodes, each in its own process")
-    timeline.doing("waiting for the nodes to start")
+    timeline.print_event(f"starting a tracker and {plan.nodes} {protocol} nodes, each in its own process")
+    timeline.set_status("waiting for the nodes to start")
     async with network:
-        timeline.doing("waiting for the nodes to connect")
+        timeline.set_status("waiting for the nodes to connect")
         if not await network.linked():
             raise ProcessFailed("the nodes did not find each other in time; see their logs (--keep)")
-        timeline.tell("all nodes connected over TLS 1.3; JSON-RPC of node-0: " + network.nodes[0].rpc_url)
+        timeline.print_event("all nodes connected over TLS 1.3; JSON-RPC of node-0: " + network.nodes[0].rpc_url)
         try:
             return await run_steps(network, transfers, wallet, timeline)
         except Unreachable:
             network.check()  # raises a more informative error if a node has exited
             raise
         finally:
-            timeline.doing("stopping the nodes")
+            timeline.set_status("stopping the nodes")
 
 
 def _has_messages(ledger: str) -> bool:
@@ -159,11 +159,13 @@ async def run_steps(network: LocalNetwork, transfers: int, wallet: Wallet | None
     keys = await make_accounts(network, wallet, timeline) if _has_messages(network.plan.ledger) else []
     last_message_height = await send_messages(network, keys, timeline) if keys else 0
     height = await await_agreement(members, last_message_height, timeline)
-    timeline.doing("comparing the nodes' states")
+    timeline.set_status("comparing the nodes' states")
     rows = [await node_row(node, height, network.plan.ledger) for node in members]
     messages_read = await read_messages(latecomer, keys, sender_count(network.plan)) if keys else 0
     if keys:
-        timeline.tell(f"{messages_read} of {MESSAGES} encrypted messages read from the late joiner's copy of the chain")
+        timeline.print_event(
+            f"{messages_read} of {MESSAGES} encrypted messages read from the late joiner's copy of the chain"
+        )
     return report(loop, rows, messages_read, network)
 
 
@@ -171,7 +173,7 @@ async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) ->
     """Send the transactions, a fixed number in flight, during the faults. Return the generator and the late node."""
     nodes, latecomer = network.nodes, network.members[-1]
     ledger, senders = network.plan.ledger, sender_count(network.plan)
-    timeline.doing(f"signing {transfers:,} transactions")
+    timeline.set_status(f"signing {transfers:,} transactions")
     transactions = sample_transactions(network.genesis, Demand(count=transfers, seed=1, accounts=senders))
     sender_indexes = sample_turns_of(ledger, transfers, senders)
     outstanding = min(OUTSTANDING_MAX, transfers // 5)
@@ -184,13 +186,13 @@ async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) ->
                 event.set()
 
     loop.on_progress = progress
-    timeline.tell(f"sending {transfers:,} signed {ledger} transactions to all nodes, {outstanding} at a time")
+    timeline.print_event(f"sending {transfers:,} signed {ledger} transactions to all nodes, {outstanding} at a time")
 
     def status() -> str:
         waits = "; a node is starting" if len(loop.committed) == transfers else ""
         return f"{len(loop.committed):,} of {transfers:,} transactions committed{waits}"
 
-    timeline.doing(status)
+    timeline.set_status(status)
     running = asyncio.create_task(loop.run(nodes[0].client))
     incidents = asyncio.create_task(inject_faults(loop, nodes[VICTIM_INDEX], latecomer, milestones, timeline))
     try:
@@ -198,7 +200,7 @@ async def run_load(network: LocalNetwork, transfers: int, timeline: Timeline) ->
     finally:
         running.cancel()
         incidents.cancel()
-    timeline.tell(f"{len(loop.committed):,} transactions committed")
+    timeline.print_event(f"{len(loop.committed):,} transactions committed")
     return loop, latecomer
 
 
@@ -211,18 +213,18 @@ async def inject_faults(
     loop.retire(VICTIM_INDEX)
     await loop.settled(VICTIM_INDEX)
     await victim.kill()
-    timeline.tell(f"killed {victim.name} with SIGKILL; the others continue")
+    timeline.print_event(f"killed {victim.name} with SIGKILL; the others continue")
     await milestones[JOIN_AT_TENTHS].wait()
     await latecomer.start()
-    timeline.tell(f"{latecomer.name} joins late: it fetches and verifies the history")
+    timeline.print_event(f"{latecomer.name} joins late: it fetches and verifies the history")
     await milestones[RESTART_AT_TENTHS].wait()
     await victim.start()
-    timeline.tell(f"restarted {victim.name} from its own database")
+    timeline.print_event(f"restarted {victim.name} from its own database")
 
 
 async def make_accounts(network: LocalNetwork, wallet: Wallet | None, timeline: Timeline) -> list[AccountKey]:
     """Create the users' keys, fund them from sample accounts, and register their names and public keys."""
-    timeline.doing(f"funding and registering {len(WRITERS)} new accounts")
+    timeline.set_status(f"funding and registering {len(WRITERS)} new accounts")
     keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
 
     async def fund_and_register(index: int) -> None:
@@ -237,13 +239,13 @@ async def make_accounts(network: LocalNetwork, wallet: Wallet | None, timeline: 
         await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
 
     await asyncio.gather(*(fund_and_register(index) for index in range(len(WRITERS))))
-    timeline.tell(f"{len(WRITERS)} new accounts funded and registered by name: {', '.join(WRITERS)}")
+    timeline.print_event(f"{len(WRITERS)} new accounts funded and registered by name: {', '.join(WRITERS)}")
     return keys
 
 
 async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline: Timeline) -> int:
     """Send payments with encrypted messages through different nodes. Returns the height that has them all."""
-    timeline.doing(f"sending {MESSAGES} payments with encrypted messages")
+    timeline.set_status(f"sending {MESSAGES} payments with encrypted messages")
     empty_wallet = Wallet(network.plan.folder / "empty")  # so that names come from the chain
 
     async def write(index: int) -> int:
@@ -257,7 +259,7 @@ async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline:
     heights = []
     for first in range(0, MESSAGES, len(WRITERS)):
         heights += await asyncio.gather(*(write(index) for index in range(first, first + len(WRITERS))))
-    timeline.tell(f"{MESSAGES} payments by name committed, each with an encrypted message")
+    timeline.print_event(f"{MESSAGES} payments by name committed, each with an encrypted message")
     return max(heights)
 
 
@@ -283,17 +285,17 @@ async def await_agreement(nodes: list[LocalNode], min_height: int, timeline: Tim
 
     Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
     """
-    timeline.doing("waiting until all five nodes have the same block")
+    timeline.set_status("waiting until all five nodes have the same block")
     deadline = time.perf_counter() + AGREE_TIMEOUT_S
     while True:
         heights = [int(await node.client.call("eth_blockNumber"), 16) for node in nodes]
         lowest = min(heights)
         blocks = {(await block_at(node, lowest))["hash"] for node in nodes}
         if len(blocks) == 1 and lowest >= min_height:
-            timeline.tell(f"all five nodes have the same block at height {lowest}")
+            timeline.print_event(f"all five nodes have the same block at height {lowest}")
             return lowest
         if time.perf_counter() > deadline:
-            timeline.tell("the nodes do not agree", "red")
+            timeline.print_event("the nodes do not agree", "red")
             return lowest
         await asyncio.sleep(0.1)
 
@@ -359,11 +361,13 @@ def run_simulated(protocol: str, ledger: str, transfers: int, timeline: Timeline
     from raclette.sim.demo import demo_config
     from raclette.sim.simulate import Simulation
 
-    timeline.tell("repeating the run in the simulator: the same node code, on a worldwide network")
-    timeline.doing(f"signing {transfers:,} transactions")
+    timeline.print_event("repeating the run in the simulator: the same node code, on a worldwide network")
+    timeline.set_status(f"signing {transfers:,} transactions")
     simulation = Simulation(demo_config(protocol, ledger, transfers=transfers, accounts=account_count(transfers)))
     clock, clients = simulation.world.kernel, simulation.clients
-    timeline.doing(lambda: f"{clients.executed:,} of {transfers:,} committed in {clock.now / SECOND:.1f} virtual s")
+    timeline.set_status(
+        lambda: f"{clients.executed:,} of {transfers:,} committed in {clock.now / SECOND:.1f} virtual s"
+    )
     return simulation.run().to_json()
 
 

@@ -29,7 +29,7 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.sending import StepRecorder
 
 # Seconds between two polls of the last final block.
-LOOK_S = 0.5
+POLL_INTERVAL_S = 0.5
 
 
 @examples("raclette node enroll data/node.key --from bob", "raclette node enroll --leave --from bob")
@@ -136,4 +136,4 @@ async def _wait_until_final(client: RpcClient, number: int) -> None:
         return
     errors.print(f"Waiting until block {number} is final; an idle chain may need transactions to get there.")
     while not await is_final():
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_INTERVAL_S)

@@ -19,7 +19,7 @@ from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS, format_duration, format_utc, term_in_figures, whose_turn
 from raclette.cli.names import names_at
 from raclette.cli.nodes.block_votes import account_labels, fetch_elections, print_elections
-from raclette.cli.nodes.committees import fetch_current, print_next
+from raclette.cli.nodes.committees import fetch_committees, print_next_leader
 from raclette.cli.output import (
     REFUSED,
     Json,
@@ -50,12 +50,12 @@ from raclette.wallet.pruned_nodes import first_in, pruning_note
 from raclette.wallet.rpc_errors import RpcError
 
 ELECTIONS_SHOWN = 5
-LACKS = (
+MISSING_BLOCK_WARNING = (
     "the repository has the final block {number:,}, which this node lacks. Unless its peers have that block, this "
     "machine was rolled back, or another server runs with its key. `raclette node restore` can bring it back: "
     "see `raclette docs server-backups#if-the-server-lacks-blocks`."
 )
-RIVAL = (
+RIVAL_SERVER_WARNING = (
     "another server backs up this chain too. Stop the one that was replaced, and revoke its login to the storage: "
     "see `raclette docs server-backups`."
 )
@@ -77,7 +77,7 @@ _BORDER_NONCE = "0x" + b"\0\0border".hex()
 _HIDDEN_FIELDS = ("logsBloom", "uncles", "sha3Uncles")
 
 
-def ask(rpc: str, method: str, *parameters: Any) -> Any:
+def call_node(rpc: str, method: str, *parameters: Any) -> Any:
     """Make one RPC call to a node."""
     return at_node(rpc, lambda client: client.call(method, *parameters))
 
@@ -97,8 +97,8 @@ def status(
 
     Problems come first, worst first and with remedies, followed by notes on risky chain parameters.
     """
-    node_status = ask(rpc, "raclette_status")
-    node_status["consensus"] = ask(rpc, "raclette_consensusState")
+    node_status = call_node(rpc, "raclette_status")
+    node_status["consensus"] = call_node(rpc, "raclette_consensusState")
     node_status.setdefault("version", UNIDENTIFIED)
     warning = backup_warning(node_status["host"].get("backup"))
     has_problem = bool(warning or node_status.get("conditions"))
@@ -183,9 +183,9 @@ def backup_warning(backup: dict[str, Any] | None) -> str:
     if not backup or backup["repository"] is None:
         return ""
     if backup.get("lacks"):
-        return LACKS.format(number=backup["lacks"])
+        return MISSING_BLOCK_WARNING.format(number=backup["lacks"])
     if not (backup["failed"] or backup["overdue"]):
-        return RIVAL if backup.get("rival") else ""
+        return RIVAL_SERVER_WARNING if backup.get("rival") else ""
     limit = "three hours" if backup["repository"] else "a day"
     problem = "the last attempt has failed" if backup["failed"] else f"none was completed within {limit}"
     timer = "" if backup["failed"] else " If it succeeds, start the timer with `raclette node publish .`."
@@ -334,9 +334,9 @@ def block(
     """Show a block. One that is named by its hash and is not on the node's chain is marked as orphaned."""
     method, reference = _block_request(which)
     # False asks for the transactions' hashes instead of their bodies.
-    rpc_block = ask(rpc, method, reference, False)
+    rpc_block = call_node(rpc, method, reference, False)
     if rpc_block is not None and method == "eth_getBlockByHash":
-        canonical = ask(rpc, "eth_getBlockByNumber", rpc_block["number"], False)
+        canonical = call_node(rpc, "eth_getBlockByNumber", rpc_block["number"], False)
         if canonical is None or canonical["hash"] != rpc_block["hash"]:
             rpc_block = {"orphaned": True, **rpc_block}
     if json:
@@ -344,10 +344,10 @@ def block(
     elif rpc_block is not None:
         print_pairs("", block_for_people(rpc_block))
     if rpc_block is None:
-        is_transaction = method == "eth_getBlockByHash" and ask(rpc, "eth_getTransactionByHash", reference)
+        is_transaction = method == "eth_getBlockByHash" and call_node(rpc, "eth_getTransactionByHash", reference)
         advice = f"; that is a transaction: `raclette chain tx {reference}`" if is_transaction else ""
         if method == "eth_getBlockByHash" and not advice:
-            advice = pruning_note(first_in(ask(rpc, "raclette_status")))
+            advice = pruning_note(first_in(call_node(rpc, "raclette_status")))
         fail(f"there is no block {which}{advice}", REFUSED)
 
 
@@ -379,7 +379,7 @@ def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
 
 def _stop_reason(rpc: str) -> str:
     """Return why the node runs no engine in its term; empty if it does."""
-    why = ask(rpc, "raclette_consensusState").get("stopped")
+    why = call_node(rpc, "raclette_consensusState").get("stopped")
     return f"the node has stopped: {why}" if why else ""
 
 
@@ -408,16 +408,16 @@ def votes(
             print_json(elections)
         elif elections:
             show(elections)
-        elif committees := at_node(rpc, fetch_current):
+        elif committees := at_node(rpc, fetch_committees):
             console.print(f"no block {height or 1:,} yet: the chain ends at block {committees['next']['block'] - 1:,}")
         else:
             console.print("no block was elected among rivals: the chain is shorter, or its protocol has no elections")
         return
     # The answer depends on the protocol: None, the number of votes in the open round, or a dict of votes.
-    open_votes = ask(rpc, "raclette_votes")
+    open_votes = call_node(rpc, "raclette_votes")
     if json:
         print_json(open_votes)
-    elif at_node(rpc, fetch_current):
+    elif at_node(rpc, fetch_committees):
         if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
             show(elections)
         else:
@@ -444,11 +444,11 @@ def leader(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 
     Under senate and hybrid, its name and the committee follow; `raclette chain committees --json` has these as JSON.
     """
-    leader_id = ask(rpc, "raclette_leader")
+    leader_id = call_node(rpc, "raclette_leader")
     if json:
         print_json(leader_id)
-    elif committees := at_node(rpc, fetch_current):
-        print_next(committees)
+    elif committees := at_node(rpc, fetch_committees):
+        print_next_leader(committees)
     else:
         fallback = "this node knows of no leader"
         if leader_id is None:

@@ -29,7 +29,7 @@ from raclette.system.shell import command_line
 _LISTING_TIMEOUT_S = 60
 
 
-def fetch_later(folder: Path, store: Store, date: float) -> list[Snapshot] | None:
+def fetch_later_backups(folder: Path, store: Store, date: float) -> list[Snapshot] | None:
     """Return the snapshots that have, or may have, blocks which `store` lacks.
 
     `folder` is the node's folder. A snapshot whose blocks cannot be compared is judged against `date`, a Unix time.
@@ -78,7 +78,7 @@ def show_later_copy(data_dir: Path, store: Store) -> Extent | None:
     return copy
 
 
-def show_later(snapshots: Sequence[Snapshot] | None) -> None:
+def show_later_backups(snapshots: Sequence[Snapshot] | None) -> None:
     """List the snapshots that the operator's confirmation gives up."""
     if snapshots:
         say(

@@ -21,7 +21,7 @@ from raclette.cli import manual
 from raclette.cli.commands import examples
 from raclette.cli.keystores import new_passphrase
 from raclette.cli.nodes.alloc import read_alloc
-from raclette.cli.nodes.chain_options import LEDGER, Put, fork_notes, read_settings
+from raclette.cli.nodes.chain_options import LEDGER_PREFIX, SetOption, fork_notes, read_settings
 from raclette.cli.nodes.currency_options import (
     CURRENCY_LEDGER,
     Ceiling,
@@ -32,7 +32,7 @@ from raclette.cli.nodes.currency_options import (
     Symbol,
     read_founding,
 )
-from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
+from raclette.cli.nodes.tolerance import tolerance_json, tolerance_sentence
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import print_notes
 from raclette.deploy.compose import check_compose, containers, write_compose
@@ -108,7 +108,7 @@ def network(
             help="Initial coins of the account `owner`; under proof of stake, of each machine's account.",
         ),
     ] = Plan.coins,
-    put: Put = None,
+    put: SetOption = None,
     chain_id: Annotated[
         int | None, typer.Option(min=1, max=CHAIN_ID_MAX, help="Chain id (default: one that no other chain has).")
     ] = None,
@@ -210,7 +210,7 @@ def network(
         if coins != Plan.coins:
             raise ConfigError("--coins: a currency begins with all money in its reserve; accepted: --ceiling")
         coins, permissions = 0, f"{permissions},send"
-    parameters = settings.protocol | {LEDGER + key: value for key, value in settings.ledger.items()}
+    parameters = settings.protocol | {LEDGER_PREFIX + key: value for key, value in settings.ledger.items()}
     plan = Plan(
         machines=machines,
         protocol=protocol,
@@ -252,10 +252,10 @@ def network(
         errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
     if json:
         files = {"compose": [str(project / "compose.yaml") for project in compose_folders]} if compose else {}
-        print_json(_result_json(created, plan) | described_tolerance(tolerance) | files)
+        print_json(_result_json(created, plan) | tolerance_json(tolerance) | files)
     else:
         if tolerance is not None:
-            console.print(told_tolerance(tolerance), markup=False, soft_wrap=True)
+            console.print(tolerance_sentence(tolerance), markup=False, soft_wrap=True)
         instructions = _how_to_compose(created, plan, compose_folders) if compose else _how_to_start(created, plan)
         if page:
             instructions = _how_to_publish(created, plan, instructions)

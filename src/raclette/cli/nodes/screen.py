@@ -80,7 +80,7 @@ class Rates:
     _counted: int | None = None  # height up to which blocks have been counted
     _at: float = 0.0  # monotonic time of the last count
 
-    async def take(self, network: LocalNetwork, samples: Sequence[NodeSample]) -> float:
+    async def measure(self, network: LocalNetwork, samples: Sequence[NodeSample]) -> float:
         """Count the transactions in the blocks since the last call; record and return their rate per second."""
         now = time.monotonic()
         height = max((sample.height for sample in samples), default=0)

@@ -13,7 +13,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
-from raclette.cli.nodes.inspection import LACKS, RIVAL
+from raclette.cli.nodes.inspection import MISSING_BLOCK_WARNING, RIVAL_SERVER_WARNING
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
@@ -24,7 +24,7 @@ from raclette.deploy.server.restic import Repository, full_address
 from raclette.primitives.errors import ConfigError
 from raclette.system.shell import quote
 
-PASSWORD = "RESTIC_PASSWORD"
+PASSWORD_VARIABLE = "RESTIC_PASSWORD"
 # Without the letters and digits that look alike on paper. Six groups of four have 117 bits.
 _PASSWORD_ALPHABET, _PASSWORD_GROUPS, _GROUP_LENGTH = "abcdefghjkmnpqrstuvwxy23456789", 6, 4
 
@@ -86,9 +86,9 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
     # `lacks` is the number of a final block that the repository has and this node does not. `rival` is the time at
     # which another server was found to upload there. Both are 0 if there is none. `local` is the local copy's time.
     if status.lacks:
-        say(f"warning: {LACKS.format(number=status.lacks)}", to=errors)
+        say(f"warning: {MISSING_BLOCK_WARNING.format(number=status.lacks)}", to=errors)
     elif status.rival:
-        say(f"warning: {RIVAL}", to=errors)
+        say(f"warning: {RIVAL_SERVER_WARNING}", to=errors)
     if json:
         print_json(
             {
@@ -116,7 +116,7 @@ def _set_up_repository(folder: Path, address: str, variables: dict[str, str], *,
         raise ConfigError(f"repository {address}: lies in the folder that it would back up; name another machine's")
     if former is not None and former.address == address:
         variables = {**former.variables, **variables}
-    password = os.environ.get(PASSWORD) or (former.password if former else _new_password())
+    password = os.environ.get(PASSWORD_VARIABLE) or (former.password if former else _new_password())
     repository = Repository(address, password, variables)
     repository.open_or_create()
     # Print the password only on a terminal, because other output may end up in a log.

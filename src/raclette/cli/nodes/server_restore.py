@@ -25,10 +25,10 @@ from raclette.cli.commands import examples
 from raclette.cli.formatting import format_utc
 from raclette.cli.keystores import unlocked
 from raclette.cli.nodes.backup import restore_database
-from raclette.cli.nodes.db import open_checked
-from raclette.cli.nodes.later_backups import fetch_later, show_later, warn_of_unreadable
+from raclette.cli.nodes.db import open_chain_with_engine
+from raclette.cli.nodes.later_backups import fetch_later_backups, show_later_backups, warn_of_unreadable
 from raclette.cli.nodes.restored_state import restored_lines
-from raclette.cli.nodes.server_backup import PASSWORD, Address, Variables, address_of, variables_of
+from raclette.cli.nodes.server_backup import PASSWORD_VARIABLE, Address, Variables, address_of, variables_of
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.nodes.voting_record import Yes
 from raclette.cli.output import Json, errors, one_line_errors, print_json
@@ -127,7 +127,7 @@ def restore(
                 result, later_snapshots = _restore_copy(source, staging)
             else:
                 result, later_snapshots = _restore_snapshot(source, snapshot, staging, folder)
-            show_later(later_snapshots)
+            show_later_backups(later_snapshots)
             say(
                 f"Verified {result['head']:,} blocks of chain {result['chain_id']}.", *restored_lines(result), to=errors
             )
@@ -153,7 +153,7 @@ def restore(
 
 def _repository_from_options(address: str, names: list[str] | None) -> Repository:
     address, variables = address_of(address), variables_of(names)
-    password = os.environ.get(PASSWORD) or prompts.ask("Password of the repository", is_hidden=True)
+    password = os.environ.get(PASSWORD_VARIABLE) or prompts.ask("Password of the repository", is_hidden=True)
     return Repository(address, password, variables)
 
 
@@ -188,7 +188,7 @@ def _restore_copy(copy: Path, staging: Path) -> tuple[dict[str, Any], list[Snaps
     shutil.copytree(copy, staging, ignore=_broken_links, dirs_exist_ok=True)
     result = _restore_and_verify(staging)
     with closing(open_existing(staging / DATA / "db")[0]) as store:
-        return result, fetch_later(staging, store, time.time()) or []
+        return result, fetch_later_backups(staging, store, time.time()) or []
 
 
 def _broken_links(folder: str, names: list[str]) -> list[str]:
@@ -267,7 +267,7 @@ def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
     node_id = Ed25519Signer(load_or_create_key(folder / DATA / KEY)).public_key
     store, identity = open_existing(folder / DATA / "db", read_only=False)
     with closing(store):
-        chain, _, engine, _ = open_checked(store, read_genesis(folder / "genesis.json"))
+        chain, _, engine, _ = open_chain_with_engine(store, read_genesis(folder / "genesis.json"))
         validators = () if engine is None else tuple(engine.validators())
         is_alone = validators == (node_id,)
         if not is_alone:

@@ -40,14 +40,14 @@ class Timeline:
             self._thread.join()
             self._live.stop()
 
-    def tell(self, text: str, style: str = "") -> None:
+    def print_event(self, text: str, style: str = "") -> None:
         """Print an event."""
         if not self._quiet:
             with self._lock:
                 self._live.update(Text(), refresh=self._live.is_started)
                 console.print(self._stamp_line(text, style), soft_wrap=True)
 
-    def doing(self, status: str | Callable[[], str]) -> None:
+    def set_status(self, status: str | Callable[[], str]) -> None:
         """Set the status of the current step; a function is called on the timeline's thread."""
         self._status = (lambda: status) if isinstance(status, str) else status
 

@@ -5,12 +5,12 @@ from typing import Any
 from raclette.protocols.outage import Tolerance
 
 
-def told_tolerance(tolerance: Tolerance) -> str:
+def tolerance_sentence(tolerance: Tolerance) -> str:
     """Return the tolerance as a sentence."""
     return f"Nodes that may be offline without halting the chain: {tolerance.offline} of {tolerance.nodes}."
 
 
-def described_tolerance(tolerance: Tolerance | None) -> dict[str, Any]:
+def tolerance_json(tolerance: Tolerance | None) -> dict[str, Any]:
     """Return the JSON keys; null if the protocol declares no tolerance or there is no warning."""
     if tolerance is None:
         return {"may_be_offline": None, "outage_warning": None}

@@ -21,10 +21,10 @@ from raclette.cli.nodes.db import (
     GenesisFile,
     database_folder,
     matching_genesis,
-    open_checked,
+    open_chain_with_engine,
     settings_nearby,
 )
-from raclette.cli.nodes.later_backups import fetch_later, show_later, show_later_copy
+from raclette.cli.nodes.later_backups import fetch_later_backups, show_later_backups, show_later_copy
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.prompts import confirm
@@ -82,7 +82,7 @@ def sign_again(
     """
     with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
         chain_genesis = matching_genesis(folder, genesis, store, identity)
-        chain, _, engine, _ = open_checked(store, chain_genesis)
+        chain, _, engine, _ = open_chain_with_engine(store, chain_genesis)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
         folder_metadata = read_past(folder.parent, identity.genesis_hash)
         # The id of the node that last ran on this database, or else in this folder; empty if it is unknown.
@@ -101,8 +101,8 @@ def sign_again(
             block = f"{final.number}:0x{final.hash.hex()}"
             say(*(line.format(block=block) for line in lines), to=errors if json else console)
             # On a server, `folder` is <node's folder>/data/db.
-            later_backups = fetch_later(folder.absolute().parent.parent, store, time.time())
-            show_later(later_backups)
+            later_backups = fetch_later_backups(folder.absolute().parent.parent, store, time.time())
+            show_later_backups(later_backups)
             later_copy = show_later_copy(folder.parent, store)
             if not yes:
                 confirm(QUESTION)

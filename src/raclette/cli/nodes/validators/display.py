@@ -69,7 +69,7 @@ def names_of(terms_json: Json) -> dict[str, str]:
     return {node["id"]: _quoted(node["name"]) for node in terms_json["nodes"] if node["name"]}
 
 
-def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
+def validator_set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
     """Yield the record's validators and tolerance, with every difference from the record `before`."""
     seats, old_seats = (
         {validator["id"]: validator["weight"] for validator in source["validators"]}
@@ -110,14 +110,14 @@ def term_lines(terms_json: Json) -> Iterator[str]:
     names = names_of(terms_json)
     began = f"above block {terms_json['above']}" if terms_json["term"] else "since genesis"
     yield f"Term {terms_json['term']}, {began}, rules {terms_json['rules']}:"
-    yield from set_lines(terms_json, names)
+    yield from validator_set_lines(terms_json, names)
     for proposal in terms_json["proposals"]:
         yield from proposal_lines(terms_json, proposal, proposal["id"])
-        yield f"  {progress(proposal['lacks'])}"
+        yield f"  {progress_text(proposal['lacks'])}"
     if not terms_json["proposals"]:
         yield "No proposal is open."
     if old := [KnownNode(**node) for node in terms_json["nodes"] if not node["rules"]]:
-        yield f"Too old for validator changes: {listed(old)}"
+        yield f"Too old for validator changes: {format_nodes(old)}"
     for reset in terms_json["resets"]:
         yield f"Term {reset['term']} began with reset {reset['id']}."
     if terms_json["stopped"]:
@@ -131,17 +131,17 @@ def proposal_lines(terms_json: Json, record: Json, proposal_id: str) -> Iterator
     """Yield a record's differences from the current term, and who has approved it so far."""
     names = names_of(terms_json)
     yield f"Proposal {short_id(proposal_id)} for term {record['term']}:"
-    yield from set_lines(record, names, terms_json)
+    yield from validator_set_lines(record, names, terms_json)
     for signers in (one["approved_by"] for one in terms_json["proposals"] if one["id"] == proposal_id):
         yield "  Approved by: " + ", ".join(f"{one[:10]}… {names.get(one, '')}".rstrip() for one in signers)
 
 
-def progress(shortfall: str | None) -> str:
+def progress_text(shortfall: str | None) -> str:
     """Return what a proposal waits for."""
     return f"Waiting: {shortfall}." if shortfall else "The approvals are complete: the next block ends the term."
 
 
-def listed(nodes: list[KnownNode]) -> str:
+def format_nodes(nodes: list[KnownNode]) -> str:
     """Return the nodes with their ids and versions."""
     return ", ".join(f"{_quoted(node.name)} ({node.id}, version {_quoted(node.version)})" for node in nodes)
 
@@ -198,4 +198,4 @@ def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
         elif node_id not in nodes:
             yield f"validator 0x{node_id.hex()} has no link to this node: it may be offline, or too old"
     if outdated := [node for node in nodes.values() if node.rules < record.rules]:
-        yield f"these nodes stop at the border until they are upgraded: {listed(outdated)}"
+        yield f"these nodes stop at the border until they are upgraded: {format_nodes(outdated)}"

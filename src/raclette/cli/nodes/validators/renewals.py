@@ -9,7 +9,7 @@ voting weight. A `Standing` is what one node reports about terms, proposals and 
 import re
 from collections.abc import Iterator, Sequence
 
-from raclette.cli.nodes.validators.display import listed
+from raclette.cli.nodes.validators.display import format_nodes
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.protocols.terms import TermRecord, Terms
 from raclette.protocols.terms.history import seats_of
@@ -79,7 +79,7 @@ def _check_first_renewal(standing: Standing, record: TermRecord) -> Iterator[str
     # If too few signing validators understand renewals, blame the outdated ones, or else the unreachable ones.
     if seats_of(committee, signing - outdated.keys()) < committee.quorum:
         if blocking := [node for node_id, node in outdated.items() if node_id in record.validators]:
-            needs = f"a renewal needs {release} at a quorum of the validators: upgrade {listed(blocking)}"
+            needs = f"a renewal needs {release} at a quorum of the validators: upgrade {format_nodes(blocking)}"
             instead = ", or give the seat a new key with `raclette validators replace`"
             raise Refused("too-old", needs + instead if signing_seats >= committee.quorum else needs)
         if unknown := ["0x" + node_id.hex() for node_id in record.validators if node_id not in standing.nodes]:
@@ -91,7 +91,7 @@ def _check_first_renewal(standing: Standing, record: TermRecord) -> Iterator[str
                 "see `raclette docs change-validators#recover-from-a-lost-quorum`",
             )
     warning = f"nodes and verifying wallets before {release} stop at this term until they are upgraded"
-    yield f"{warning}: {listed([*outdated.values()])}" if outdated else warning
+    yield f"{warning}: {format_nodes([*outdated.values()])}" if outdated else warning
 
 
 def _knows_renewals(node: KnownNode) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from raclette.chain.header import Header
-from raclette.cli.nodes.validators.display import INACTIVE, say, set_lines
+from raclette.cli.nodes.validators.display import INACTIVE, say, validator_set_lines
 from raclette.cli.nodes.validators.signing import is_inactive_member
 from raclette.cli.output import console, errors, print_json
 from raclette.cli.prompts import confirm
@@ -100,7 +100,7 @@ def reset_node(
         old_record_json = describe_record(term, term.record) if term.precedes(reset.record) else None
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
-            *set_lines(new_record_json, {"0x" + signer.public_key.hex(): "this node"}, old_record_json),
+            *validator_set_lines(new_record_json, {"0x" + signer.public_key.hex(): "this node"}, old_record_json),
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
             *[ONE_FILE] * (is_new and file is None),

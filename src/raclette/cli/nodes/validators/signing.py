@@ -24,13 +24,13 @@ from raclette.cli.nodes.validators.display import (
     SYNCING,
     UNCONFIRMED,
     UNDER_WAY,
-    listed,
+    format_nodes,
     names_of,
-    progress,
+    progress_text,
     proposal_lines,
     say,
-    set_lines,
     short_id,
+    validator_set_lines,
     warnings_about,
     withdrawal_warning,
 )
@@ -169,7 +169,7 @@ class Signing:
         if unreached := withdrawal_warning(standing):
             self._warnings.append(unreached)
             self._say(f"warning: {unreached}")
-        rest = "The proposal is no longer open here." if shortfall is None else progress(shortfall)
+        rest = "The proposal is no longer open here." if shortfall is None else progress_text(shortfall)
         self._report(standing, record, "withdrawn", f"Withdrawn at this node. {rest}")
         if not unreached and term.committee.size > 1:
             self._say(UNCONFIRMED)
@@ -261,7 +261,7 @@ class Signing:
     def _await_border(self, standing: Standing, record: TermRecord) -> Standing:
         """Report each step of the proposal until its term has begun or it is no longer open."""
         while (shortfall := _shortfall(standing, record)) is not None:
-            self._say(progress(shortfall))
+            self._say(progress_text(shortfall))
             standing = self._read_standing(lambda latest: _shortfall(latest, record) != shortfall, float("inf"))
         return standing
 
@@ -292,7 +292,7 @@ class Signing:
                 standing,
                 record,
                 "pending",
-                action_text if shortfall is None else f"{action_text} {progress(shortfall)}",
+                action_text if shortfall is None else f"{action_text} {progress_text(shortfall)}",
             )
 
     def _report(self, standing: Standing, record: TermRecord | None, status: str, text: str) -> None:
@@ -305,7 +305,7 @@ class Signing:
         if status == "withdrawn":
             return
         if status != "pending":
-            say(f"Term {terms_json['term']}:", *set_lines(terms_json, names_of(terms_json)))
+            say(f"Term {terms_json['term']}:", *validator_set_lines(terms_json, names_of(terms_json)))
         if record is not None and standing.terms.all[record.number - 1].record.seats.keys() - record.validators:
             say(f"Keep removed validators running until term {record.number} has a final block.")
 
@@ -389,4 +389,4 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     needed = record.validators if has_quorum else (*record.validators, *current.ids)
     if blocking := [node for node_id, node in outdated.items() if node_id in needed]:
         cause = "these validators are too old for validator changes"
-        raise Refused("too-old", f"{cause}; upgrade or remove them: {listed(blocking)}")
+        raise Refused("too-old", f"{cause}; upgrade or remove them: {format_nodes(blocking)}")
