@@ -347,7 +347,7 @@ def test_restore_refuses_a_backup_of_another_chain(shell: Shell) -> None:
     other = json.loads(Path("genesis.json").read_text())
     other["config"]["chainId"] += 1
     Path("genesis.json").write_text(json.dumps(other))
-    assert "no genesis file in or beside the folder has that" in refused(shell, 2)
+    assert "no genesis file in or beside the folder matches it" in refused(shell, 2)
     assert shell(*RESTORE, "--genesis", str(FORMAT_1 / "genesis.json")).code == 0
 
 

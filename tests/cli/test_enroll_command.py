@@ -76,7 +76,7 @@ def test_enroll_leave_reports_when_node_can_be_switched_off(
 def test_enroll_is_refused_without_stake_or_node_key(shell: Shell, people: Wallet, node: Any, tmp_path: Path) -> None:
     shell("node", "--id", RACLETTE_NODE__DATA_DIR=str(tmp_path))
     assert "which does not use stake" in shell.refusal(5, "enroll", str(tmp_path / "node.key"))
-    assert "accepted: the key of a node, or --leave" in shell.refusal(2, "enroll")
+    assert "give either the key file of a node or --leave" in shell.refusal(2, "enroll")
     assert "No such file" in shell.refusal(2, "enroll", "none.key")
 
 

@@ -101,11 +101,11 @@ def test_renewal_refuses_a_mistyped_foreign_second_or_outdated_code(tmp_path, sh
     with founded(tmp_path, shell, 3) as net:
         first, second = (Code.of("r" + digit * 32, net.signer(2).public_key).text for digit in "12")
         for words, cause in (
-            (["renew", net.id(2)], "is no code"),
-            (["renew", first[:-1]], "is no code"),
+            (["renew", net.id(2)], "is not a renewal code"),
+            (["renew", first[:-1]], "is not a renewal code"),
             (["renew", "r0" + first[2:]], "mistyped"),
             (["change", "--set", "renewal=r0" + first[2:]], "mistyped"),
-            (["renew", Code.of(CODE, bytes(32)).text], "no validator"),
+            (["renew", Code.of(CODE, bytes(32)).text], "not a validator"),
             (["renew", first, second], "two codes"),
         ):
             refused = net.run(0, *words, "--yes")

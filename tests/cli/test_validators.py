@@ -154,14 +154,14 @@ def test_withdrawal_names_the_validators_that_it_may_not_reach(pair, has_followe
 def test_commands_refuse_bad_input_and_sign_nothing(pair):
     own, other, follower = pair.id(0), pair.id(1), pair.join()
     for code, words, said in [
-        (2, ["add", "0x1234"], "'0x1234' is no node id"),
+        (2, ["add", "0x1234"], "'0x1234' is not a node id"),
         (2, ["add", f"{GHOST}=0"], "weight '0'"),
         (2, ["add", f"{GHOST}=5000"], "weights [1, 1, 5000]"),
         (2, ["add", GHOST, GHOST], "named twice"),
-        (2, ["remove", GHOST], "is no validator"),
+        (2, ["remove", GHOST], "is not a validator"),
         (2, ["remove", own, other], "0 validators"),
         (2, ["replace", own], "pairs of OLD and NEW"),
-        (2, ["replace", own, other], "is a validator already"),
+        (2, ["replace", own, other], "is already a validator"),
         (2, ["change"], "nothing to change"),
         (2, ["change", "--add", own, "--remove", own], "named twice"),
         (2, ["change", "--set", "windoe=2"], "windoe"),
@@ -171,7 +171,7 @@ def test_commands_refuse_bad_input_and_sign_nothing(pair):
         (2, ["reset"], "either the ids"),
     ]:
         assert said in refusal(pair, 0, code, *words, "--yes")
-    assert "is no validator of this term" in pair.run(follower, "add", GHOST, "--rpc", pair.url(0)).err
+    assert "is not a validator of this term" in pair.run(follower, "add", GHOST, "--rpc", pair.url(0)).err
     assert "--config is missing" in pair.shell.refusal(2, "validators", "add", GHOST)
     for typed in ("n\n", ""):
         declined = pair.run(0, "add", GHOST, typed=typed)
@@ -371,7 +371,7 @@ def test_old_nodes_are_named_get_no_approvals_and_are_disconnected(pair):
     pair.linked(0, 2)
     pair.linked(old, 2)
     first, _ = pair.agree([0, 1], "add", f"{pair.id(0)}=2")
-    assert f"({pair.id(old)}, version" in first.out.partition("stop at the border")[2]
+    assert f"({pair.id(old)}, version" in first.out.partition("stop when the change takes effect")[2]
     pair.await_term(1, 0, 1)
     pair.pay()
     pair.linked(0, 1)

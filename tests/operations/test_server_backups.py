@@ -105,7 +105,7 @@ def test_restore_names_a_key_that_is_no_validators_before_it_asks(server):
     key.unlink()
     load_or_create_key(key)
     said = run("raclette node restore other --copy copy", 1, "no\n")
-    assert ("no validator's key" in said, "its vote back" in said, Path("other").exists()) == (True, False, False)
+    assert ("not a validator's key" in said, "its vote back" in said, Path("other").exists()) == (True, False, False)
 
 
 @pytest.mark.slow

@@ -53,8 +53,8 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 LOST_VOTES_WARNING = (
-    "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
-    "and does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
+    "A backup has no votes, peers or pending transactions. A restored validator has forgotten how it voted, "
+    "so it does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
     "See `raclette docs backup-and-upgrade`."
 )
 _FAUCET_WARNING = "A faucet of this node would pay earlier requests again, and its limits begin anew."
@@ -70,7 +70,8 @@ def backup(
     """Write a node's chain and state into one file. The node may keep running.
 
     The file has no key and no votes. Keep node.key and genesis.json separately. Exit code 3 if the file is a backup of
-    another chain, or has later blocks than the database. One with older history is kept under a new name.
+    another chain, or has later blocks than the database. If it has old blocks that the node has pruned, it is kept
+    under a new name.
     """
     with progress_bar() as progress:
         bar = progress.add_task("copying records", total=None)
@@ -158,13 +159,13 @@ def snapshot(
     with closing(store), explained(file), progress_bar(elapsed=True) as progress:
         progress.add_task("writing the snapshot", total=None)
         if store.get(Table.META, GENESIS_KEY) is None:
-            raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
+            raise StoreRefused(f"{folder}: has no chain, so it may be a tracker's database; name a node's database")
         definition = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_chain_with_engine(store, definition)
         if not isinstance(engine, TermsEngine):
             raise ConfigError(
-                f"protocol {definition.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
-                "use `raclette db backup`"
+                f"protocol {definition.protocol} has no snapshots, since its blocks cannot be proven without the "
+                "history; use `raclette db backup`"
             )
         frozen_chain = Moment(chain, store, engine.terms)
         write_row_file(file, store, frozen_chain.manifest, frozen_chain.rows())
@@ -191,8 +192,10 @@ def _genesis_of(file: Path, store: RocksStore, genesis_file: Path | None) -> Gen
     try:
         return matching_genesis(store.path, genesis_file, store, identity)
     except ConfigError as error:
-        why = error if genesis_file else "no genesis file in or beside the folder has that; pass --genesis FILE"
-        raise ConfigError(f"{file}: is of a chain with block 0 0x{identity.genesis_hash.hex()}: {why}") from None
+        why = error if genesis_file else "no genesis file in or beside the folder matches it; pass --genesis FILE"
+        raise ConfigError(
+            f"{file}: belongs to the chain whose block 0 is 0x{identity.genesis_hash.hex()}: {why}"
+        ) from None
 
 
 def _verify_restored(
@@ -282,7 +285,7 @@ def _describe(restored: CheckedChain) -> dict[str, Any]:
             f"compare 0x{head.hash.hex()} with `raclette chain block {head.number}` at another node."
         )
     if CONTRACTS in capabilities_of(chain.ledger):
-        warnings.append("No block proves the transfers by contracts that histories list: they are as in the file.")
+        warnings.append("In account histories, transfers by contracts are taken from the file without proof.")
     if next(iter(restored.store.scan(Table.EVIDENCE)), None):
         warnings.append("The file has evidence against nodes, whose signatures were not verified.")
     return {

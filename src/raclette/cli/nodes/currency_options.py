@@ -24,23 +24,28 @@ CurrencyName = Annotated[
     typer.Option(
         metavar="NAME",
         rich_help_panel=_HELP_PANEL,
-        help="Found a community whose treasurers issue this money: see `raclette docs own-currency`.",
+        help="Create a community with its own currency of this name: see `raclette docs own-currency`.",
     ),
 ]
 Symbol = Annotated[
     str | None,
-    typer.Option(rich_help_panel=_HELP_PANEL, help="Up to 8 characters after each amount (default: the name)."),
+    typer.Option(rich_help_panel=_HELP_PANEL, help="The currency's symbol, up to 8 characters (default: its name)."),
 ]
 Decimals = Annotated[
     int | None,
     typer.Option(
-        min=0, max=DECIMALS, rich_help_panel=_HELP_PANEL, help=f"Its decimals (default: {_DEFAULT_DECIMALS})."
+        min=0,
+        max=DECIMALS,
+        rich_help_panel=_HELP_PANEL,
+        help=f"Decimal places of amounts (default: {_DEFAULT_DECIMALS}).",
     ),
 ]
 Ceiling = Annotated[
     int | None,
     typer.Option(
-        min=1, rich_help_panel=_HELP_PANEL, help=f"The most that can ever circulate (default: {_DEFAULT_CEILING})."
+        min=1,
+        rich_help_panel=_HELP_PANEL,
+        help=f"The most money that can ever circulate (default: {_DEFAULT_CEILING}).",
     ),
 ]
 CommunityName = Annotated[
@@ -76,7 +81,7 @@ def read_founding(
         }
         for name, value in dependent_options.items():
             if value is not None:
-                raise ConfigError(f"{name} describes a currency; accepted: with --currency NAME")
+                raise ConfigError(f"{name} works only with --currency NAME; add that option, or remove {name}")
         return None
     genesis_section = {
         "name": (community or currency).strip(),
@@ -86,7 +91,9 @@ def read_founding(
     }
     if recovery is not None:
         if not (seconds := seconds_in(recovery)):
-            raise ConfigError(f"--recovery {recovery!r}: accepted: a time such as 7days or 36h")
+            raise ConfigError(
+                f"--recovery {recovery!r} is not a valid waiting time; accepted: a time such as 7days or 36h"
+            )
         genesis_section[RECOVERY_SECONDS] = seconds
     try:
         return Founding(read_settings(genesis_section), (ceiling or _DEFAULT_CEILING) * ETHER)

@@ -59,9 +59,9 @@ def enroll(
     former node is needed only until the transaction is in a block.
     """
     if leave == (key_file is not None):
-        raise ConfigError("accepted: the key of a node, or --leave")
+        raise ConfigError("give either the key file of a node or --leave, but not both")
     if drain and not wait:
-        raise ConfigError("--drain waits for a block: accepted without --no-wait")
+        raise ConfigError("--drain waits for a block, so it cannot be used with --no-wait; remove one of them")
     node_signer = None if key_file is None else Ed25519Signer(load_key(key_file))
     sending = Sender("enroll", wallet, wait, again, payment_id)
     key, fetch_gas_price = signing_key(Wallet(wallet), sender, rpc), gas_price_source(fee)

@@ -389,7 +389,9 @@ def votes(
     rpc: Rpc = DEFAULT_RPC,
     json: bool = Json,
     height: Annotated[int | None, typer.Argument(min=1, help="Show the election at this height.")] = None,
-    last: Annotated[int | None, typer.Option(min=1, max=1_000, help="Show the elections of so many heights.")] = None,
+    last: Annotated[
+        int | None, typer.Option(min=1, max=1_000, help="Show the elections of this many recent heights.")
+    ] = None,
     wallet: Folder = None,
 ) -> None:
     """Show the votes that a node has counted for blocks that are not final yet, by height.

@@ -200,7 +200,7 @@ def network(
         check_compose(machines, bool(tracker), manual.ROOT)
     tracker_machine = parse_tracker(tracker) if tracker else None
     if alloc_cap and alloc is None:
-        raise ConfigError("--alloc-cap has no balances to lower; accepted: with --alloc")
+        raise ConfigError("--alloc-cap works only with --alloc; add that option, or remove --alloc-cap")
     founding = read_founding(currency, symbol, decimals, ceiling, community, recovery)
     if founding is not None and ledger == DEFAULT_LEDGER:
         ledger = CURRENCY_LEDGER
@@ -208,7 +208,7 @@ def network(
     if founding is not None:
         founding.check(protocol, ledger)
         if coins != Plan.coins:
-            raise ConfigError("--coins: a currency begins with all money in its reserve; accepted: --ceiling")
+            raise ConfigError("--coins cannot be used with --currency; set the total amount of money with --ceiling")
         coins, permissions = 0, f"{permissions},send"
     parameters = settings.protocol | {LEDGER_PREFIX + key: value for key, value in settings.ledger.items()}
     plan = Plan(

@@ -142,7 +142,7 @@ def _check_genesis(genesis: Path, config: Path | None, default_config: str) -> N
         raise ConfigError(f"genesis file {genesis}: there is none; did you mean `--config {default_config}`?")
     raise ConfigError(
         f"genesis file {genesis}: there is none; `raclette new network` makes one, also with a tracker (--tracker), "
-        "`raclette up` a network on this machine; `raclette join` fetches that of another network"
+        "`raclette up` starts a local network, and `raclette join` fetches the file from an existing network"
     )
 
 

@@ -46,7 +46,7 @@ def laptop_instructions(network: LocalNetwork) -> list[str]:
     ports = ", ".join(map(str, (network.tracker_port, *(node.port for node in network.nodes))))
     lines = [OPEN_WARNING, f"This machine's firewall must admit TCP ports {ports}."]
     if others := network.plan.open_at[1:]:
-        lines.append(f"Machines in its other networks use their address of it: {', '.join(others)}.")
+        lines.append(f"From this machine's other networks, use its address there: {', '.join(others)}.")
     if not ip_address(address := network.plan.open_at[0]).is_global:
         lines.append(f"{address} is private: from outside a cloud or router, use the public address instead.")
     lines += ["On each laptop, with a NAME of its own in lower case:", f"  {join}"]

@@ -51,7 +51,7 @@ def variables_of(names: list[str] | None) -> dict[str, str]:
     """Return the values for --env. Raises ConfigError."""
     for name in names or ():
         if not (name.isidentifier() and os.environ.get(name)):
-            raise ConfigError(f"--env {name.partition('=')[0]}: accepted: the name of a variable that you exported")
+            raise ConfigError(f"--env {name.partition('=')[0]}: export this variable first, and give only its name")
     return {name: os.environ[name] for name in names or ()}
 
 
@@ -65,10 +65,10 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
 
     The timer that `publish` installs runs this every ten minutes. Name the repository once: the command creates it,
     and prints its new password, unless RESTIC_PASSWORD has one. See `raclette docs server-backups`.
-    Exit code 3 if the copy, its upload or its daily reading back fails.
+    Exit code 3 if the copy, its upload or the daily check of the upload fails.
     """
     if env and repository is None:
-        raise ConfigError("--env has nothing to apply to; accepted: with --repository")
+        raise ConfigError("--env works only with --repository; add that option, or remove --env")
     address, variables = None if repository is None else address_of(repository), variables_of(env)
     # Lock first: if the lock were refused after the repository's creation, its new password would be lost.
     with backup_lock(folder):
@@ -113,7 +113,9 @@ def _set_up_repository(folder: Path, address: str, variables: dict[str, str], *,
     node_name(folder)  # raises unless this is a server's folder
     former = Repository.of(folder)
     if Path(address).is_relative_to(folder.resolve()):
-        raise ConfigError(f"repository {address}: lies in the folder that it would back up; name another machine's")
+        raise ConfigError(
+            f"repository {address}: is inside the folder to back up; name a repository on another machine"
+        )
     if former is not None and former.address == address:
         variables = {**former.variables, **variables}
     password = os.environ.get(PASSWORD_VARIABLE) or (former.password if former else _new_password())

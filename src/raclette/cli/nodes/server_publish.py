@@ -44,7 +44,8 @@ def publish(folder: NodeFolder, json: bool = Json) -> None:
     is_exported = export_files(StaticSite().fixed_files(), static_folder)
     if not is_exported:
         say(
-            f"warning: {static_folder} was not written, so the node serves those files, and a crowd waits longer.",
+            f"warning: {static_folder} was not written, so the node serves those files, which is slower "
+            "with many visitors.",
             to=errors,
         )
     has_repository = (folder / restic.FILE).exists()

@@ -73,7 +73,7 @@ NOT_ALONE = (
     "`raclette status` names the command that gives it its vote back."
 )
 NO_VALIDATOR = (
-    f"The backup's {DATA}/{KEY} is no validator's key, so this node only follows the validators. If the lost server "
+    f"The backup's {DATA}/{KEY} is not a validator's key, so this node only follows the validators. If the lost server "
     "was a validator, this is another node's key: use another backup."
 )
 
@@ -87,17 +87,24 @@ def restore(
     folder: Annotated[Path, typer.Argument(help="The node's folder, which the command creates.")],
     repository: Address = None,
     env: Variables = None,
-    snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the highest.")] = None,
+    snapshot: Annotated[
+        str | None,
+        typer.Option(help="The id of the backup to restore, as --list shows it (default: chosen automatically)."),
+    ] = None,
     only_list: Annotated[
         bool, typer.Option("--list", help="Only list the backups, with their last transactions.")
     ] = False,
     copy: Annotated[Path | None, typer.Option(help="A copy of the folder `backup`, instead of a repository.")] = None,
     cancel: Annotated[
         bool | None,
-        typer.Option("--cancel-recoveries/--keep-recoveries", help="What to do with open recoveries (default: ask)."),
+        typer.Option(
+            "--cancel-recoveries/--keep-recoveries",
+            help="What to do with pending moves of accounts to new keys (default: ask).",
+        ),
     ] = None,
     administrator: Annotated[
-        str | None, typer.Option("--from", help="The account in your wallet that cancels, instead of the founder's.")
+        str | None,
+        typer.Option("--from", help="The account in your wallet that cancels the recoveries (default: the founder's)."),
     ] = None,
     yes: Yes = False,
     json: bool = Json,
@@ -110,7 +117,9 @@ def restore(
     former node still runs.
     """
     if (repository is None) == (copy is None) or (copy and (snapshot or only_list or env)):
-        raise ConfigError("accepted: either --copy, or --repository with its options --snapshot, --list and --env")
+        raise ConfigError(
+            "give either --copy or --repository; --snapshot, --list and --env work only with --repository"
+        )
     folder = folder.resolve()
     source = copy.resolve() if copy else _repository_from_options(repository or "", env)
     if only_list and isinstance(source, Repository):
@@ -297,7 +306,7 @@ def _decide_recoveries(
         raise ConfigError(f"the backup has no {OWNER_FILE}; {advice}")
     key = unlocked(Wallet(None if administrator else folder), administrator or OWNER)
     if checksum_address(key.address) not in (one["address"] for one in result["administrators"]):
-        raise ConfigError(f"{administrator or OWNER} is no administrator in this backup; {advice}")
+        raise ConfigError(f"{administrator or OWNER} is not an administrator in this backup; {advice}")
     asyncio.run(cancel_recoveries(folder, key, accounts))
     say(f"Cancelled recoveries: {len(accounts)}.", to=errors)
     return True

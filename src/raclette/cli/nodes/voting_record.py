@@ -59,8 +59,8 @@ REPLACED = (
     "`raclette docs backup-and-upgrade#keep-a-standby-machine`"
 )
 SILENCE = (
-    "The node will follow the chain, but not sign until the other validators renew its seat. Where they cannot, only "
-    "`raclette db sign-again` ends that. An earlier code of this database will no longer count."
+    "The node will follow the chain, but not sign until the other validators renew its seat. If they cannot, only "
+    "`raclette db sign-again` lets it sign again. Earlier renewal codes of this database will no longer count."
 )
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
@@ -161,7 +161,7 @@ def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tup
     store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
     with closing(store):
         if store.get(Table.META, GENESIS_KEY) is None:
-            raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
+            raise StoreRefused(f"{folder}: has no chain, so it may be a tracker's database; name a node's database")
         yield folder, store, identity
 
 

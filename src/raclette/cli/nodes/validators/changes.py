@@ -22,7 +22,7 @@ def parse_id(text: str) -> bytes:
         return parse_node_id(text)
     except ValueError:
         accepted = "64 hexadecimal digits, as `raclette node --id` prints them"
-        raise ConfigError(f"{text!r:.80} is no node id; accepted: {accepted}") from None
+        raise ConfigError(f"{text!r:.80} is not a node id; accepted: {accepted}") from None
 
 
 def parse_seats(texts: Iterable[str]) -> dict[bytes, int | None]:
@@ -31,9 +31,9 @@ def parse_seats(texts: Iterable[str]) -> dict[bytes, int | None]:
     for text in texts:
         name, has_weight, weight = text.partition("=")
         if has_weight and not re.fullmatch("[1-9][0-9]{0,8}", weight):
-            raise ConfigError(f"weight {weight!r:.20} of {name:.80}; accepted: a whole number from 1")
+            raise ConfigError(f"weight {weight!r:.20} of {name:.80} is not valid; accepted: a whole number from 1")
         if (node_id := parse_id(name)) in seats:
-            raise ConfigError(f"0x{node_id.hex()} is named twice; accepted: each node once")
+            raise ConfigError(f"0x{node_id.hex()} is named twice; name each node only once")
         seats[node_id] = int(weight) if has_weight else None
     return seats
 
@@ -48,9 +48,9 @@ def parse_settings(texts: Iterable[str]) -> dict[str, Any]:
                 f"--set {text:.80}; accepted: KEY=VALUE, for a parameter other than validators or weights"
             )
         if key.startswith("ledger."):
-            raise ConfigError(f"--set {key:.80}: genesis fixes the ledger's parameters; accepted: one of the protocol")
+            raise ConfigError(f"--set {key:.80}: genesis fixes the ledger's parameters; only the protocol's can change")
         if key in settings:
-            raise ConfigError(f"--set {key:.80} is given twice; accepted: each parameter once")
+            raise ConfigError(f"--set {key:.80} is given twice; set each parameter only once")
         settings[key] = argument_of(value)
     return settings
 
@@ -71,7 +71,7 @@ class Change:
     def __post_init__(self) -> None:
         named = [*self.add, *self.remove, *(node_id for pair in self.replace for node_id in pair)]
         if twice := [node_id for node_id in named if named.count(node_id) > 1]:
-            raise ConfigError(f"0x{twice[0].hex()} is named twice; accepted: each node once")
+            raise ConfigError(f"0x{twice[0].hex()} is named twice; name each node only once")
 
     def record(self, terms: Terms) -> TermRecord | None:
         """Return the next term's record, or None if the change is in effect. Raises ConfigError.
@@ -84,12 +84,12 @@ class Change:
         # Former validators are accepted too, so that a command can be repeated after it has taken effect.
         for node_id in (*self.remove, *(old for old, _ in self.replace)):
             if all(node_id not in earlier.record.validators for earlier in terms.all):
-                raise ConfigError(f"0x{node_id.hex()} is no validator; `raclette validators` lists them")
+                raise ConfigError(f"0x{node_id.hex()} is not a validator; `raclette validators` lists them")
         for old, new in self.replace:
             if old in seats and new in seats:
-                raise ConfigError(f"0x{new.hex()} is a validator already; accepted: a node that is none")
+                raise ConfigError(f"0x{new.hex()} is already a validator; choose a replacement that is not yet one")
             if old not in seats and new not in seats:
-                raise ConfigError(f"0x{old.hex()} is no validator any more; `raclette validators add` adds a node")
+                raise ConfigError(f"0x{old.hex()} is not a validator any more; `raclette validators add` adds a node")
         replacements = dict(self.replace)
         seats = {
             replacements.get(node_id, node_id): weight
@@ -101,7 +101,9 @@ class Change:
         positions = [node_id if node_id in seats else next(joining, None) for node_id in term.record.validators]
         seats = {node_id: seats[node_id] for node_id in (*positions, *joining) if node_id is not None}
         if self.rules is not None and self.rules < term.record.rules:
-            raise ConfigError(f"--rules {self.rules}: the chain has rules {term.record.rules}; accepted: later ones")
+            raise ConfigError(
+                f"--rules {self.rules}: the chain already has rules {term.record.rules}; give a higher number"
+            )
         record = term.successor(seats, self.parameters, self.rules)
         # `successor` may add the parameter `alternate`, which sets the order of leaders (TERM-9). That alone is not a
         # change, so compare only the parameters that the operator asked for.

@@ -31,8 +31,8 @@ EXAMPLE_ID, OTHER_EXAMPLE_ID = "0x" + "a1" * 32, "0x" + "b2" * 32
 def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> None:
     """List the term, its validators, and the open proposals with what each lacks.
 
-    With --config, terms and approvals are verified from the genesis file. Without, the node at --rpc or $RACLETTE_RPC
-    is believed. See `raclette docs change-validators`.
+    With --config, terms and approvals are verified from the genesis file. Without it, the command trusts the node at
+    --rpc or $RACLETTE_RPC. See `raclette docs change-validators`.
     """
     from raclette.cli.connection import at_node
     from raclette.cli.nodes.validators.display import INACTIVE, say, term_lines
@@ -104,7 +104,9 @@ def replace(
 ) -> None:
     """Approve that the node NEW takes the weight of the validator OLD, as for a lost or stolen key."""
     if len(ids) % 2:
-        raise ConfigError(f"{len(ids)} node id{'s' * (len(ids) > 1)}; accepted: pairs of OLD and NEW")
+        raise ConfigError(
+            f"{len(ids)} node id{'s' * (len(ids) > 1)} given, but the ids must come in pairs of OLD and NEW"
+        )
     pairs = [f"{old}={new}" for old, new in zip(ids[::2], ids[1::2], strict=True)]
     change(replace=pairs, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
 
@@ -127,7 +129,8 @@ def change(
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
     ] = None,
     rules: Annotated[
-        int | None, typer.Option(min=1, help="Number of the rules to follow; this release must know them.")
+        int | None,
+        typer.Option(min=1, help="Version of the consensus rules to switch to; this release must support it."),
     ] = None,
     config: Config = None,
     rpc: Rpc = None,
@@ -135,7 +138,7 @@ def change(
     wait: Wait = False,
     json: bool = Json,
 ) -> None:
-    """Approve several changes at one border: validators, weights, the protocol's parameters and the rules."""
+    """Approve several changes at once: validators, weights, the protocol's parameters and the rules."""
     from raclette.cli.nodes.validators.changes import Change, parse_id, parse_seats, parse_settings
     from raclette.cli.nodes.validators.signing import Signing
 
@@ -193,7 +196,8 @@ def approve(
     """Approve another validator's proposal. Any one validator can open one, so with --yes give its listed id.
 
     Exit code 5 if the proposal is not open, also with --wait, unless you give the id of a change that is in effect.
-    Without an id, a change of the last ten minutes counts, if the node has seen no proposal since.
+    Without an id, the command also succeeds if a change took effect in the last ten minutes, and the node has seen no
+    proposal since.
     """
     from raclette.cli.nodes.validators.signing import Signing
 
@@ -204,7 +208,7 @@ def approve(
 @one_line_errors
 @signs
 def withdraw(config: Config = None, rpc: Rpc = None, yes: Yes = False, json: bool = Json) -> None:
-    """Withdraw your approvals of the next term. A border that is already under way cannot be stopped.
+    """Withdraw your approvals of the next term. A change that is already under way cannot be stopped.
 
     A validator counts your approval until the withdrawal reaches it; the command warns of those without a link.
     Once the approvals have been complete, a leader that is Byzantine, runs an old release or lacks the withdrawal can
@@ -245,5 +249,5 @@ def reset(
     from raclette.cli.nodes.validators.signing import load_settings
 
     if bool(ids) + (file is not None) + same != 1:
-        raise ConfigError("accepted: either the ids of all new validators, --same, or --file with another node's reset")
+        raise ConfigError("give either the ids of all new validators, or --same, or --file with another node's reset")
     reset_node(load_settings(config), parse_seats(ids or ()), file, yes=yes, json=json)

@@ -198,4 +198,4 @@ def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
         elif node_id not in nodes:
             yield f"validator 0x{node_id.hex()} has no link to this node: it may be offline, or too old"
     if outdated := [node for node in nodes.values() if node.rules < record.rules]:
-        yield f"these nodes stop at the border until they are upgraded: {format_nodes(outdated)}"
+        yield f"these nodes stop when the change takes effect, until they are upgraded: {format_nodes(outdated)}"

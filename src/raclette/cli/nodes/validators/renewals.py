@@ -25,7 +25,7 @@ COPY_ADVICE = "copy it from `raclette status` at the node that has lost its voti
 def parse_code(text: str) -> Code:
     """Parse the code of a renewal. Raises ConfigError."""
     if not re.fullmatch(CODE_PATTERN, text.lower()):
-        raise ConfigError(f"{text!r:.80} is no code of a renewal, which is r and 56 hexadecimal digits; {COPY_ADVICE}")
+        raise ConfigError(f"{text!r:.80} is not a renewal code (the letter r and 56 hexadecimal digits); {COPY_ADVICE}")
     if not (codes := codes_in(text.lower())):
         raise ConfigError(f"the code {text} has a wrong checksum, so a digit is mistyped; {COPY_ADVICE}")
     return codes[0]
@@ -47,11 +47,11 @@ def check_renewal(standing: Standing, record: TermRecord) -> list[str]:
             _check_code(standing.terms, record, code)
         else:
             warnings.append(
-                f"the code {code.text} is of release 0.14 or 0.15: it has no checksum and shuts out no machine, so the "
-                "replaced one signs again if it returns; an upgraded node shows a code that prevents this"
+                f"the code {code.text} is from release 0.14 or 0.15: it has no checksum and shuts out no machine, so "
+                "the replaced one signs again if it returns; an upgraded node shows a code that prevents this"
             )
     if any(code.seat for code in record.codes):
-        warnings.append(f"a replaced machine that runs a release before {_dotted(SEATS_SINCE)} is not shut out")
+        warnings.append(f"a replaced machine that runs a release before {_dotted(SEATS_SINCE)} can still sign")
     return [*warnings, *_check_first_renewal(standing, record)] if current_renewal is None else warnings
 
 
@@ -59,9 +59,11 @@ def _check_code(terms: Terms, record: TermRecord, code: Code) -> None:
     """Raise ConfigError unless the code names a validator, is its only code in the record, and is not outdated."""
     seat = f"0x{code.seat.hex()}…"
     if not any(map(code.names, record.validators)):
-        raise ConfigError(f"the code {code.text} is of node {seat}, which is no validator; see `raclette validators`")
+        raise ConfigError(
+            f"the code {code.text} belongs to node {seat}, which is not a validator; see `raclette validators`"
+        )
     if any(other.seat == code.seat and other != code for other in record.codes):
-        raise ConfigError(f"two codes are of validator {seat}; accepted: that of the one machine that is to sign")
+        raise ConfigError(f"two codes belong to validator {seat}; give only the code of the machine that should sign")
     used = [other for term in terms.all for other in term.record.codes if other.seat == code.seat]
     if code in used and code != used[-1]:
         raise ConfigError(f"a later renewal of validator {seat} has replaced the code {code.text}; {COPY_ADVICE}")

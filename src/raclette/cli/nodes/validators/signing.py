@@ -68,7 +68,7 @@ def load_settings(config: Path | None) -> NodeConfigFile:
     """Load a node's configuration from the file, or else from environment variables. Raises ConfigError."""
     settings = load_config(NodeConfigFile, config)
     if config is None and not (settings.key_path.exists() and settings.node.genesis.exists()):
-        raise ConfigError("--config is missing; accepted: the node.toml of your node, which names its key and genesis")
+        raise ConfigError("--config is missing; give the node.toml of your node, which names its key and genesis")
     return settings
 
 
@@ -146,7 +146,7 @@ class Signing:
         term, own_approvals = standing.terms.current, self._own_approvals(standing)
         if own_id not in term.record.validators:
             newcomer = "a new validator's node approves by itself, unless it has active = false"
-            raise Refused("no-validator", f"0x{own_id.hex()} is no validator of this term; {newcomer}")
+            raise Refused("no-validator", f"0x{own_id.hex()} is not a validator of this term; {newcomer}")
         if not own_approvals:
             why = "it has expired or was withdrawn, its term has begun, or there was none"
             raise Refused("no-approval", f"the node holds no approval of yours for term {term.number + 1}: {why}")
@@ -240,7 +240,9 @@ class Signing:
                 raise ConfigError(INACTIVE)
             return False
         if own_id not in term.record.validators:
-            raise Refused("no-validator", f"0x{own_id.hex()} ({self._settings.key_path}) is no validator of this term")
+            raise Refused(
+                "no-validator", f"0x{own_id.hex()} ({self._settings.key_path}) is not a validator of this term"
+            )
         own_approvals = self._own_approvals(standing)
         self._warnings += [*warnings_about(standing, record), *[INACTIVE] * is_inactive_member(self._settings, record)]
         self._warnings += [
@@ -366,7 +368,7 @@ def _check_blind_approval(term: Term, approvals: Approvals) -> list[str]:
     few = f"only {seats} of {term.committee.seats} seats have approved this proposal"
     unchanged = term.record.settings, term.settings_for(record.seats)
     if seats_of(committee, {*signers, *term.newcomers(record)}) >= committee.quorum:
-        risk = "it gives them and its new validators a quorum"
+        risk = "it gives a quorum to its approvers and the new validators"
     elif record.settings not in unchanged or record.rules != term.record.rules:
         risk = "it changes parameters or rules"
     else:
