@@ -1,4 +1,8 @@
-"""Command `raclette lab bench all`: all headline benchmarks and their goals in one table."""
+"""Command `raclette lab bench all`: all headline benchmarks and their goals in one table.
+
+Each entry of `ROWS` names a `raclette` command, which runs as a subprocess, and the figure to take from its JSON
+output. Rows with the same command share one measurement. `speed_page` turns the result into a page of the manual.
+"""
 
 import json as plain_json
 import os
@@ -26,8 +30,8 @@ from raclette.system.usage import cpu_seconds_of_children
 class Row(NamedTuple):
     """One benchmark figure and its goal, which is an upper bound if `at_most`.
 
-    `words` is the command. In its JSON output, `key` is the figure and `beside` the ratio to a reference in the same
-    run.
+    `work` describes the benchmark, and `words` is its command line after `raclette`. `key` and `beside` are keys of the
+    command's JSON output: the figure itself, and its ratio to a reference implementation measured in the same run.
     """
 
     work: str
@@ -41,11 +45,14 @@ class Row(NamedTuple):
 
 LIVE = "lab bench live --join"
 MILLION = "lab bench sim --nodes 1000000 --blocks 20 --fidelity model"
-# Markers: measure the CPU time of the whole command; run with an empty compile cache.
-CPU_S, FRESH = "cpu seconds", "fresh:"
-# Short commands run this often and the minimum counts, since the machine is shared. AGAIN marks commands that report
-# their own CPU time.
-STARTS, AGAIN = 3, "again:"
+# The `Row.key` of commands without JSON output, whose figure is the CPU time of the whole process.
+CPU_S = "cpu seconds"
+# Prefix of `Row.words`: run the command with an empty compile cache.
+COLD_CACHE = "fresh:"
+# Short commands run this often and the minimum counts, since other work on the machine slows them down.
+SHORT_RUNS = 3
+# Prefix of `Row.words`: run the command SHORT_RUNS times, and keep the output with the lowest "cpu_s".
+BEST_OF = "again:"
 # Benchmarks of live nodes run this often and the median counts, since their wall time can double between runs.
 LIVE_RUNS = 3
 ROWS = {
@@ -60,7 +67,7 @@ ROWS = {
     ),
     "sim": Row(
         "simulator: 10,000 engines without ledgers, 100 blocks",
-        f"{AGAIN}lab bench sim --nodes 10000 --blocks 100",
+        f"{BEST_OF}lab bench sim --nodes 10000 --blocks 100",
         "cpu_s",
         "s",
         1.2,
@@ -77,7 +84,7 @@ ROWS = {
     "send": Row("printing a command's help", "send --help", CPU_S, "s", 0.3, at_most=True),
     "compile": Row(
         "compiling the simulator's kernel, once",
-        f"{FRESH}lab bench sim --nodes 100 --blocks 2",
+        f"{COLD_CACHE}lab bench sim --nodes 100 --blocks 2",
         "compile_s",
         "s",
         3,
@@ -86,7 +93,7 @@ ROWS = {
 }
 # Options of CPython's `configure` that make the interpreter faster.
 _OPTIMISATIONS = ("--enable-optimizations", "--with-lto")
-# Descriptions of the references.
+# Row name -> the reference implementation that its ratio compares with.
 REFERENCES = {"votes": "bare loop", "sim": "bare loop", "million": "bare loop", "trie": "py-trie", "mine": "hashlib"}
 
 Only = Annotated[
@@ -105,14 +112,14 @@ def everything(only: Only = None, json: bool = Json) -> None:
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
         raise ConfigError(f"--only: {unknown[0]!r} is not a row; accepted are {', '.join(ROWS)}")
-    about, measure = machine(), cache(run)
-    found = [measured(name, measure) for name in ROWS if name in chosen]
+    machine_info, measure = machine(), cache(run)
+    rows = [measure_row(name, measure) for name in ROWS if name in chosen]
     if json:
-        print_json({"machine": about, "rows": found})
+        print_json({"machine": machine_info, "rows": rows})
     else:
         columns = ("work", "measured", "goal", "reached", "beside its reference")
-        print_table(", ".join(about.values()), columns, map(shown, found), numbers=columns[1:3])
-    if any("error" in row for row in found):
+        print_table(", ".join(machine_info.values()), columns, map(shown, rows), numbers=columns[1:3])
+    if any("error" in row for row in rows):
         raise typer.Exit(VERDICT_FAILED)
 
 
@@ -125,11 +132,11 @@ def machine() -> dict[str, str]:
         "processor": processor,
         "cores": f"{os.cpu_count()} cores",
         "load": f"load average {os.getloadavg()[0]:.0f}",
-        "python": f"Python {platform.python_version()} ({_build()})",
+        "python": f"Python {platform.python_version()} ({_describe_python_build()})",
     }
 
 
-def _build() -> str:
+def _describe_python_build() -> str:
     """Describe the interpreter's build: its compiler, and its distributor or optimisations if they are known."""
     parts = [platform.python_compiler().strip()]
     if "conda-forge" in sys.version:
@@ -142,30 +149,32 @@ def _build() -> str:
     return ", ".join(parts)
 
 
-def measured(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, Any]:
-    """Return a row with its figure or its error."""
+def measure_row(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, Any]:
+    """Measure the row `name`; return its JSON entry, which has either the figure or an error."""
     row = ROWS[name]
-    command = row.words.removeprefix(FRESH).removeprefix(AGAIN)
-    told: dict[str, Any] = {"name": name, "work": row.work, "command": f"raclette {command}"}
-    said = measure(row.words)
-    if "error" in said:
-        return told | {"error": said["error"]}
-    figure = said[row.key]
+    command = row.words.removeprefix(COLD_CACHE).removeprefix(BEST_OF)
+    entry: dict[str, Any] = {"name": name, "work": row.work, "command": f"raclette {command}"}
+    output = measure(row.words)
+    if "error" in output:
+        return entry | {"error": output["error"]}
+    figure = output[row.key]
     reached = figure <= row.goal if row.at_most else figure >= row.goal
-    told |= {"figure": figure, "unit": row.unit, "goal": row.goal, "at_most": row.at_most, "reached": reached}
-    if row.key == "share_of_limit" and "committed_per_s" in said:
-        told["committed_per_s"] = said["committed_per_s"]
+    entry |= {"figure": figure, "unit": row.unit, "goal": row.goal, "at_most": row.at_most, "reached": reached}
+    if row.key == "share_of_limit" and "committed_per_s" in output:
+        entry["committed_per_s"] = output["committed_per_s"]
     if name == "live":
-        told["output"] = said  # with etcd's figures, if it is on the PATH
-    if row.beside in said:
-        told |= {"reference": REFERENCES[name], "ratio": said[row.beside]}
-    return told
+        entry["output"] = output  # with etcd's figures, if it is on the PATH
+    if row.beside in output:
+        entry |= {"reference": REFERENCES[name], "ratio": output[row.beside]}
+    return entry
 
 
 def run(words: str) -> dict[str, Any]:
     """Run a Raclette command; return its JSON output or its CPU time, or `error` if it failed."""
-    if words.startswith(AGAIN):
-        return min((run(words.removeprefix(AGAIN)) for _ in range(STARTS)), key=lambda said: said.get("cpu_s", 0.0))
+    if words.startswith(BEST_OF):
+        return min(
+            (run(words.removeprefix(BEST_OF)) for _ in range(SHORT_RUNS)), key=lambda output: output.get("cpu_s", 0.0)
+        )
     if words.startswith("lab bench live"):
         outputs = [_run_once(words) for _ in range(LIVE_RUNS)]
         return next((output for output in outputs if "error" in output), None) or medians(outputs)
@@ -185,27 +194,27 @@ def medians(outputs: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 def _run_once(words: str) -> dict[str, Any]:
-    errors.print(f"measuring: raclette {words.removeprefix(FRESH)}", highlight=False)
+    errors.print(f"measuring: raclette {words.removeprefix(COLD_CACHE)}", highlight=False)
     if "bench" not in words:
-        return {CPU_S: min(_cpu_seconds(words) for _ in range(STARTS))}
+        return {CPU_S: min(_cpu_seconds(words) for _ in range(SHORT_RUNS))}
     with tempfile.TemporaryDirectory() as folder:
-        place = {"XDG_CACHE_HOME": folder} if words.startswith(FRESH) else {}
-        done = _call(f"{words.removeprefix(FRESH)} --json", place)
-    if done.returncode:
-        return {"error": (done.stderr.strip().splitlines() or [f"exit code {done.returncode}"])[-1]}
-    said: dict[str, Any] = plain_json.loads(done.stdout)
-    return said
+        environment = {"XDG_CACHE_HOME": folder} if words.startswith(COLD_CACHE) else {}
+        process = _run_raclette(f"{words.removeprefix(COLD_CACHE)} --json", environment)
+    if process.returncode:
+        return {"error": (process.stderr.strip().splitlines() or [f"exit code {process.returncode}"])[-1]}
+    output: dict[str, Any] = plain_json.loads(process.stdout)
+    return output
 
 
 def _cpu_seconds(words: str) -> float:
     before = cpu_seconds_of_children()
-    _call(words, {})
+    _run_raclette(words, {})
     return cpu_seconds_of_children() - before
 
 
-def _call(words: str, place: dict[str, str]) -> subprocess.CompletedProcess[str]:
+def _run_raclette(words: str, environment: dict[str, str]) -> subprocess.CompletedProcess[str]:
     command = python_command("-m", "raclette", *words.split())
-    return subprocess.run(command, env=os.environ | place, capture_output=True, text=True, check=False)
+    return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
 
 
 def two_digits(value: float) -> str:

@@ -1,4 +1,8 @@
-"""Command group `raclette lab bench`: benchmarks against a stated reference in the same run."""
+"""Commands `verify`, `trie`, `mine`, `sim` and `live` of `raclette lab bench`, and helpers for its other commands.
+
+Each benchmark compares its figure with a target, or with a reference implementation measured in the same run. Workloads
+are imported inside the commands, so that printing the help stays fast.
+"""
 
 import asyncio
 import time
@@ -18,7 +22,8 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import ConfigError
 from raclette.system.usage import usable_cores
 
-PREPARED_BATCHES = 50  # of trie updates, drawn before the clock starts
+# Batches of trie updates that are drawn before the clock starts, and the size of each value.
+PREPARED_BATCHES, TRIE_VALUE_BYTES = 50, 70
 # Targets and references, each with where it comes from.
 VERIFY_TARGET = 14_000  # senders a second a core: libsecp256k1 and a slicing decoder, measured when it was designed
 TRIE_TARGET = 100_000  # updates a second
@@ -40,14 +45,15 @@ OF_SIMULATOR = {
     "reference_over_heapq_target": "the same, at most",
 }
 
-OF_LIVE = {
+# Display names of the figures of `live`. A "single" is a transfer that is sent alone to an idle network.
+LIVE_LABELS = {
     "single_cpu_ms": "single, CPU time of all nodes (ms)",
     "ratio_to_etcd": "Raclette / etcd",
     "client_cpu_us_per_transaction": "client's CPU time for a put (us)",
 }
 
-# Block deliveries from which a run is long enough for a progress bar.
-PATIENCE = 2_000_000
+# `sim` shows a progress bar if it has at least this many block deliveries (nodes times blocks).
+PROGRESS_BAR_DELIVERIES = 2_000_000
 
 Seconds = Annotated[float, typer.Option(min=0.1, help="How long to measure.")]
 
@@ -59,20 +65,20 @@ def show(result: dict[str, Any], json: bool, title: str, names: Mapping[str, str
     if json:
         print_json(result)
         return
-    said = {
-        ".".join(names.get(part) or named(part) for part in key.split(".")): _figure(value)
+    labelled = {
+        ".".join(names.get(part) or named(part) for part in key.split(".")): _format_figure(value)
         for key, value in flattened(result)
     }
-    print_pairs(title, said)
+    print_pairs(title, labelled)
 
 
-def _figure(value: Any) -> Any:
+def _format_figure(value: Any) -> Any:
     if isinstance(value, float):
         return f"{value:,.2f}" if abs(value) >= 1 else f"{value:.3g}"
     return f"{value:,}" if type(value) is int else value
 
 
-def rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
+def measure_rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
     """Repeat `work`, which returns the units it did; return (units per CPU second, units)."""
     units, start, end = 0, time.process_time(), time.perf_counter() + seconds
     while time.perf_counter() < end:
@@ -94,7 +100,7 @@ def senders_per_s(seconds: float) -> float:
             ledger.decode(raw)
         return len(transfers)
 
-    return rate(work, seconds)[0]
+    return measure_rate(work, seconds)[0]
 
 
 @examples("raclette lab bench verify --json")
@@ -105,10 +111,10 @@ def verify(seconds: Seconds = 3.0, json: bool = Json) -> None:
     A batch is recovered one by one, and is not measured separately: with --json, `at_once_per_s` repeats
     `senders_per_s`, and `times_one_by_one` is always 1.
     """
-    found = senders_per_s(seconds)
-    result = {"senders_per_s": found, "target": VERIFY_TARGET, "ratio": found / VERIFY_TARGET}
+    per_second = senders_per_s(seconds)
+    result = {"senders_per_s": per_second, "target": VERIFY_TARGET, "ratio": per_second / VERIFY_TARGET}
     if json:  # scripts read these keys
-        result |= {"at_once_per_s": found, "times_one_by_one": 1.0}
+        result |= {"at_once_per_s": per_second, "times_one_by_one": 1.0}
     show(result, json, "sender recovery, one core")
 
 
@@ -128,47 +134,54 @@ def trie(
 
     enable_compiled_functions()  # as a node does
     random = Random(1)
-    names = [keccak256(index.to_bytes(8, "big")) for index in range(keys)]
-    current = trie_of_mapping({name: random.bytes(70) for name in names}, secure=False)
-    built = current.root_hash  # encodes every node once: building is not updating
+    trie_keys = [keccak256(index.to_bytes(8, "big")) for index in range(keys)]
+    current = trie_of_mapping({name: random.bytes(TRIE_VALUE_BYTES) for name in trie_keys}, secure=False)
+    initial_root = current.root_hash  # encodes every node now, so that this work is not timed
 
-    chosen = [[names[random.below(keys)] for _ in range(batch)] for _ in range(PREPARED_BATCHES)]
+    key_batches = [[trie_keys[random.below(keys)] for _ in range(batch)] for _ in range(PREPARED_BATCHES)]
     # Two rounds with different values: writing a key's current value would cost almost nothing.
-    batches = [{name: random.bytes(70) for name in some} for some in (*chosen, *chosen)]
-    following = cycle(batches)
+    batches = [
+        {name: random.bytes(TRIE_VALUE_BYTES) for name in batch_keys} for batch_keys in (*key_batches, *key_batches)
+    ]
+    batch_cycle = cycle(batches)
 
     def work() -> int:
         nonlocal current
-        changes = next(following)
+        changes = next(batch_cycle)
         current = current.update(changes)
+        # Reading `root_hash` forces the hashing, which is part of the measured work.
         return len(changes) if current.root_hash else 0
 
-    found, units = rate(work, seconds)
-    result: dict[str, Any] = {"updates_per_s": found, "target": TRIE_TARGET, "ratio": found / TRIE_TARGET}
+    updates_per_s, units = measure_rate(work, seconds)
+    result: dict[str, Any] = {
+        "updates_per_s": updates_per_s,
+        "target": TRIE_TARGET,
+        "ratio": updates_per_s / TRIE_TARGET,
+    }
     result |= {
         "keys": keys,
         "batch": batch,
         "updates": units,
-        "root": "0x" + built.hex(),
+        "root": "0x" + initial_root.hex(),
     }
-    result |= _py_trie(names[:2_000], batch=min(batch, 200))
+    result |= _measure_py_trie(trie_keys[:2_000], batch=min(batch, 200))
     if "py_trie_updates_per_s" in result:
-        result["times_py_trie"] = found / result["py_trie_updates_per_s"]
+        result["times_py_trie"] = updates_per_s / result["py_trie_updates_per_s"]
     show(result, json, f"trie of {keys:,} keys, root every {batch:,} updates, one core")
 
 
-def _py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
+def _measure_py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
     """Measure py-trie on a smaller trie, which favours it. Empty if it is not installed."""
     try:
         from trie import HexaryTrie
     except ImportError:
         return {}
-    other = HexaryTrie({})
+    reference_trie = HexaryTrie({})
     start = time.process_time()
     for index, name in enumerate(names):
-        other[name] = index.to_bytes(70, "big")
+        reference_trie[name] = index.to_bytes(TRIE_VALUE_BYTES, "big")
         if index % batch == 0:
-            _ = other.root_hash
+            _ = reference_trie.root_hash
     return {"py_trie_updates_per_s": len(names) / (time.process_time() - start)}
 
 
@@ -211,13 +224,13 @@ def sim(
 
     if kernel == "reference" or fidelity == "model":
         refuse(given(context) & {"share"}, "has no effect here; accepted with the fast kernel and --fidelity engine")
-    with progress_bar(wanted=nodes * blocks >= PATIENCE) as progress:
+    with progress_bar(wanted=nodes * blocks >= PROGRESS_BAR_DELIVERIES) as progress:
         bar = progress.add_task("linking nodes" if fidelity == "model" else "nodes at work", total=None)
 
-        def heard(arrived: int) -> None:
+        def on_progress(arrived: int) -> None:
             progress.update(bar, description="blocks at nodes", total=nodes * blocks, completed=arrived)
 
-        result = measure(nodes, blocks, seed, kernel=kernel, fidelity=fidelity, share=share, heard=heard)
+        result = measure(nodes, blocks, seed, kernel=kernel, fidelity=fidelity, share=share, heard=on_progress)
     title = f"{nodes:,} nodes, {counted(blocks, 'block')}, {result['kernel']} kernel, {fidelity}"
     show(result, json, title, OF_SIMULATOR)
 
@@ -256,9 +269,9 @@ def live(
     from raclette.cli.laboratory.load import measure_live, with_enough_signed
     from raclette.ledgers import BUILT_IN, traits_of
 
-    measured = [name for name in BUILT_IN if traits_of(name).has_transfers]
-    if ledger not in measured:
-        raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(measured)}")
+    supported = [name for name in BUILT_IN if traits_of(name).has_transfers]
+    if ledger not in supported:
+        raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(supported)}")
     cores = usable_cores()
     if not json:
         console.print(f"{nodes} replicas on {cores} cores")
@@ -267,7 +280,8 @@ def live(
         measure_live, nodes=nodes, seconds=seconds, outstanding=outstanding, readers=readers, ledger=ledger, join=join
     )
     result = with_enough_signed(lambda signed_per_s: asyncio.run(measure(signed_per_s=signed_per_s)))
-    # Other work on the machine can only lower this rate, which would raise the share.
+    # Every node checks every signature, which limits the throughput. Use the faster of two measurements: other work on
+    # the machine can only lower the rate, which would make `share_of_limit` look too good.
     limit = max(senders_before, senders_per_s(2.0)) * cores / nodes
     if not json:
         console.print(f"Signature checks alone allow {limit:,.0f} transfers a second")
@@ -279,4 +293,4 @@ def live(
     except EtcdFailed as error:
         fail(f"{error}; --no-etcd leaves it out", VERDICT_FAILED)
     finally:
-        show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers", OF_LIVE)
+        show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers", LIVE_LABELS)

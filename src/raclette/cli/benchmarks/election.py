@@ -1,4 +1,8 @@
-"""Command `raclette lab bench election`: CPU time of a ballot, and the cost of a whole secret election."""
+"""Command `raclette lab bench election`: CPU time of a ballot, and the cost of a whole secret election.
+
+A secret election has encrypted ballots. In its *ceremony*, the *trustees* generate the shared key that decrypts the
+count. The workload is in `secret_ballots`.
+"""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""Benchmark of three etcd members on loopback, the peer of `raclette lab bench live`.
+"""Benchmark of three etcd members on loopback, with which `raclette lab bench live` compares Raclette.
 
 Members have etcd's defaults: each write is synced, and there is no TLS. The client sends gRPC puts to the leader over
 one HTTP/2 connection (RFC 9113). It sends prepared frames, because etcd's JSON gateway or an HTTP/2 library in Python
@@ -27,8 +27,8 @@ from raclette.primitives.errors import RacletteError
 from raclette.system.usage import cpu_seconds_of
 
 MEMBERS, HOST = 3, "127.0.0.1"
-START_S, ANSWER_S, LOOK_S = 60.0, 30.0, 0.05
-# Single puts are so cheap that this many are needed: systems count CPU time in hundredths of a second.
+START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 30.0, 0.05
+# Puts that are sent one at a time. Many are needed, since systems count CPU time in hundredths of a second.
 SINGLES, SINGLES_WARM_UP = 1_000, 100
 COMPARED = ("committed_per_s", "cpu_us_per_transaction", "single_p50_ms", "single_cpu_ms")
 MISSING = "note: etcd is not on the PATH, so nothing is compared with it (Debian: etcd-server; conda-forge: etcd)"
@@ -58,31 +58,35 @@ def beside_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
     if program is None:
         return {}
     try:
-        with cluster(program) as (port, pids), socket.create_connection((HOST, port), ANSWER_S) as connection:
-            found = _measure(PutClient(connection), pids, own["seconds"], own["outstanding"])
+        with cluster(program) as (port, pids), socket.create_connection((HOST, port), ANSWER_TIMEOUT_S) as connection:
+            figures = _measure(PutClient(connection), pids, own["seconds"], own["outstanding"])
     except OSError as error:
         raise EtcdFailed(f"{program}: {error}") from error
-    ratios = {key: own[key] / found[key] if own[key] and found[key] else None for key in COMPARED}
-    return {"etcd": found, "ratio_to_etcd": ratios}
+    ratios = {key: own[key] / figures[key] if own[key] and figures[key] else None for key in COMPARED}
+    return {"etcd": figures, "ratio_to_etcd": ratios}
 
 
 def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: int) -> dict[str, Any]:
+    """Measure puts one at a time, and then with `outstanding` in flight for `seconds`."""
+
     def cpu() -> float | None:
         return total(*map(cpu_seconds_of, pids))
 
-    def load(lasting: float) -> list[float]:
-        latencies, end = [], time.perf_counter() + lasting
+    def load(duration_s: float) -> list[float]:
+        latencies, end = [], time.perf_counter() + duration_s
         while time.perf_counter() < end:
             latencies += client.exchange(outstanding)
         return latencies
 
+    # The second pass overwrites the figures of the warm-up.
     for count in (SINGLES_WARM_UP, SINGLES):
         before, singles = cpu(), list[float]()
         while len(singles) < count:
             singles += client.exchange(1)
+    # `used_per` divides CPU seconds by its first argument. Seconds per thousand puts are ms per put.
     single_cpu = used_per(SINGLES / 1e3, before, cpu())
     load(WARM_UP_S)
-    start, before, own = time.perf_counter(), cpu(), time.process_time()
+    start, before, client_cpu_before = time.perf_counter(), cpu(), time.process_time()
     latencies = load(seconds)
     millions = max(1, len(latencies)) / 1e6
     return {
@@ -90,7 +94,7 @@ def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: 
         "api": "gRPC",
         "committed_per_s": len(latencies) / (time.perf_counter() - start),
         "cpu_us_per_transaction": used_per(millions, before, cpu()),
-        "client_cpu_us_per_transaction": used_per(millions, own, time.process_time()),
+        "client_cpu_us_per_transaction": used_per(millions, client_cpu_before, time.process_time()),
         "p50_ms": percentiles(latencies)[0],
         "single_p50_ms": percentiles(singles)[0],
         "single_cpu_ms": single_cpu,
@@ -108,27 +112,27 @@ def cluster(program: str) -> Iterator[tuple[int, list[int]]]:
         members = {}
         for port, (name, peer) in zip(ports, peers.items(), strict=True):
             url, log = f"http://{HOST}:{port}", Path(folder, f"{name}.log")
-            words = [program, "--name", name, "--data-dir", f"{folder}/{name}"]
-            words += ["--listen-client-urls", url, "--advertise-client-urls", url]
-            words += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
-            words += ["--initial-cluster", ",".join(map("=".join, peers.items()))]
+            command = [program, "--name", name, "--data-dir", f"{folder}/{name}"]
+            command += ["--listen-client-urls", url, "--advertise-client-urls", url]
+            command += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+            command += ["--initial-cluster", ",".join(map("=".join, peers.items()))]
             with log.open("wb") as file:
-                process = members[log] = subprocess.Popen(words, stdout=file, stderr=file, env=environment)
+                process = members[log] = subprocess.Popen(command, stdout=file, stderr=file, env=environment)
             stack.callback(process.wait)
             stack.callback(process.kill)
-        end = time.monotonic() + START_S
-        while (leader := next(filter(_leads, ports), None)) is None:
+        end = time.monotonic() + START_TIMEOUT_S
+        while (leader := next(filter(_is_leader, ports), None)) is None:
             for log, process in members.items():
                 if process.poll() is not None:
-                    said = log.read_text("utf-8", "replace").strip().rpartition("\n")[2][-300:]
-                    raise EtcdFailed(f"{program} ended with exit code {process.returncode}: {said}")
+                    last_log_line = log.read_text("utf-8", "replace").strip().rpartition("\n")[2][-300:]
+                    raise EtcdFailed(f"{program} ended with exit code {process.returncode}: {last_log_line}")
             if time.monotonic() > end:
-                raise EtcdFailed(f"{program} elected no leader in {START_S:.0f} s")
-            time.sleep(LOOK_S)
+                raise EtcdFailed(f"{program} elected no leader in {START_TIMEOUT_S:.0f} s")
+            time.sleep(POLL_INTERVAL_S)
         yield leader, [process.pid for process in members.values()]
 
 
-def _leads(port: int) -> bool:
+def _is_leader(port: int) -> bool:
     with suppress(OSError, HTTPException), closing(HTTPConnection(HOST, port, timeout=1)) as connection:
         connection.request("GET", "/metrics")
         return b"\netcd_server_is_leader 1" in connection.getresponse().read()
@@ -147,18 +151,19 @@ class PutClient:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._connection = connection
         self._output, self._input = [PREFACE, frame(SETTINGS, 0, 0)], b""
+        # The next stream id, the bytes that we may still send, and the bytes received since our last WINDOW_UPDATE.
         self._stream, self._window, self._unacknowledged = 1, WINDOW, 0
-        self._sent: dict[int, float] = {}
-        self._answered: set[int] = set()
+        self._sent_at: dict[int, float] = {}  # by stream id
+        self._answered: set[int] = set()  # streams whose response has arrived, but not yet its trailers
 
     def exchange(self, outstanding: int) -> list[float]:
         """Send until `outstanding` puts are in flight and read once; return the seconds that each finished put took."""
         now = time.perf_counter()
-        while len(self._sent) < outstanding and self._window >= len(PUT):
+        while len(self._sent_at) < outstanding and self._window >= len(PUT):
             stream, fields = self._stream, LATER_FIELDS if self._stream > 1 else FIRST_FIELDS
             self._output += frame(HEADERS, END_HEADERS, stream, fields), frame(DATA, END_STREAM, stream, PUT)
-            self._sent[stream] = now
-            self._stream += 2
+            self._sent_at[stream] = now
+            self._stream += 2  # a client's streams have odd ids
             self._window -= len(PUT)
         if self._unacknowledged > WINDOW // 4:
             self._output.append(frame(WINDOW_UPDATE, 0, 0, self._unacknowledged.to_bytes(4)))
@@ -171,26 +176,27 @@ class PutClient:
         return self._read(self._input + received, time.perf_counter())
 
     def _read(self, data: bytes, now: float) -> list[float]:
-        latencies, at = [], 0
-        while at + FRAME.size <= len(data):
-            word, flags, stream = FRAME.unpack_from(data, at)
-            kind, end = word & 0xFF, at + FRAME.size + (word >> 8)
+        """Handle the complete frames in `data` and buffer the rest; return the latencies of the finished puts."""
+        latencies, offset = [], 0
+        while offset + FRAME.size <= len(data):
+            length_and_type, flags, stream = FRAME.unpack_from(data, offset)
+            kind, end = length_and_type & 0xFF, offset + FRAME.size + (length_and_type >> 8)
             if end > len(data):
                 break
-            payload, at = data[at + FRAME.size : end], end
+            payload, offset = data[offset + FRAME.size : end], end
             finished = kind == HEADERS and flags & END_STREAM
             if kind == DATA:
                 self._answered.add(stream)
                 self._unacknowledged += len(payload)
             elif finished and stream in self._answered:
                 self._answered.remove(stream)
-                latencies.append(now - self._sent.pop(stream))
-            elif finished or kind == GOAWAY or (kind == RST_STREAM and stream in self._sent):
+                latencies.append(now - self._sent_at.pop(stream))
+            elif finished or kind == GOAWAY or (kind == RST_STREAM and stream in self._sent_at):
                 # A call that fails has a status and no message.
-                raise EtcdFailed(f"etcd refused a put, with {len(self._sent):,} in flight")
+                raise EtcdFailed(f"etcd refused a put, with {len(self._sent_at):,} in flight")
             elif kind == WINDOW_UPDATE and not stream:
                 self._window += int.from_bytes(payload)
             elif kind in (SETTINGS, PING) and not flags & ACK:
                 self._output.append(frame(kind, ACK, 0, payload if kind == PING else b""))
-        self._input = data[at:]
+        self._input = data[offset:]
         return latencies

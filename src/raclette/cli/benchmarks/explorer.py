@@ -1,4 +1,8 @@
-"""Command `raclette lab bench explorer`: the node's CPU cost of serving the explorer."""
+"""Command `raclette lab bench explorer`: the node's CPU cost of serving the explorer.
+
+The explorer is the node's web interface. The benchmark builds a development chain in this process, times each kind of
+page, and then serves *viewers*: connections that receive the live page's stream of updates.
+"""
 
 import asyncio
 import time
@@ -19,11 +23,11 @@ if TYPE_CHECKING:
 # Design targets, on one core.
 PAGE_MS_TARGET, FIRST_MS_TARGET, LIVE_SHARE_TARGET = 50, 1_000, 0.05
 # Timed renderings of each page, after one for warm-up.
-TIMES = 20
+RENDERINGS = 20
 # Seconds of live viewing, with one block per second.
 LIVE_S = 10
 # Viewers run in a separate process, so only the server's time is measured.
-_VIEWERS = """
+_VIEWERS_SCRIPT = """
 import socket, sys, select
 host, port, count = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 viewers = [socket.create_connection((host, port)) for _ in range(count)]
@@ -47,11 +51,11 @@ def explorer(
     """Measure the CPU time of the explorer's pages and of live viewers while blocks arrive."""
     from raclette.system.loop import run_loop
 
-    result = run_loop(_measure(blocks, viewers, tell=not json))
+    result = run_loop(_measure(blocks, viewers, show_progress=not json))
     show(result, json, f"explorer of {blocks:,} blocks, {viewers} viewers")
 
 
-async def _measure(blocks: int, viewers: int, *, tell: bool) -> dict[str, Any]:
+async def _measure(blocks: int, viewers: int, *, show_progress: bool) -> dict[str, Any]:
     from raclette.dev.backend import DevBackend
     from raclette.dev.chain import DevChain
     from raclette.dev.rpc_table import Plan, make_genesis
@@ -59,17 +63,17 @@ async def _measure(blocks: int, viewers: int, *, tell: bool) -> dict[str, Any]:
     backend = DevBackend(DevChain(make_genesis(Plan())))
     for step in range(10):
         await backend.mine_many(blocks // 10)
-        if tell:
+        if show_progress:
             console.print(f"made {(step + 1) * (blocks // 10):,} blocks", style="dim")
-    paid = await _pay(backend)
-    pages, first = await _pages(backend, paid)
+    payment = await _pay(backend)
+    pages, first_ms = await _time_pages(backend, payment)
     slowest = max(pages.values())
-    live = await _live(backend, viewers)
+    live = await _measure_viewers(backend, viewers)
     return {
         "page_ms": pages,
         "slowest_page_ms": slowest,
         "slowest_page_ms_target": PAGE_MS_TARGET,
-        "first_page_ms": first,
+        "first_page_ms": first_ms,
         "first_page_ms_target": FIRST_MS_TARGET,
         "viewers_share_of_a_core": live,
         "viewers_share_of_a_core_target": LIVE_SHARE_TARGET,
@@ -87,8 +91,8 @@ async def _pay(backend: "DevBackend") -> tuple[str, str]:
     return f"0x{(await backend.submit(raw)).hex()}", f"0x{key.address.hex()}"
 
 
-async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str, float], float]:
-    """Return the milliseconds per page, and those of the very first request."""
+async def _time_pages(backend: "DevBackend", payment: tuple[str, str]) -> tuple[dict[str, float], float]:
+    """Return the CPU milliseconds of each page by name, and the CPU milliseconds of the very first request."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcLimits
     from raclette.rpc.feed import Feed
@@ -100,28 +104,29 @@ async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str
 
     context = Context(backend, RpcLimits(), Lookup(), Filters(Feed(backend, LoopTimeBudget())))
     site = Explorer()
-    places = {"now": "", "blocks": "blocks", "block": "block/latest", "consensus": "consensus", "network": "network"}
-    places |= {"transaction": f"transaction/{paid[0]}", "account": f"account/{paid[1]}"}
-    first = await _milliseconds(site, PageRequest("", {}, context), 1)
-    found = {}
-    for name, place in places.items():
-        visit = PageRequest(place, {}, context)
-        await site.answer(visit)
-        found[name] = await _milliseconds(site, visit, TIMES)
+    transaction_hash, sender = payment
+    paths = {"now": "", "blocks": "blocks", "block": "block/latest", "consensus": "consensus", "network": "network"}
+    paths |= {"transaction": f"transaction/{transaction_hash}", "account": f"account/{sender}"}
+    first_ms = await _mean_cpu_ms(site, PageRequest("", {}, context), times=1)
+    page_ms = {}
+    for name, path in paths.items():
+        request = PageRequest(path, {}, context)
+        await site.answer(request)
+        page_ms[name] = await _mean_cpu_ms(site, request, RENDERINGS)
     context.lookup.close()
-    return found, first
+    return page_ms, first_ms
 
 
-async def _milliseconds(site: "Explorer", visit: "PageRequest", times: int) -> float:
+async def _mean_cpu_ms(site: "Explorer", request: "PageRequest", times: int) -> float:
     began = time.process_time()
     for _ in range(times):
-        page = await site.answer(visit)
+        page = await site.answer(request)
         if page.status != 200:
-            raise RuntimeError(f"{visit.path}: status {page.status}")
+            raise RuntimeError(f"{request.path}: status {page.status}")
     return round(1000 * (time.process_time() - began) / times, 2)
 
 
-async def _live(backend: "DevBackend", viewers: int) -> float:
+async def _measure_viewers(backend: "DevBackend", viewers: int) -> float:
     """Return the share of a core that the server needs for the viewers at one block per second."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcConfig
@@ -129,19 +134,19 @@ async def _live(backend: "DevBackend", viewers: int) -> float:
 
     server = RpcServer(backend, RpcConfig(port=0), site=Explorer())
     host, port = await server.start()
-    watching = await asyncio.create_subprocess_exec(
-        *python_command("-c", _VIEWERS, host, str(port), str(viewers)), stdout=asyncio.subprocess.PIPE
+    viewer_process = await asyncio.create_subprocess_exec(
+        *python_command("-c", _VIEWERS_SCRIPT, host, str(port), str(viewers)), stdout=asyncio.subprocess.PIPE
     )
     try:
-        if watching.stdout is not None:
-            await watching.stdout.readline()
-        await asyncio.sleep(1)  # the first picture costs more: it is not counted
+        if viewer_process.stdout is not None:
+            await viewer_process.stdout.readline()
+        await asyncio.sleep(1)  # the first update costs more, and is not counted
         began = time.process_time()
         for _ in range(LIVE_S):
             await backend.mine()
             await asyncio.sleep(1)
         return round((time.process_time() - began) / LIVE_S, 4)
     finally:
-        watching.kill()
-        await watching.wait()
+        viewer_process.kill()
+        await viewer_process.wait()
         await server.stop()

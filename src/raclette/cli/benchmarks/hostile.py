@@ -1,4 +1,8 @@
-"""`raclette lab bench hostile`: latency of payments beside hostile peers and RPC clients at their limits."""
+"""`raclette lab bench hostile`: latency of payments beside hostile peers and RPC clients at their limits.
+
+The benchmark starts a local network and times payments at its first node, at first without load. It then repeats this
+under each *load*: one kind of abusive traffic from `hostile_peers` or `hostile_clients`, sent by a subprocess.
+"""
 
 import asyncio
 import pickle
@@ -19,11 +23,11 @@ from raclette.primitives.errors import ConfigError
 from raclette.system.interpreters import python_command
 
 # Allowed payment latency: this multiple of the idle latency plus this many milliseconds.
-TIMES, MORE_MS = 5, 20
+ALLOWED_FACTOR, ALLOWED_EXTRA_MS = 5, 20
 # Blocks made before measuring, for loads that request old blocks.
-HISTORY = 200
-HEAD = ("load", "median (ms)", "99th percentile (ms)", "allowed (ms)", "payments", "node's CPU (%)")
-# From the start of a load's process to the first figure: its peers link meanwhile.
+HISTORY_BLOCKS = 200
+COLUMNS = ("load", "median (ms)", "99th percentile (ms)", "allowed (ms)", "payments", "node's CPU (%)")
+# Wait between the start of a load and the measurement, in which the load's peers connect.
 SETTLE_S = 1.0
 
 
@@ -37,7 +41,7 @@ def hostile(
     load: Annotated[list[str] | None, typer.Option(help="Measure this load only. Can be repeated.")] = None,
     seconds: Annotated[float, typer.Option(min=0.1, help="How long to measure beside each load.")] = 5.0,
     nodes: Annotated[int, typer.Option(min=1, help="Validators, each a process. The first one gets the load.")] = 1,
-    history: Annotated[int, typer.Option(min=1, max=10_000, help="Blocks to make first.")] = HISTORY,
+    history: Annotated[int, typer.Option(min=1, max=10_000, help="Blocks to make first.")] = HISTORY_BLOCKS,
     json: bool = Json,
 ) -> None:
     """Measure the latency of single payments, idle and under each kind of hostile load.
@@ -62,7 +66,7 @@ def hostile(
             [name, *("-" if row[key] is None else f"{row[key]:,.1f}" for key in keys)]
             for name, row in (("none", result["idle"]), *result["loads"].items())
         ]
-        print_table("payments beside hostile load", HEAD, rows, numbers=HEAD[1:])
+        print_table("payments beside hostile load", COLUMNS, rows, numbers=COLUMNS[1:])
     if not result["within_limits"]:
         raise typer.Exit(VERDICT_FAILED)
 
@@ -84,46 +88,48 @@ async def _measure(names: Sequence[str], seconds: float, nodes: int, history: in
     with tempfile.TemporaryDirectory(prefix="raclette-hostile-") as folder:
         async with LocalNetwork(NetworkPlan(Path(folder), nodes=nodes, ledger="evm", accounts=2)) as network:
             await network.linked()
-            node, chain_id, paid = network.nodes[0], network.genesis.chain_id, 0
+            node, chain_id, next_nonce = network.nodes[0], network.genesis.chain_id, 0
 
             async def pay(count: int) -> list[float]:
-                nonlocal paid
-                raws = sample_transfers(count, 1, chain_id, accounts=1, first_nonce=paid)
-                paid += count
-                return await single_requests(node.client, raws)
+                nonlocal next_nonce
+                transfers = sample_transfers(count, 1, chain_id, accounts=1, first_nonce=next_nonce)
+                next_nonce += count
+                return await single_requests(node.client, transfers)
 
-            async def pay_for(time: float) -> dict[str, Any]:
+            async def measure_payments(duration_s: float) -> dict[str, Any]:
                 loop = asyncio.get_running_loop()
                 latencies: list[float] = []
-                start, used = loop.time(), node.cpu_seconds()
-                while loop.time() < start + time or len(latencies) < 2:
+                start, cpu_before = loop.time(), node.cpu_seconds()
+                while loop.time() < start + duration_s or len(latencies) < 2:
                     latencies += await pay(1)
-                median, most = percentiles(latencies)
-                cpu = used_per((loop.time() - start) / 100, used, node.cpu_seconds())
-                return {"p50_ms": median, "p99_ms": most, "payments": len(latencies), "cpu_percent": cpu}
+                median, p99 = percentiles(latencies)
+                # CPU seconds per hundredth of the elapsed time are a percentage of one core.
+                cpu = used_per((loop.time() - start) / 100, cpu_before, node.cpu_seconds())
+                return {"p50_ms": median, "p99_ms": p99, "payments": len(latencies), "cpu_percent": cpu}
 
             await pay(history)
-            idle = await pay_for(seconds)
-            allowed = TIMES * idle["p50_ms"] + MORE_MS
+            idle = await measure_payments(seconds)
+            allowed = ALLOWED_FACTOR * idle["p50_ms"] + ALLOWED_EXTRA_MS
             head = int(await node.client.call("eth_blockNumber"), 16)
+            # The loads get the hashes of the genesis block, which identifies the chain, and of the newest blocks.
             numbers = [0, *range(max(1, head - 40), head + 1)]
-            found = [await node.client.call("eth_getBlockByNumber", hex(number), False) for number in numbers]
-            blocks = tuple(bytes.fromhex(block["hash"][2:]) for block in found)
+            rpc_blocks = [await node.client.call("eth_getBlockByNumber", hex(number), False) for number in numbers]
+            blocks = tuple(bytes.fromhex(block["hash"][2:]) for block in rpc_blocks)
             target = Target(node.host, node.port, node.rpc_url, ChainIdentity(chain_id, blocks[0]), blocks)
             loads = {}
             for name in names:
-                async with _under(name, target):
-                    loads[name] = await pay_for(seconds) | {"allowed_ms": allowed}
+                async with _under_load(name, target):
+                    loads[name] = await measure_payments(seconds) | {"allowed_ms": allowed}
     within = all(row["p50_ms"] <= allowed for row in loads.values())
     return {"idle": idle | {"allowed_ms": allowed}, "loads": loads, "nodes": nodes, "within_limits": within}
 
 
 @asynccontextmanager
-async def _under(name: str, target: Any) -> AsyncIterator[None]:
+async def _under_load(name: str, target: Any) -> AsyncIterator[None]:
     """Run this load in a process while the context lasts. Raises ProcessFailed."""
     from raclette.deploy.local_network import START_TIMEOUT_S, ProcessFailed
 
-    command = python_command("-c", f"from {__name__} import bear; bear()")
+    command = python_command("-c", f"from {__name__} import run_load; run_load()")
     process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
     assert process.stdin is not None
     assert process.stdout is not None
@@ -142,8 +148,8 @@ async def _under(name: str, target: Any) -> AsyncIterator[None]:
         await process.wait()
 
 
-def bear() -> None:
-    """Put the load that standard input names on its target, until the process is ended."""
+def run_load() -> None:
+    """Run in the subprocess: read a load's name and target from standard input, and send it until terminated."""
     name, target = pickle.load(sys.stdin.buffer)
     print(name, flush=True)
     asyncio.run(_loads()[name](target))

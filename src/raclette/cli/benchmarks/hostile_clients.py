@@ -1,7 +1,7 @@
-"""Loads that RPC clients put on a node: `raclette lab bench hostile`.
+"""Abusive RPC traffic that `raclette lab bench hostile` sends to its own node while it times an honest client.
 
-They have the form of `hostile_peers.Load`. Each client has a loopback address of its own, where the system has several,
-so that it shares no budget with the client that pays.
+Each entry of `LOADS` is awaited with the node as its `Target`, and runs until it is cancelled. Where the system has
+several loopback addresses, each hostile client uses its own, so that it shares no rate limit with the honest client.
 """
 
 import asyncio
@@ -22,14 +22,15 @@ PAUSE_S = 0.05
 # A request body as large as nodes accept by default.
 BODY_BYTES = 1 << 20
 # Requests or WebSocket frames that are sent without waiting for an answer.
-AT_ONCE = 2_000
+PIPELINE_DEPTH = 2_000
 # Subscriptions of each WebSocket.
 SUBSCRIPTIONS = 16
-# An address without code in the genesis; calls bring code for it.
-SOMEWHERE = "0x" + "77" * 20
+# An address without code. Each `eth_call` puts code there with a state override.
+CALLED_ADDRESS = "0x" + "77" * 20
 # Code that jumps to its beginning until the gas is used up, and code that returns 5 MB of zeros.
-ENDLESS, LONG_ANSWER = "0x5b600056", "0x624c4b405ff3"
-
+ENDLESS_CODE, LONG_ANSWER_CODE = "0x5b600056", "0x624c4b405ff3"
+# WebSocket opcodes (RFC 6455).
+TEXT, PING = 1, 9
 
 UPGRADE = (
     b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
@@ -37,14 +38,16 @@ UPGRADE = (
 )
 
 
-def _post(path: str, kind: str, body: bytes) -> bytes:
-    head = f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: {kind}\r\nContent-Length: {len(body)}\r\n\r\n"
+def _post(path: str, mime: str, body: bytes) -> bytes:
+    head = f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: {mime}\r\nContent-Length: {len(body)}\r\n\r\n"
     return head.encode() + body
 
 
-def _ask(*calls: tuple[str, Sequence[object]]) -> bytes:
+def _encode_batch(*calls: tuple[str, Sequence[object]]) -> bytes:
     """Encode one batch of JSON-RPC requests."""
-    batch = [{"jsonrpc": "2.0", "id": at, "method": name, "params": given} for at, (name, given) in enumerate(calls)]
+    batch = [
+        {"jsonrpc": "2.0", "id": index, "method": name, "params": params} for index, (name, params) in enumerate(calls)
+    ]
     return _post("/", "application/json", orjson.dumps(batch))
 
 
@@ -55,51 +58,56 @@ def _frame(opcode: int, payload: bytes = b"") -> bytes:
 
 
 def _form(_: Target) -> bytes:
+    """Build a form upload with as many empty parts as fit."""
     part = b"--a\r\n\r\n"
     return _post("/explorer/contracts", "multipart/form-data; boundary=a", part * (BODY_BYTES // len(part)) + b"--a--")
 
 
 def _large_body(_: Target) -> bytes:
     """Build one request with as many values as fit."""
-    return _ask(("eth_chainId", [0] * (BODY_BYTES // 2 - 64)))
+    return _encode_batch(("eth_chainId", [0] * (BODY_BYTES // 2 - 64)))
 
 
 def _pipelined(_: Target) -> bytes:
-    return b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" * AT_ONCE
+    return b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" * PIPELINE_DEPTH
 
 
 def _endless_calls(_: Target) -> bytes:
-    return _ask(*[("eth_call", [{"to": SOMEWHERE}, "latest", {SOMEWHERE: {"code": ENDLESS}}])] * 4)
+    return _encode_batch(
+        *[("eth_call", [{"to": CALLED_ADDRESS}, "latest", {CALLED_ADDRESS: {"code": ENDLESS_CODE}}])] * 4
+    )
 
 
 def _long_answers(_: Target) -> bytes:
-    return _ask(*[("eth_call", [{"to": SOMEWHERE}, "latest", {SOMEWHERE: {"code": LONG_ANSWER}}])] * 2)
+    return _encode_batch(
+        *[("eth_call", [{"to": CALLED_ADDRESS}, "latest", {CALLED_ADDRESS: {"code": LONG_ANSWER_CODE}}])] * 2
+    )
 
 
 def _all_logs(_: Target) -> bytes:
-    return _ask(*[("eth_getLogs", [{"fromBlock": "earliest", "toBlock": "latest"}])] * 16)
+    return _encode_batch(*[("eth_getLogs", [{"fromBlock": "earliest", "toBlock": "latest"}])] * 16)
 
 
 def _messages(_: Target) -> bytes:
     request = orjson.dumps({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": []})
-    return (_frame(9) + _frame(1, request)) * AT_ONCE
+    return (_frame(PING) + _frame(TEXT, request)) * PIPELINE_DEPTH
 
 
 def _subscriptions(_: Target) -> bytes:
-    wishes: list[list[object]] = [["newHeads"], ["newPendingTransactions"], ["logs", {}]]
+    topics: list[list[object]] = [["newHeads"], ["newPendingTransactions"], ["logs", {}]]
     requests = [
-        {"jsonrpc": "2.0", "id": at, "method": "eth_subscribe", "params": wishes[at % len(wishes)]}
-        for at in range(SUBSCRIPTIONS)
+        {"jsonrpc": "2.0", "id": index, "method": "eth_subscribe", "params": topics[index % len(topics)]}
+        for index in range(SUBSCRIPTIONS)
     ]
-    return b"".join(_frame(1, orjson.dumps(request)) for request in requests)
+    return b"".join(_frame(TEXT, orjson.dumps(request)) for request in requests)
 
 
 @dataclass(frozen=True)
 class Flood:
     """Load of CLIENTS clients with CONNECTIONS connections each, which are reopened when the node closes them.
 
-    Each repeats the same bytes as fast as the node reads them, or sends them `once`. `upgrades`: the bytes are
-    WebSocket frames.
+    Each connection repeats the bytes from `data` as fast as the node reads them; with `once`, it sends them once and
+    stays open. With `upgrades`, it first becomes a WebSocket. If `reads` is false, the node's answers are never read.
     """
 
     data: Callable[[Target], bytes]
@@ -110,22 +118,22 @@ class Flood:
     async def __call__(self, target: Target) -> None:
         """Put the load on the target until cancelled."""
         data = self.data(target)
-        await asyncio.gather(*(self._connect(target, at % CLIENTS, data) for at in range(CLIENTS * CONNECTIONS)))
+        await asyncio.gather(*(self._connect(target, index % CLIENTS, data) for index in range(CLIENTS * CONNECTIONS)))
 
     async def _connect(self, target: Target, client: int, data: bytes) -> None:
-        place = urlsplit(target.rpc_url)
-        # Linux has all of 127.0.0.0/8 on loopback. 127.0.0.1 is the client that pays.
-        source = (f"127.0.0.{2 + client}", 0) if sys.platform == "linux" and place.hostname == "127.0.0.1" else None
+        url = urlsplit(target.rpc_url)
+        # Linux has all of 127.0.0.0/8 on loopback. 127.0.0.1 is the honest client.
+        source = (f"127.0.0.{2 + client}", 0) if sys.platform == "linux" and url.hostname == "127.0.0.1" else None
         while True:
             with suppress(OSError, EOFError):
-                reader, writer = await asyncio.open_connection(place.hostname, place.port, local_addr=source)
+                reader, writer = await asyncio.open_connection(url.hostname, url.port, local_addr=source)
                 try:
-                    await self._say(reader, writer, data)
+                    await self._send(reader, writer, data)
                 finally:
                     writer.close()
             await asyncio.sleep(PAUSE_S)
 
-    async def _say(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, data: bytes) -> None:
+    async def _send(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, data: bytes) -> None:
         if self.upgrades:
             writer.write(UPGRADE)
             await reader.readuntil(b"\r\n\r\n")

@@ -1,7 +1,7 @@
-"""Loads that peers without a vote put on a node: `raclette lab bench hostile`.
+"""Abusive peer-to-peer traffic that `raclette lab bench hostile` sends to its own node while it times payments.
 
-Each load is a coroutine function that runs in a process of its own until that is ended. Loads of RPC clients have the
-same form.
+Each entry of `LOADS` is a coroutine function that runs in a subprocess until that is terminated. Its peers are not
+validators. A frame's *tag* names the service and the *lane* (class of traffic) that the frame belongs to.
 """
 
 import asyncio
@@ -36,13 +36,16 @@ from raclette.primitives.signing import Ed25519Signer
 # Peers that put a load on the node together.
 PEERS = 4
 # Connections that say nothing.
-SILENT = 64
-# Worthless transactions that are signed beforehand, and how many go into one frame: as many as a node takes.
+SILENT_CONNECTIONS = 64
+# Transfers from unfunded accounts that are signed beforehand, and how many go into one frame.
 WORTHLESS, PER_FRAME = 4_000, TRANSACTIONS_PER_FRAME_MAX
 # A tag that no version knows, and the size of the frames with it.
 UNKNOWN_TAG, UNKNOWN_BYTES = 0x77, 1 << 20
 # Sample accounts from here on have no money.
-POOR = 1_000_000
+FIRST_UNFUNDED = 1_000_000
+UNFUNDED_SENDERS = 50
+# The tag of the transport's own frames: hello, ping and pong.
+CONTROL_TAG = 0
 READ_BYTES = 1 << 20
 
 
@@ -67,16 +70,18 @@ class HostilePeer:
         self._reader, self._writer = reader, writer
 
     @classmethod
-    async def link(cls, target: Target) -> "HostilePeer":
+    async def connect(cls, target: Target) -> "HostilePeer":
         """Connect with a new key and say hello."""
         seed = os.urandom(32)
         context = context_for(seed, server=False)
         peer = cls(*await asyncio.open_connection(target.host, target.port, ssl=context))
-        hello = PeerHello(Ed25519Signer(seed).public_key, "", 0, "stranger", Role.NODE, os.urandom(8))
-        await peer.say(encode_hello(hello, target.chain), 0)
+        hello = PeerHello(
+            Ed25519Signer(seed).public_key, host="", port=0, name="stranger", role=Role.NODE, instance=os.urandom(8)
+        )
+        await peer.send_frame(encode_hello(hello, target.chain), CONTROL_TAG)
         return peer
 
-    async def say(self, payload: bytes, tag: int) -> None:
+    async def send_frame(self, payload: bytes, tag: int) -> None:
         """Send a frame, when there is room for it."""
         await self.write(frame_head(tag, len(payload)) + payload)
 
@@ -89,67 +94,82 @@ class HostilePeer:
         """Drop everything but pings, until the node closes."""
         frames = FrameReader(FRAME_BYTES_MAX)
         while data := await self._reader.read(READ_BYTES):
-            for tag, said in frames.feed(data):
-                if tag == 0 and isinstance(control := decode_control(said), Ping):
-                    await self.say(encode_pong(control.nonce, 0), 0)
+            for tag, payload in frames.feed(data):
+                if tag == CONTROL_TAG and isinstance(control := decode_control(payload), Ping):
+                    await self.send_frame(encode_pong(control.nonce, time=0), CONTROL_TAG)
 
 
-def _peers(frames: Callable[[Target], list[bytes]], lane: Lane, per_second: int) -> Load:
+def _flood_with(frames: Callable[[Target], list[bytes]], lane: Lane, per_second: int) -> Load:
     """Build a load of PEERS peers that repeat `frames` at this rate and reconnect with a new key when cut off."""
 
-    async def one(target: Target, some: list[bytes]) -> None:
+    async def run_peer(target: Target, payloads: list[bytes]) -> None:
         while True:
             with suppress(OSError, EOFError):
-                peer = await HostilePeer.link(target)
+                peer = await HostilePeer.connect(target)
                 reading = asyncio.ensure_future(peer.read())
-                for frame in cycle(some):
-                    await peer.say(frame, tag_of(Service.NODE, lane))
+                for frame in cycle(payloads):
+                    await peer.send_frame(frame, tag_of(Service.NODE, lane))
                     await asyncio.sleep(1 / per_second)
                     if reading.done():
                         break
             await asyncio.sleep(0.1)
 
     async def load(target: Target) -> None:
-        some = frames(target)
-        await asyncio.gather(*(one(target, some) for _ in range(PEERS)))
+        payloads = frames(target)
+        await asyncio.gather(*(run_peer(target, payloads) for _ in range(PEERS)))
 
     return load
 
 
-def _headers(target: Target) -> list[bytes]:
-    return [encode_get_headers(GetHeaders(1, (block,), HEADERS_PER_REQUEST_MAX)) for block in target.blocks]
+def _header_requests(target: Target) -> list[bytes]:
+    return [
+        encode_get_headers(GetHeaders(request=1, locator=(block,), count=HEADERS_PER_REQUEST_MAX))
+        for block in target.blocks
+    ]
 
 
-def _bodies(target: Target) -> list[bytes]:
+def _body_requests(target: Target) -> list[bytes]:
     return [encode_get_bodies(GetBodies(1, target.blocks[-BODIES_PER_REQUEST_MAX:]))]
 
 
-def _worthless(target: Target) -> list[bytes]:
+def _unfunded_transfers(target: Target) -> list[bytes]:
     to, chain_id = sample_key(0).address, target.chain.chain_id
     raws = [
-        sign_transfer(sample_key(POOR + number % 50), chain_id=chain_id, nonce=number // 50, to=to, value=1, fee=1)
+        sign_transfer(
+            sample_key(FIRST_UNFUNDED + number % UNFUNDED_SENDERS),
+            chain_id=chain_id,
+            nonce=number // UNFUNDED_SENDERS,
+            to=to,
+            value=1,
+            fee=1,
+        )
         for number in range(WORTHLESS)
     ]
     return [encode_transactions(raws[start : start + PER_FRAME]) for start in range(0, WORTHLESS, PER_FRAME)]
 
 
 def _announcements(_: Target) -> list[bytes]:
+    """Build gossip announcements of transactions that do not exist."""
     ids = [sha256(number.to_bytes(4, "big")) for number in range(10 * IDS_PER_FRAME_MAX)]
     starts = range(0, len(ids), IDS_PER_FRAME_MAX)
-    several = (tuple(ids[start : start + IDS_PER_FRAME_MAX]) for start in starts)
-    return [encode_announcement(Verb.IHAVE, Topic.TRANSACTIONS, some) for some in several]
+    batches = (tuple(ids[start : start + IDS_PER_FRAME_MAX]) for start in starts)
+    return [encode_announcement(Verb.IHAVE, Topic.TRANSACTIONS, batch) for batch in batches]
 
 
 def _claims(_: Target) -> list[bytes]:
-    return [encode_status(Status(sha256(number.to_bytes(4, "big")), 10**9, 10**9, 0)) for number in range(1_000)]
+    """Build status messages that claim very long chains with invented heads."""
+    return [
+        encode_status(Status(sha256(number.to_bytes(4, "big")), height=10**9, weight=10**9, finalized=0))
+        for number in range(1_000)
+    ]
 
 
 async def _pings(target: Target) -> None:
     """Send pings continuously."""
-    many = b"".join(frame_head(0, len(ping)) + ping for ping in map(encode_ping, range(1, 501)))
+    pings = b"".join(frame_head(CONTROL_TAG, len(ping)) + ping for ping in map(encode_ping, range(1, 501)))
 
     async def ping(peer: HostilePeer) -> None:
-        await peer.write(many)
+        await peer.write(pings)
         await asyncio.sleep(0.01)
 
     await _repeat(target, ping)
@@ -157,44 +177,44 @@ async def _pings(target: Target) -> None:
 
 async def _unknown(target: Target) -> None:
     """Send large frames of a kind that the node does not know, as fast as it takes them."""
-    await _repeat(target, lambda peer: peer.say(bytes(UNKNOWN_BYTES), UNKNOWN_TAG))
+    await _repeat(target, lambda peer: peer.send_frame(bytes(UNKNOWN_BYTES), UNKNOWN_TAG))
 
 
 async def _repeat(target: Target, act: Callable[[HostilePeer], Awaitable[None]]) -> None:
-    """Let each of PEERS links act all the time, and link again when the node has closed it."""
+    """Call `act` in a loop on each of PEERS connections, and reconnect when the node closes one."""
 
-    async def one() -> None:
+    async def run_peer() -> None:
         while True:
             with suppress(OSError):
-                peer = await HostilePeer.link(target)
+                peer = await HostilePeer.connect(target)
                 reading = asyncio.ensure_future(peer.read())
                 while not reading.done():
                     await act(peer)
             await asyncio.sleep(0.1)
 
-    await asyncio.gather(*(one() for _ in range(PEERS)))
+    await asyncio.gather(*(run_peer() for _ in range(PEERS)))
 
 
 async def _unread(target: Target) -> None:
     """Ask for headers and read no answer, but ping so as not to seem silent."""
 
-    async def one() -> None:
+    async def run_peer() -> None:
         while True:
             with suppress(OSError):
-                peer = await HostilePeer.link(target)
-                for frame in _headers(target)[:1] * 100:
-                    await peer.say(frame, tag_of(Service.NODE, Lane.BLOCKS))
+                peer = await HostilePeer.connect(target)
+                for frame in _header_requests(target)[:1] * 100:
+                    await peer.send_frame(frame, tag_of(Service.NODE, Lane.BLOCKS))
                 while True:
-                    await peer.say(encode_ping(1), 0)
+                    await peer.send_frame(encode_ping(1), CONTROL_TAG)
                     await asyncio.sleep(1)
 
-    await asyncio.gather(*(one() for _ in range(PEERS)))
+    await asyncio.gather(*(run_peer() for _ in range(PEERS)))
 
 
 async def _silent(target: Target) -> None:
     """Open connections, say nothing, and open them again when the node closes them."""
 
-    async def one() -> None:
+    async def run_peer() -> None:
         while True:
             with suppress(OSError):
                 reader, writer = await asyncio.open_connection(target.host, target.port)
@@ -202,16 +222,16 @@ async def _silent(target: Target) -> None:
                 writer.close()
             await asyncio.sleep(0.01)
 
-    await asyncio.gather(*(one() for _ in range(SILENT)))
+    await asyncio.gather(*(run_peer() for _ in range(SILENT_CONNECTIONS)))
 
 
-# Name -> load. A peer's frames a second are more than an honest one ever sends.
+# Name -> load. Each rate is higher than an honest peer's ever is.
 LOADS: Mapping[str, Load] = {
-    "headers": _peers(_headers, Lane.BLOCKS, 200),
-    "bodies": _peers(_bodies, Lane.BLOCKS, 500),
-    "transactions": _peers(_worthless, Lane.TRANSACTIONS, 20),
-    "announcements": _peers(_announcements, Lane.TRANSACTIONS, 50),
-    "claims": _peers(_claims, Lane.BLOCKS, 2_000),
+    "headers": _flood_with(_header_requests, Lane.BLOCKS, per_second=200),
+    "bodies": _flood_with(_body_requests, Lane.BLOCKS, per_second=500),
+    "transactions": _flood_with(_unfunded_transfers, Lane.TRANSACTIONS, per_second=20),
+    "announcements": _flood_with(_announcements, Lane.TRANSACTIONS, per_second=50),
+    "claims": _flood_with(_claims, Lane.BLOCKS, per_second=2_000),
     "pings": _pings,
     "unknown": _unknown,
     "unread": _unread,

@@ -1,4 +1,9 @@
-"""Command `raclette lab bench join`: sizes of long chains, and the times to join, start, check and restore."""
+"""Command `raclette lab bench join`: sizes of long chains, and the times to join, start, check and restore.
+
+Two chains are built. The first has many accounts, and a new node joins it by downloading a snapshot of the state. The
+second, the *old chain*, imitates a mostly idle network that has run for a long time. A new node fetches all its blocks,
+and the figures are extrapolated to a year.
+"""
 
 import asyncio
 import json as json_module
@@ -26,13 +31,13 @@ if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
 
 JOIN_CPU_S_TARGET, START_S_TARGET = 60, 2
-# Starts after the first, which may compile machine code.
+# Timed starts of a node. One more start precedes them and is not counted, since it may compile machine code.
 STARTS = 3
 # The old chain: its accounts, and its blocks for each transfer.
 OLD_ACCOUNTS, OLD_BLOCKS_PER_TRANSFER = 100, 100
 YEAR_MS = 365 * 86_400_000
-# Seconds between two looks at a fetching node, and without a new block until the benchmark fails.
-LOOK_S, STALL_S = 0.2, 120
+# How often a syncing node is polled, and how long it may get no new block before the benchmark fails.
+POLL_INTERVAL_S, STALL_TIMEOUT_S = 0.2, 120
 _NAMES = {
     "database_mb": "database with all blocks (MB)",
     "joined_database_mb": "database after the join (MB)",
@@ -75,17 +80,18 @@ def join(
     """
     with TemporaryDirectory(prefix="raclette-join-") as temporary:
         scratch = Path(temporary)
-        kept = (folder or scratch).resolve() / f"chain-of-{accounts}-accounts"
-        _build(kept, blocks, accounts)
-        result = {"blocks": blocks, "accounts": accounts} | asyncio.run(_measure(kept, scratch, blocks))
+        chain_folder = (folder or scratch).resolve() / f"chain-of-{accounts}-accounts"
+        _build(chain_folder, blocks, accounts)
+        result = {"blocks": blocks, "accounts": accounts} | asyncio.run(_measure(chain_folder, scratch, blocks))
         if old_blocks:
-            old = kept.with_name("old-chain")
+            old = chain_folder.with_name("old-chain")
             _build(old, old_blocks, OLD_ACCOUNTS, "evm", OLD_BLOCKS_PER_TRANSFER)
             result |= _measure_old(old, scratch, old_blocks)
     show(result, json, "joining", _NAMES)
 
 
 def _build(folder: Path, blocks: int, accounts: int, ledger: str = "bank", every: int = 1) -> None:
+    """Create or extend the chain in `folder` to `blocks` blocks, with one transfer per `every` blocks."""
     from raclette.chain.compiled_functions import enable_compiled_functions
     from raclette.cli.benchmarks.signed_chain import SignedChain, write_genesis
     from raclette.primitives.gc_tuning import collect_seldom
@@ -105,23 +111,34 @@ def _build(folder: Path, blocks: int, accounts: int, ledger: str = "bank", every
             built.extend(min(100, blocks - done))
 
 
-async def _measure(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
+async def _measure(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, Any]:
+    """Serve the chain from one node; measure how another joins from a snapshot, and how fast it then starts."""
     from raclette.deploy.local_network import ProcessFailed
     from raclette.deploy.ports import free_port
 
     port, joined, file = free_port(), scratch / "joined", scratch / "chain.snapshot"
-    served = {"genesis": str(kept / "genesis.json"), "data_dir": str(kept / "data"), "active": False, "index": False}
-    written, _, _ = _run(scratch, "db", "snapshot", str(kept / "data"), str(file))
-    whole = _megabytes(kept / "data" / "db")
-    async with _running(scratch / "server", {"node": served}, port):
-        said, seconds, cpu = _run(scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined), "--from-snapshot")
-        if said["sync"]["block"] != blocks:
-            raise ProcessFailed(f"join took no snapshot of block {blocks}: {said['sync']}")
-        size, starts = _megabytes(joined / "data" / "db"), [await _start_times(joined) for _ in range(1 + STARTS)][1:]
+    server_settings = {
+        "genesis": str(chain_folder / "genesis.json"),
+        "data_dir": str(chain_folder / "data"),
+        "active": False,
+        "index": False,
+    }
+    snapshot_output, _, _ = _run_raclette(scratch, "db", "snapshot", str(chain_folder / "data"), str(file))
+    database_mb = _megabytes(chain_folder / "data" / "db")
+    async with _running(scratch / "server", {"node": server_settings}, port):
+        join_output, seconds, cpu = _run_raclette(
+            scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined), "--from-snapshot"
+        )
+        if join_output["sync"]["block"] != blocks:
+            raise ProcessFailed(f"join took no snapshot of block {blocks}: {join_output['sync']}")
+        size_mb, starts = (
+            _megabytes(joined / "data" / "db"),
+            [await _start_times(joined) for _ in range(1 + STARTS)][1:],
+        )
     return {
-        "database_mb": whole,
-        "joined_database_mb": size,
-        "snapshot_mb": written["bytes"] / 1e6,
+        "database_mb": database_mb,
+        "joined_database_mb": size_mb,
+        "snapshot_mb": snapshot_output["bytes"] / 1e6,
         "join_s": seconds,
         "join_cpu_s": cpu,
         "join_cpu_s_target": JOIN_CPU_S_TARGET,
@@ -131,59 +148,62 @@ async def _measure(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
     }
 
 
-def _measure_old(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
+def _measure_old(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, Any]:
+    """Time a full sync, a database check and a restore of the old chain."""
     from raclette.deploy.genesis_defaults import IDLE_INTERVAL_MS
 
-    shutil.copy(kept / "genesis.json", scratch)  # the commands look for it beside the data folder
+    shutil.copy(chain_folder / "genesis.json", scratch)  # the commands look for it beside the data folder
     fetched, backup = scratch / "fetched", str(scratch / "backup")
-    seconds = {"fetch": asyncio.run(_fetch(kept, fetched, blocks))}
-    _, seconds["check"], _ = _run(scratch, "db", "check", str(fetched))
-    _run(scratch, "db", "backup", str(fetched), backup)
-    _, seconds["restore"], _ = _run(scratch, "db", "restore", backup, str(scratch / "restored"))
-    size, years = _megabytes(fetched / "db"), blocks * IDLE_INTERVAL_MS / YEAR_MS
+    seconds = {"fetch": asyncio.run(_fetch(chain_folder, fetched, blocks))}
+    _, seconds["check"], _ = _run_raclette(scratch, "db", "check", str(fetched))
+    _run_raclette(scratch, "db", "backup", str(fetched), backup)
+    _, seconds["restore"], _ = _run_raclette(scratch, "db", "restore", backup, str(scratch / "restored"))
+    size_mb, years = _megabytes(fetched / "db"), blocks * IDLE_INTERVAL_MS / YEAR_MS
     return {
         "old_blocks": blocks,
-        "old_database_mb": size,
+        "old_database_mb": size_mb,
         **{f"old_{work}_s": taken for work, taken in seconds.items()},
-        "year_database_gb": size / 1000 / years,
+        "year_database_gb": size_mb / 1000 / years,
         **{f"year_{work}_min": taken / 60 / years for work, taken in seconds.items()},
     }
 
 
-async def _fetch(kept: Path, folder: Path, blocks: int) -> float:
+async def _fetch(chain_folder: Path, folder: Path, blocks: int) -> float:
     """Return the seconds from the start of a new node in `folder` until it has all blocks."""
     from raclette.deploy.local_network import ProcessFailed
     from raclette.deploy.ports import free_port
 
-    port, common = free_port(), {"genesis": str(kept / "genesis.json"), "active": False}
-    served = common | {"data_dir": str(kept / "data"), "index": False}
-    async with _running(folder.with_name("old-server"), {"node": served}, port) as server:
+    port, common = free_port(), {"genesis": str(chain_folder / "genesis.json"), "active": False}
+    server_settings = common | {"data_dir": str(chain_folder / "data"), "index": False}
+    async with _running(folder.with_name("old-server"), {"node": server_settings}, port) as server:
         node_id = (await server.client.call("raclette_status"))["nodeId"]
         sections = {"node": common | {"data_dir": str(folder)}, "network": {"peers": [f"{node_id}@127.0.0.1:{port}"]}}
         async with _running(folder, sections) as node:
-            began = moved = time.perf_counter()
+            began = progressed_at = time.perf_counter()
             reached = 0
             while (height := int(await node.client.call("eth_blockNumber"), 16)) < blocks:
                 if height > reached:
-                    reached, moved = height, time.perf_counter()
-                elif time.perf_counter() - moved > STALL_S:
-                    raise ProcessFailed(f"the new node has stayed at block {height} of {blocks} for {STALL_S} s")
-                await asyncio.sleep(LOOK_S)
+                    reached, progressed_at = height, time.perf_counter()
+                elif time.perf_counter() - progressed_at > STALL_TIMEOUT_S:
+                    raise ProcessFailed(
+                        f"the new node has stayed at block {height} of {blocks} for {STALL_TIMEOUT_S} s"
+                    )
+                await asyncio.sleep(POLL_INTERVAL_S)
             return time.perf_counter() - began
 
 
-def _run(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
+def _run_raclette(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
     """Run a command with a wallet of its own; return its JSON, its seconds and its CPU seconds."""
     from raclette.deploy.local_network import ProcessFailed
 
-    own = {"RACLETTE_WALLET": str(scratch / "wallet"), "RACLETTE_PASSPHRASE": "only for this benchmark"}
+    environment = {"RACLETTE_WALLET": str(scratch / "wallet"), "RACLETTE_PASSPHRASE": "only for this benchmark"}
     before, began = cpu_seconds_of_children(), time.perf_counter()
     command = python_command("-m", "raclette", *arguments, "--json")
-    ended = subprocess.run(command, env=os.environ | own, capture_output=True, encoding="utf-8", check=False)
+    process = subprocess.run(command, env=os.environ | environment, capture_output=True, encoding="utf-8", check=False)
     after, seconds = cpu_seconds_of_children(), time.perf_counter() - began
-    if ended.returncode:
-        raise ProcessFailed(f"raclette {' '.join(arguments)}: {ended.stderr or ended.stdout}")
-    return json_module.loads(ended.stdout), seconds, after - before
+    if process.returncode:
+        raise ProcessFailed(f"raclette {' '.join(arguments)}: {process.stderr or process.stdout}")
+    return json_module.loads(process.stdout), seconds, after - before
 
 
 @asynccontextmanager

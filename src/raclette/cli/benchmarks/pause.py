@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 VALIDATORS = 4
 # Transfers under load: the seconds between two, their number, and how many precede the kill.
-INTERVAL_S, TRANSFERS, BEFORE = 0.1, 50, 10
+INTERVAL_S, TRANSFERS, TRANSFERS_BEFORE_KILL = 0.1, 50, 10
 # Idle network: the seconds without a transfer before the kill, and the transfers after it, one for each leader.
 IDLE_S, IDLE_TRANSFERS = 1.0, 4
 
@@ -44,24 +44,25 @@ def pause(
 
     names = protocol or [name for name, known in PROTOCOLS.items() if known.has_fixed_committee]
     for name in names:
-        find_protocol(name)
+        find_protocol(name)  # raises for an unknown name
+    # Load custom protocols, and warn if the node processes will not see objects of this program.
     measured_code(names).send_to("real nodes")
     killed = range(VALIDATORS) if validator is None else [validator]
-    cases, found = list(product(names, killed)), []
+    cases, pauses = list(product(names, killed)), []
     for number, (name, victim) in enumerate(cases, 1):
         errors.print(f"{number} of {len(cases)}: {name}, validator {victim}", markup=False, highlight=False)
-        found.append([asyncio.run(_on_new_network(name, victim, idle=idle)) for idle in (False, True)])
-    rows = [(*case, round(busy, 2), round(idle, 2)) for case, (busy, idle) in zip(cases, found, strict=True)]
-    longest = max(max(row[2:]) for row in rows)
+        pauses.append([asyncio.run(_measure_on_new_network(name, victim, idle=idle)) for idle in (False, True)])
+    rows = [(*case, round(busy, 2), round(idle, 2)) for case, (busy, idle) in zip(cases, pauses, strict=True)]
+    longest = max(max(busy_s, idle_s) for _, _, busy_s, idle_s in rows)
     if json:
         keys = ("protocol", "validator", "under_load_s", "idle_s")
         print_json({"longest_pause_s": longest, "cases": [dict(zip(keys, row, strict=True)) for row in rows]})
     else:
-        head = ("protocol", "killed validator", "under load (s)", "idle (s)")
-        print_table(f"longest pause: {longest} s", head, rows, numbers=head[1:])
+        columns = ("protocol", "killed validator", "under load (s)", "idle (s)")
+        print_table(f"longest pause: {longest} s", columns, rows, numbers=columns[1:])
 
 
-async def _on_new_network(protocol: str, victim: int, *, idle: bool) -> float:
+async def _measure_on_new_network(protocol: str, victim: int, *, idle: bool) -> float:
     from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 
     with tempfile.TemporaryDirectory(prefix="raclette-pause-") as folder:
@@ -77,13 +78,13 @@ async def measure_pause(network: "LocalNetwork", victim: int, *, idle: bool) -> 
     """
     from raclette.ledgers.bank.samples import sample_transfers
 
-    clients = [node.client for place, node in enumerate(network.nodes) if place != victim]
-    raws = sample_transfers(TRANSFERS, 1, network.genesis.chain_id, accounts=TRANSFERS)
+    clients = [node.client for index, node in enumerate(network.nodes) if index != victim]
+    signed_transfers = sample_transfers(TRANSFERS, 1, network.genesis.chain_id, accounts=TRANSFERS)
 
     async def pay(number: int, delay: float = 0.0) -> tuple[float, float]:
         await asyncio.sleep(delay)
         sent = time.perf_counter()
-        await clients[number % len(clients)].call("eth_sendRawTransactionSync", "0x" + raws[number].hex())
+        await clients[number % len(clients)].call("eth_sendRawTransactionSync", "0x" + signed_transfers[number].hex())
         return sent, time.perf_counter()
 
     async def kill(delay: float) -> None:
@@ -95,15 +96,19 @@ async def measure_pause(network: "LocalNetwork", victim: int, *, idle: bool) -> 
         await kill(IDLE_S)
         return longest_pause([await pay(1 + number, INTERVAL_S) for number in range(IDLE_TRANSFERS)])
     payments = asyncio.gather(*(pay(number, number * INTERVAL_S) for number in range(1, TRANSFERS)))
-    await kill(BEFORE * INTERVAL_S)
+    await kill(TRANSFERS_BEFORE_KILL * INTERVAL_S)
     return longest_pause(await payments)
 
 
 def longest_pause(transfers: Iterable[tuple[float, float]]) -> float:
-    """Return the longest time in which a transfer waited and none was committed, from (sent, committed) of each."""
+    """Return the longest time in which a transfer waited and none was committed.
+
+    Each transfer is (time sent, time committed). Every commit ends a pause. That pause began at the previous commit, or
+    when the oldest transfer still pending was sent, whichever is later.
+    """
     times = list(transfers)
-    ends = sorted(end for _, end in times)
+    commit_times = sorted(end for _, end in times)
     return max(
         end - max(previous, min(sent for sent, committed in times if committed >= end))
-        for previous, end in zip([min(times)[0], *ends], ends, strict=False)
+        for previous, end in zip([min(times)[0], *commit_times], commit_times, strict=False)
     )

@@ -28,7 +28,7 @@ CHUNK_BYTES = 1 << 20
 
 
 class Readers:
-    """`count` readers of the nodes at `urls`, in turn, while the context lasts. `answered` counts calls."""
+    """Context manager that runs `count` reader threads, assigned round-robin to the nodes at `urls`."""
 
     def __init__(self, urls: Sequence[str], count: int) -> None:
         self._stopping = Event()

@@ -3,6 +3,9 @@
 All servers get the same presigned requests, alternately and in small portions, so other load affects them equally. Each
 request is sent in one piece on a persistent connection, as ethers, viem and Foundry do; batches have 100 calls, as in
 ethers.
+
+`raclette lab bench rpc` calls `measure`, which compares `raclette dev` with Anvil, Foundry's development chain. A
+*call* is one JSON-RPC request object, and a *body* is the list of calls in one HTTP request.
 """
 
 import json
@@ -29,13 +32,13 @@ from raclette.primitives.units import ETHER
 from raclette.system.interpreters import python_command
 
 ACCOUNTS, BATCH = 10, 100
-# Request kinds and their count multipliers: reads are so fast that more are needed to measure them.
+# Method of `CallBuilder` -> factor on the number of calls. Reads are so fast that more are needed to measure them.
 KINDS = {"transfer": 1, "token_transfer": 1, "token_balance": 5}
-# Parts in which it is sent, and how much of it is sent before, to warm up.
-PORTIONS, WARM_UP = 5, 1 / 4
-START_S, ANSWER_S, LOOK_S = 60.0, 60.0, 0.01
-# Systems count processor time in hundredths of a second: what took less counts as this.
-LEAST_S = 0.01
+# The calls of each kind are sent in this many portions, after a warm-up with this fraction of their number.
+PORTIONS, WARM_UP_FRACTION = 5, 1 / 4
+START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 60.0, 0.01
+# Systems count CPU time in hundredths of a second, so a shorter measurement is rounded up to this.
+CPU_RESOLUTION_S = 0.01
 # Wei per gas: twice what the chains begin with.
 FEE = 2 * 10**9
 GAS_CREATION, GAS_TOKEN = 2_000_000, 100_000
@@ -48,52 +51,53 @@ class ServerFailed(RacletteError):
 
 def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
     """Return requests per server CPU second and per wall-clock second, by kind. Raises ServerFailed."""
-    best_machine()  # compiled once for this computer; then a server has it in milliseconds
-    works = {}
+    best_machine()  # compile the EVM now, so that the server loads it from the cache
+    results = {}
     with ExitStack() as stack:
         servers = [stack.enter_context(Server("raclette", python_command("-m", "raclette", "dev")))]
         if anvil is not None:
             servers.append(stack.enter_context(Server("anvil", [anvil])))
         for kind, times in KINDS.items():
-            works[f"{kind}s"] = _compare(servers, kind, count * times, 1)
-            works[f"{kind}s_in_batches"] = _compare(servers, kind, count * times, BATCH)
-    return works
+            results[f"{kind}s"] = _compare(servers, kind, count * times, batch_size=1)
+            results[f"{kind}s_in_batches"] = _compare(servers, kind, count * times, BATCH)
+    return results
 
 
-def _compare(servers: Sequence["Server"], kind: str, count: int, size: int) -> dict[str, float]:
+def _compare(servers: Sequence["Server"], kind: str, count: int, batch_size: int) -> dict[str, float]:
     """Measure one kind of request on all servers, each on a fresh chain."""
-    client = Client()
-    opening = [[call] for call in client.opening()]
+    builder = CallBuilder()
+    setup = [[call] for call in builder.setup_calls()]
     warm_up, *portions = (
-        _bodies([getattr(client, kind)(index) for index in range(part)], size)
-        for part in (int(count * WARM_UP), *_shares(count))
+        _bodies([getattr(builder, kind)(index) for index in range(part)], batch_size)
+        for part in (int(count * WARM_UP_FRACTION), *_portion_sizes(count))
     )
     for server in servers:
-        server.begin(opening)
-        server.answer(warm_up)
-    cpu, clock = [server.cpu_seconds() for server in servers], [0.0] * len(servers)
+        server.reset(setup)
+        server.send_all(warm_up)
+    cpu_before, wall_s = [server.cpu_seconds() for server in servers], [0.0] * len(servers)
     for bodies in portions:
-        for place, server in enumerate(servers):
-            clock[place] += server.answer(bodies)
-    found: dict[str, float] = {}
-    for place, server in enumerate(servers):
-        prefix = f"{server.name}_" if place else ""
-        spent = max(server.cpu_seconds() - cpu[place], LEAST_S)
-        found |= {f"{prefix}per_cpu_s": count / spent, f"{prefix}per_s": count / clock[place]}
+        for position, server in enumerate(servers):
+            wall_s[position] += server.send_all(bodies)
+    figures: dict[str, float] = {}
+    for position, server in enumerate(servers):
+        # The first server is Raclette, whose keys have no prefix.
+        prefix = f"{server.name}_" if position else ""
+        spent = max(server.cpu_seconds() - cpu_before[position], CPU_RESOLUTION_S)
+        figures |= {f"{prefix}per_cpu_s": count / spent, f"{prefix}per_s": count / wall_s[position]}
     if len(servers) > 1:
-        found["ratio"] = found["per_cpu_s"] / found["anvil_per_cpu_s"]
-    return found
+        figures["ratio"] = figures["per_cpu_s"] / figures["anvil_per_cpu_s"]
+    return figures
 
 
-def _bodies(calls: list[Any], size: int) -> list[list[Any]]:
-    return [calls[at : at + size] for at in range(0, len(calls), size)]
+def _bodies(calls: list[Any], batch_size: int) -> list[list[Any]]:
+    return [calls[at : at + batch_size] for at in range(0, len(calls), batch_size)]
 
 
-def _shares(count: int) -> list[int]:
+def _portion_sizes(count: int) -> list[int]:
     return [count * (part + 1) // PORTIONS - count * part // PORTIONS for part in range(PORTIONS)]
 
 
-class Client:
+class CallBuilder:
     """Builder of requests, in the order in which a chain must receive them."""
 
     def __init__(self) -> None:
@@ -103,31 +107,31 @@ class Client:
         self._contract = created_address(self._addresses[0], 0)
         self._token = contract_called("Token")
 
-    def opening(self) -> list[Any]:
+    def setup_calls(self) -> list[Any]:
         """Return requests that deploy a token and mint some to every account."""
         creation = self._token.interface.creation(self._token.code, "Cheese", "CHS")
         mints = [self._token.interface.call("mint", address, ETHER) for address in self._addresses]
-        made = self._send(0, None, data=creation, gas=GAS_CREATION)
-        return [made, *(self._send(0, self._contract, data=mint, gas=GAS_TOKEN) for mint in mints)]
+        deployment = self._transaction_call(0, None, data=creation, gas=GAS_CREATION)
+        return [deployment, *(self._transaction_call(0, self._contract, data=mint, gas=GAS_TOKEN) for mint in mints)]
 
     def transfer(self, index: int) -> Any:
         """Return a transfer from each account in turn to the next one."""
-        return self._send(index % ACCOUNTS, self._addresses[(index + 1) % ACCOUNTS], value=1)
+        return self._transaction_call(index % ACCOUNTS, self._addresses[(index + 1) % ACCOUNTS], value=1)
 
     def token_transfer(self, index: int) -> Any:
         """Return a token transfer from each account in turn to the next one."""
         data = self._token.interface.call("transfer", self._addresses[(index + 1) % ACCOUNTS], 1)
-        return self._send(index % ACCOUNTS, self._contract, data=data, gas=GAS_TOKEN)
+        return self._transaction_call(index % ACCOUNTS, self._contract, data=data, gas=GAS_TOKEN)
 
     def token_balance(self, index: int) -> Any:
         """Return a query for an account's token balance."""
         data = self._token.interface.call("balanceOf", self._addresses[index % ACCOUNTS])
         return _call("eth_call", {"to": "0x" + self._contract.hex(), "data": "0x" + data.hex()}, "latest")
 
-    def _send(self, place: int, to: bytes | None, **fields: Any) -> Any:
-        nonce = self._nonces[place]
-        self._nonces[place] += 1
-        raw = sign_transaction(self._keys[place], chain_id=CHAIN_ID, nonce=nonce, to=to, max_fee=FEE, **fields)
+    def _transaction_call(self, sender: int, to: bytes | None, **fields: Any) -> Any:
+        nonce = self._nonces[sender]
+        self._nonces[sender] += 1
+        raw = sign_transaction(self._keys[sender], chain_id=CHAIN_ID, nonce=nonce, to=to, max_fee=FEE, **fields)
         return _call(_SEND, "0x" + raw.hex())
 
 
@@ -150,11 +154,11 @@ class Server:
         return self
 
     def _connect(self, port: int) -> socket.socket:
-        until = time.monotonic() + START_S
-        while self._process.poll() is None and time.monotonic() < until:
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while self._process.poll() is None and time.monotonic() < deadline:
             with suppress(OSError):
-                return socket.create_connection(("127.0.0.1", port), ANSWER_S)
-            time.sleep(LOOK_S)
+                return socket.create_connection(("127.0.0.1", port), ANSWER_TIMEOUT_S)
+            time.sleep(POLL_INTERVAL_S)
         self._process.kill()
         self._process.wait()
         raise ServerFailed(f"{self.name} did not start: {' '.join(self._command)}")
@@ -166,13 +170,13 @@ class Server:
                 process.terminate()
         self._process.wait()
 
-    def begin(self, bodies: Sequence[list[Any]]) -> None:
+    def reset(self, bodies: Sequence[list[Any]]) -> None:
         """Reset the chain and send these requests."""
-        self._ask([_call("anvil_reset")])
+        self._query([_call("anvil_reset")])
         self._sent = 0
-        self.answer(bodies)
+        self.send_all(bodies)
 
-    def answer(self, bodies: Sequence[list[Any]]) -> float:
+    def send_all(self, bodies: Sequence[list[Any]]) -> float:
         """Send these in sequence and wait until all are mined; return the seconds taken. Raises ServerFailed."""
         requests = [_request(calls) for calls in bodies]
         start = time.perf_counter()
@@ -183,21 +187,22 @@ class Server:
         return time.perf_counter() - start
 
     def _wait_for_blocks(self) -> None:
+        """Wait until the accounts' nonces add up to the number of transactions sent."""
         counts = [_call("eth_getTransactionCount", address, "latest") for address in _ADDRESSES]
-        until = time.monotonic() + ANSWER_S
-        while sum(int(answer["result"], 16) for answer in self._ask(counts)) < self._sent:
-            if time.monotonic() > until:
+        deadline = time.monotonic() + ANSWER_TIMEOUT_S
+        while sum(int(answer["result"], 16) for answer in self._query(counts)) < self._sent:
+            if time.monotonic() > deadline:
                 raise ServerFailed(f"{self.name} has not mined all transactions")
-            time.sleep(LOOK_S)
-            self._ask([_call("evm_mine")])  # Anvil may leave one transaction of a batch unmined
+            time.sleep(POLL_INTERVAL_S)
+            self._query([_call("evm_mine")])  # Anvil may leave one transaction of a batch unmined
 
-    def _ask(self, calls: list[Any]) -> Any:
+    def _query(self, calls: list[Any]) -> Any:
         return json.loads(self._exchange(_request(calls)))
 
     def _exchange(self, request: bytes) -> bytes:
         self._socket.sendall(request)
         response = HTTPResponse(self._socket)
-        response.begin()
+        response.reset()
         answer = response.read()
         if b'"error"' in answer:
             raise ServerFailed(f"{self.name} answers {answer[:200]!r}")

@@ -1,4 +1,7 @@
-"""Command `raclette lab bench rpc`: requests per CPU second of the development chain, against Anvil."""
+"""Command `raclette lab bench rpc`: requests per CPU second of the development chain, against Anvil.
+
+Anvil is Foundry's development chain. The measurement itself is in `request_rate`.
+"""
 
 import shutil
 from pathlib import Path
@@ -11,10 +14,12 @@ from raclette.cli.extras import need
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
 
-# Of Anvil's transfers for the same processor time.
-TARGET = 0.5
-MISSING = "anvil is not installed, so nothing is compared with it: npm install -g @foundry-rs/anvil, or --anvil FILE"
-HEAD = ("", "a CPU second", "Anvil's a CPU second", "ratio", "a second", "Anvil's a second")
+# The goal: at least this fraction of Anvil's transfers per CPU second.
+TARGET_RATIO = 0.5
+NO_ANVIL_NOTE = (
+    "anvil is not installed, so nothing is compared with it: npm install -g @foundry-rs/anvil, or --anvil FILE"
+)
+COLUMNS = ("", "a CPU second", "Anvil's a CPU second", "ratio", "a second", "Anvil's a second")
 
 
 @examples("raclette lab bench rpc", "raclette lab bench rpc --anvil ~/.foundry/bin/anvil --json")
@@ -37,18 +42,18 @@ def rpc(
 
     if anvil is not None and shutil.which(anvil) is None:
         raise ConfigError(f"{anvil}: no program")
-    found = shutil.which(anvil or "anvil")
-    if found is None:
-        errors.print(f"note: {MISSING}", markup=False, soft_wrap=True)
-    works = measure(count, found)
+    anvil_program = shutil.which(anvil or "anvil")
+    if anvil_program is None:
+        errors.print(f"note: {NO_ANVIL_NOTE}", markup=False, soft_wrap=True)
+    workloads = measure(count, anvil_program)
     if json:
-        print_json({"works": works, "count": count, "warm_up": count // 4, "target_ratio": TARGET})
+        print_json({"works": workloads, "count": count, "warm_up": count // 4, "target_ratio": TARGET_RATIO})
         return
-    rows = [(name.replace("_", " "), *_row(work)) for name, work in works.items()]
-    print_table("requests answered", HEAD, rows, numbers=HEAD[1:])
+    rows = [(name.replace("_", " "), *_row(figures)) for name, figures in workloads.items()]
+    print_table("requests answered", COLUMNS, rows, numbers=COLUMNS[1:])
 
 
-def _row(work: dict[str, Any]) -> list[str]:
+def _row(figures: dict[str, Any]) -> list[str]:
     names = ("per_cpu_s", "anvil_per_cpu_s", "ratio", "per_s", "anvil_per_s")
-    found = [work.get(name) for name in names]
-    return ["" if value is None else f"{value:,.0f}" if value >= 10 else f"{value:.2f}" for value in found]
+    values = [figures.get(name) for name in names]
+    return ["" if value is None else f"{value:,.0f}" if value >= 10 else f"{value:.2f}" for value in values]

@@ -1,4 +1,9 @@
-"""A whole secret election for `lab bench election`. The node runs in this process and its clients in another one."""
+"""A whole secret election for `lab bench election`. The node runs in this process and its clients in another one.
+
+Ballots are encrypted, and only their sum is decrypted. The *organiser* opens the election. Three *trustees* generate
+its key in a *ceremony*, and any two of them can decrypt the count. A `Link` is the secret invitation of one voter or
+trustee.
+"""
 
 import asyncio
 import io
@@ -46,27 +51,27 @@ QUESTION = ballots.Question("Who?", tuple("ABCDE"))
 BATCH = 100
 SAMPLES = 31
 # The longest wait for one answer or one block. The whole run has no limit.
-PATIENCE_S = 600.0
+TIMEOUT_S = 600.0
 # The first byte of the state keys of secret elections.
 PREFIX = key_of(b"")[:1]
 
 
 def measure(voters: int) -> dict[str, Any]:
     """Return the figures of one ballot and of an election."""
-    one = _one_ballot()
+    ballot = _measure_ballot()
     with tempfile.TemporaryDirectory() as folder:
-        election: dict[str, Any] = run_loop(_node(Path(folder), voters))
-    return one | election
+        election: dict[str, Any] = run_loop(_measure_election(Path(folder), voters))
+    return ballot | election
 
 
-def _one_ballot() -> dict[str, float]:
-    """Time a node's whole check of a ballot, alternating with the reference; return the medians."""
+def _measure_ballot() -> dict[str, float]:
+    """Time a node's check of a ballot, alternating with scalar multiplications as the reference; return medians."""
     point, account = base_times(random_scalar(os.urandom)), bytes(20)
     election, samples = ballots.election_text(NAME, "", point, [QUESTION], new_secret()), []
     for _ in range(SAMPLES):
-        cast = voter.make_cast(NAME, election, voter.new_credential(), account, 0, [[0]])
+        cast = voter.make_cast(NAME, election, voter.new_credential(), account, nonce=0, selected=[[0]])
         scalars, began = [random_scalar(os.urandom) for _ in range(10)], time.thread_time()
-        claims.ballot_holds(election, cast, account, 1)
+        claims.ballot_holds(election, cast, account, weight=1)
         between = time.thread_time()
         for scalar in scalars:
             times(scalar, point)
@@ -76,7 +81,8 @@ def _one_ballot() -> dict[str, float]:
     return {"ballot_ms": round(ballot, 2), "multiplication_ms": round(reference, 3), "ballot_multiplications": ratio}
 
 
-async def _node(folder: Path, voters: int) -> dict[str, Any]:
+async def _measure_election(folder: Path, voters: int) -> dict[str, Any]:
+    """Run one validator while a worker process holds the election; return the costs of both."""
     validator = Ed25519Signer(load_or_create_key(folder / "node.key")).public_key
     rules = written_out("poll", {"organisers": ["0x" + sample_key(0).address.hex()]})
     parameters = {"validators": ["0x" + validator.hex()]}
@@ -84,27 +90,26 @@ async def _node(folder: Path, voters: int) -> dict[str, Any]:
     write_file(folder / "genesis.json", json.dumps(genesis.to_json()))
     settings = {"name": NAME, "data_dir": folder, "genesis": folder / "genesis.json"}
     config = NodeConfigFile.model_validate({"node": settings, "network": {"listen": "127.0.0.1:0"}})
+    # Counts ballot checks by whether they ran on the event loop's thread. None should.
     checks: Counter[bool] = Counter()
     loop_thread = threading.get_ident()
 
-    def counted(election: ballots.Parameters, ballot: ballots.Ballot) -> None:
+    def counting_check(election: ballots.Parameters, ballot: ballots.Ballot) -> None:
         checks[threading.get_ident() == loop_thread] += 1
         ballots.check_ballot(election, ballot)
 
     async with open_process(config) as process:
-        server = RpcServer(
-            process.host, RpcConfig(port=0, limits=RpcLimits(request_s=PATIENCE_S, delivery_s=PATIENCE_S))
-        )
+        server = RpcServer(process.host, RpcConfig(port=0, limits=RpcLimits(request_s=TIMEOUT_S, delivery_s=TIMEOUT_S)))
         host, port = await server.start()
         try:
             with (
-                patch.object(claims, "check_ballot", counted),
+                patch.object(claims, "check_ballot", counting_check),
                 Workers(partial(hold_election, f"http://{host}:{port}"), 1, embedded=True) as client,
             ):
                 began, loop_began = time.process_time(), time.thread_time()
-                ((_, found),) = await asyncio.to_thread(lambda: list(client.run(iter([voters]))))
-                if isinstance(found, Died):
-                    raise WorkerDied(f"the election's client: {found}")
+                ((_, client_figures),) = await asyncio.to_thread(lambda: list(client.run(iter([voters]))))
+                if isinstance(client_figures, Died):
+                    raise WorkerDied(f"the election's client: {client_figures}")
                 cpu, loop_cpu = time.process_time() - began, time.thread_time() - loop_began
         finally:
             await server.stop()
@@ -119,9 +124,11 @@ async def _node(folder: Path, voters: int) -> dict[str, Any]:
             "ballot_checks_on_loop": checks[True],
             "state_bytes": sum(len(key) + len(state.get(key) or b"") for key in state.keys(PREFIX)),
             "blocks": view.head.number,
-            "block_bytes": sum(len(block.encoded) for one in headers if one and (block := view.block(one.hash))),
-            **found,
-            "correct": found["correct"] and checks == {False: voters},
+            "block_bytes": sum(
+                len(block.encoded) for header in headers if header and (block := view.block(header.hash))
+            ),
+            **client_figures,
+            "correct": client_figures["correct"] and checks == {False: voters},
         }
 
 
@@ -129,26 +136,31 @@ def hold_election(url: str, voters: int) -> dict[str, Any]:
     """Hold and count the election `NAME` at a node, with the first sample account as organiser."""
 
     async def run() -> dict[str, Any]:
-        async with RpcClient(url, timeout=PATIENCE_S) as client:
-            return await _clients(Session(client, NAME, patience=PATIENCE_S), voters)
+        async with RpcClient(url, timeout=TIMEOUT_S) as client:
+            return await _run_participants(Session(client, NAME, patience=TIMEOUT_S), voters)
 
     return asyncio.run(run())
 
 
-async def _clients(session: Session, voters: int) -> dict[str, Any]:
+async def _run_participants(session: Session, voters: int) -> dict[str, Any]:
+    """Play all roles: announce, invite, generate the key, vote, close, verify, decrypt and export."""
     key, links = sample_key(0), [Link.new(NAME) for _ in range(voters)]
     trustees, secrets = [(name, Link.new(NAME, TRUSTEE)) for name in "XYZ"], [new_secret() for _ in range(3)]
     terms: dict[str, Any] = {"closes": int(time.time()) + 86_400, "threshold": 2, "minimum": 1}
     await organiser.announce(session, key, title=NAME, questions=[QUESTION], trustees=trustees, **terms)
-    await organiser.invite(session, key, [(link, 1) for link in links])
-    holding = (trustee.hold_ceremony(session, link, own) for (_, link), own in zip(trustees, secrets, strict=True))
-    election = (await asyncio.gather(*holding))[0]["election"]
-    size, chain_id = len(QUESTION.answers), int(await session.client.call("eth_chainId"), 16)
+    await organiser.invite(session, key, [(link, 1) for link in links])  # each voter has weight 1
+    ceremonies = (
+        trustee.hold_ceremony(session, link, secret) for (_, link), secret in zip(trustees, secrets, strict=True)
+    )
+    election = (await asyncio.gather(*ceremonies))[0]["election"]
+    answer_count, chain_id = len(QUESTION.answers), int(await session.client.call("eth_chainId"), 16)
     with progress_bar() as bar:
         for start in bar.track(range(0, voters, BATCH), description=f"casting ballots, {BATCH} at a time"):
             calls = []
-            for place, link in enumerate(links[start : start + BATCH], start):
-                cast = voter.make_cast(NAME, election, voter.new_credential(), link.key.address, 0, [[place % size]])
+            for index, link in enumerate(links[start : start + BATCH], start):
+                cast = voter.make_cast(
+                    NAME, election, voter.new_credential(), link.key.address, nonce=0, selected=[[index % answer_count]]
+                )
                 raw = sign_action(link.key, chain_id=chain_id, nonce=0, action=cast)
                 calls.append(("eth_sendRawTransaction", ["0x" + raw.hex()]))
             for answer in (answers := await session.client.batch(calls)):
@@ -167,5 +179,6 @@ async def _clients(session: Session, voters: int) -> dict[str, Any]:
     return {
         "verification_cpu_s": round(verification, 1),
         "export_bytes": archive.tell(),
-        "correct": status["result"] == [[len(range(choice, voters, size)) for choice in range(size)]],
+        # Voter i has chosen answer i modulo the number of answers.
+        "correct": status["result"] == [[len(range(choice, voters, answer_count)) for choice in range(answer_count)]],
     }

@@ -1,4 +1,9 @@
-"""A PBFT chain with real certificates that is built without a network: one process holds all validators' keys."""
+"""A PBFT chain with real certificates that is built without a network: one process holds all validators' keys.
+
+`raclette lab bench join` and tests use it to make long chains quickly. A *certificate* is a quorum's COMMIT signatures,
+which prove a block final. A *term* is the period of one validator set; `Term.labelled` marks a certificate with its
+term.
+"""
 
 import json
 from pathlib import Path
@@ -20,13 +25,13 @@ from raclette.protocols.pbft.statement import Statement
 from raclette.protocols.terms import Term, Terms
 from raclette.store.files import write_file
 
-# Their keys are public.
+# Anyone can derive these private keys, so they are only for benchmarks and tests.
 VALIDATORS = tuple(Ed25519Signer(sha256(b"raclette benchmark validator %d" % number)) for number in range(4))
 _SIGNERS = {signer.public_key: signer for signer in VALIDATORS}
 
 
 def account(number: int) -> bytes:
-    """Return the address of an account of the genesis file. Account 0 pays."""
+    """Return the address of an account of the genesis file. Account 0 sends all transfers."""
     return sha256(b"raclette benchmark account %d" % number)[:20] if number else sample_key(0).address
 
 
@@ -42,17 +47,21 @@ def write_genesis(file: Path, accounts: int, ledger: str = "bank") -> None:
 
 def certify(term: Term, header: Header) -> bytes:
     """Return a quorum's COMMITs for a block, without the term's label."""
-    committee, statement = Committee(term.record.validators, term.domain), Statement(0, header.number, header.hash)
+    committee = Committee(term.record.validators, term.domain)
+    statement = Statement(view=0, height=header.number, block_hash=header.hash)
     digest = committee.commit_digest(statement)
     votes = tuple((seat, _SIGNERS[committee.ids[seat]].sign(digest)) for seat in range(committee.quorum))
-    return Codec(committee, 1).encode_finality(statement, votes, ())
+    return Codec(committee, 1).encode_finality(statement, votes, descendants=())
 
 
 class SignedChain:
-    """The chain of a `write_genesis` file in `data_dir`, with one transfer in `every` blocks. Close it."""
+    """Builder of a chain in `data_dir`, from a genesis file that `write_genesis` made.
+
+    One block in `every` has a transfer, and the others are empty. The caller must call `close`.
+    """
 
     def __init__(self, genesis: Path, data_dir: Path, accounts: int, every: int = 1) -> None:
-        self._every = every
+        self._blocks_per_transfer = every
         origin = open_origin(genesis, data_dir, with_chain=True)
         rules, first, self.store, self._accounts = origin.genesis, origin.first_block(), origin.store, accounts
         callbacks = ChainCallbacks(no_reward)
@@ -62,9 +71,9 @@ class SignedChain:
     def adopt(self, mix_hash: bytes = ZERO_HASH, nonce: bytes = ZERO_NONCE) -> Header:
         """Add a block without making it final."""
         chain, number = self.chain, self.chain.head.number
-        paid = () if number % self._every else (self._transfer(number // self._every),)
+        transfers = () if number % self._blocks_per_transfer else (self._transfer(number // self._blocks_per_transfer),)
         proposer = self.terms.current.record.validators[0]
-        draft = Draft(number + 1, extra_data=proposer, mix_hash=mix_hash, nonce=nonce, transactions=paid)
+        draft = Draft(timestamp=number + 1, extra_data=proposer, mix_hash=mix_hash, nonce=nonce, transactions=transfers)
         block = chain.build(chain.head, draft)
         chain.check(block)
         chain.adopt(block.hash)

@@ -1,6 +1,11 @@
 """Benchmark of the simulator against a bare event loop measured in the same run.
 
 The real clock is read only here, around a run, never within one. Compilation is timed separately.
+
+`raclette lab bench sim` calls `measure`, which simulates proof-of-work miners that relay blocks. The *kernel* is the
+simulator's event loop: "reference" is plain Python, and "fast" is compiled. The *fidelity* is "engine" if each node
+runs the real consensus state machine, or "model" for a compiled model of it. The *bare loop* is a minimal `heapq` loop
+that serves as the baseline.
 """
 
 from collections.abc import Callable
@@ -20,21 +25,21 @@ from raclette.system.usage import peak_memory
 # The workload of SimBlock's paper: full blocks of 2019, every ten minutes.
 INTERVAL_MS = 600_000
 # Pending events of the bare loop, as in a world of 10,000 nodes.
-PENDING = 40_000
+PENDING_EVENTS = 40_000
 # Events over which the bare loop, and the reference kernel beside it, are timed.
 LOOP_EVENTS = 200_000
-# How many times the work of the bare loop a run should do in its time, by fidelity, and the CPU seconds that 10,000
-# nodes and 100 blocks should take at most. From the project's goals; SimBlock (Java) takes 50 to 71.
+# The project's goals by fidelity: the speed-up over the bare loop, and the most CPU seconds for the (nodes, blocks) of
+# TARGET_WORLD. SimBlock, a simulator in Java, takes 50 to 71 seconds.
 RATIO_TARGETS = {"engine": 8, "model": 30}
 CPU_TARGETS_S = {"engine": 8, "model": 2}
 TARGET_WORLD = (10_000, 100)
-# By fidelity, what fits into 4 GB: an engine with its chain takes 35 kB, a node of the model one.
+# The nodes that fit into 4 GB, by fidelity: an engine with its chain takes 35 kB, and a node of the model 1 kB.
 NODES_MAX = {"engine": 100_000, "model": NODE_MASK}
 # The reference kernel (`sim.kernel`) may take this many times as long as the bare loop over the same events.
 REFERENCE_TARGET = 1.5
 
 
-def warm(fidelity: str = "engine") -> float:
+def warm_up(fidelity: str = "engine") -> float:
     """Load or compile the code for this fidelity; return the CPU seconds used."""
     start = process_time()
     run_pow(nodes=12, blocks=2, kernel="fast", fidelity=fidelity)
@@ -48,10 +53,11 @@ def heapq_seconds_per_event(events: int = LOOP_EVENTS) -> float:
     def handle(number: int) -> int:
         return number
 
-    for number in range(PENDING):
+    for number in range(PENDING_EVENTS):
+        # `mix64` hashes to 64 bits, so the shift gives a pseudo-random delay below 2**30.
         heappush(heap, (mix64(number) >> 34, number, handle))
     start = process_time()
-    for number in range(PENDING, PENDING + events):
+    for number in range(PENDING_EVENTS, PENDING_EVENTS + events):
         time, which, action = heappop(heap)
         action(which)
         heappush(heap, (time + (mix64(number) >> 34), number, action))
@@ -61,18 +67,18 @@ def heapq_seconds_per_event(events: int = LOOP_EVENTS) -> float:
 def reference_seconds_per_event(events: int = LOOP_EVENTS) -> float:
     """Return CPU seconds per event of the same workload on the reference kernel, which also keeps a digest."""
     kernel = Kernel()
-    where = place(Kind.ARRIVAL, 1)
-    number = PENDING
+    where = place(Kind.ARRIVAL, 1)  # orders events that have the same time
+    number = PENDING_EVENTS
 
     def handle(_: int) -> None:
         nonlocal number
         number += 1
         kernel.schedule(kernel.now + (mix64(number) >> 34), where, number, 0, handle, number)
 
-    for pending in range(PENDING):
+    for pending in range(PENDING_EVENTS):
         kernel.schedule(mix64(pending) >> 34, where, pending, 0, handle, pending)
     start = process_time()
-    kernel.run_until((events << 29) // PENDING)  # an event leads to the next after 2**29 in the mean
+    kernel.run_until((events << 29) // PENDING_EVENTS)  # the mean delay is 2**29, so about `events` events run
     return (process_time() - start) / kernel.events
 
 
@@ -104,24 +110,24 @@ def measure(
     """
     if fidelity not in RATIO_TARGETS:
         raise ConfigError(f"fidelity: {fidelity!r} is unknown; accepted are {', '.join(RATIO_TARGETS)}")
-    chosen = choose_kernel(kernel)
-    if fidelity == "model" and chosen != "fast":
+    kernel_name = choose_kernel(kernel)
+    if fidelity == "model" and kernel_name != "fast":
         raise ConfigError("fidelity: the model runs on the fast kernel only")
     if nodes > NODES_MAX[fidelity]:
-        more = "" if fidelity == "model" else f"; up to {NODES_MAX['model']:,} with fidelity model"
+        hint = "" if fidelity == "model" else f"; up to {NODES_MAX['model']:,} with fidelity model"
         raise ConfigError(
-            f"nodes: {nodes:,}; accepted are up to {NODES_MAX[fidelity]:,} with fidelity {fidelity}{more}"
+            f"nodes: {nodes:,}; accepted are up to {NODES_MAX[fidelity]:,} with fidelity {fidelity}{hint}"
         )
-    compiling = 0.0
-    if chosen == "fast":
-        compiling = warm(fidelity)
-    bare = heapq_seconds_per_event(loop_events)
-    run, cpu, asked = _timed(nodes, blocks, seed, chosen, fidelity, share=share, heard=heard)
-    rss = peak_memory() >> 20
-    bare = (bare + heapq_seconds_per_event(loop_events)) / 2
+    compile_s = 0.0
+    if kernel_name == "fast":
+        compile_s = warm_up(fidelity)
+    bare_s_per_event = heapq_seconds_per_event(loop_events)
+    run, cpu_s, engine_counts = _timed_run(nodes, blocks, seed, kernel_name, fidelity, share=share, heard=heard)
+    rss_mb = peak_memory() >> 20
+    bare_s_per_event = (bare_s_per_event + heapq_seconds_per_event(loop_events)) / 2
     p10, p50, p90 = (round(figure) for figure in run.quantiles_ms(10, 50, 90))
     result = {
-        "kernel": chosen,
+        "kernel": kernel_name,
         "fidelity": fidelity,
         "protocol": "nakamoto",
         "nodes": nodes,
@@ -134,25 +140,25 @@ def measure(
         "p90_ms": p90,
         "events": run.events,
         "pruned": run.skipped,
-        **asked,
+        **engine_counts,
         "digest": run.digest,
-        "cpu_s": round(cpu, 3),
-        "compile_s": round(compiling, 3),
-        "events_per_s": round(run.events / cpu),
-        "rss_mb": rss,
-        "heapq_s_per_event": bare,
-        "ratio": round(run.events * bare / cpu, 3),
+        "cpu_s": round(cpu_s, 3),
+        "compile_s": round(compile_s, 3),
+        "events_per_s": round(run.events / cpu_s),
+        "rss_mb": rss_mb,
+        "heapq_s_per_event": bare_s_per_event,
+        "ratio": round(run.events * bare_s_per_event / cpu_s, 3),
         "reference_over_heapq": round(reference_over_heapq(loop_events), 3),
         "reference_over_heapq_target": REFERENCE_TARGET,
     }
-    if chosen == "fast":
+    if kernel_name == "fast":
         result["ratio_target"] = RATIO_TARGETS[fidelity]
         if (nodes, blocks) == TARGET_WORLD:
             result["cpu_target_s"] = CPU_TARGETS_S[fidelity]
     return result
 
 
-def _timed(
+def _timed_run(
     nodes: int,
     blocks: int,
     seed: int,

@@ -22,7 +22,7 @@ _COMPARED = (
 )
 
 
-def page(document: dict[str, Any]) -> str:
+def benchmark_table(document: dict[str, Any]) -> str:
     """Return the machine and the table as Markdown. Raises ConfigError if a benchmark failed."""
     lines = [
         f"Machine: {', '.join(document['machine'].values())}.",
@@ -33,15 +33,18 @@ def page(document: dict[str, Any]) -> str:
     for row in document["rows"]:
         if "error" in row:
             raise ConfigError(f"`{row['command']}` failed: {row['error']}; expected a result for every benchmark")
-        work, result, _, _, beside = shown(row)
-        lines.append(f"| {work} | {result}{f' ({beside})' if beside else ''} | `{row['command']}` |")
+        work, result, _, _, reference_note = shown(row)
+        lines.append(f"| {work} | {result}{f' ({reference_note})' if reference_note else ''} | `{row['command']}` |")
     return "\n".join(lines)
 
 
-def comparison(document: dict[str, Any]) -> str:
-    """Return the row `live` beside etcd and RPC readers, as Markdown. Raises ConfigError if etcd was not measured."""
-    own: dict[str, Any] = next((row["output"] for row in document["rows"] if "output" in row), {})
-    if "etcd" not in own:
+def etcd_table(document: dict[str, Any]) -> str:
+    """Return Markdown that compares the benchmark `live` with etcd, and with its own run under RPC read load.
+
+    Raises ConfigError if etcd was not measured.
+    """
+    live: dict[str, Any] = next((row["output"] for row in document["rows"] if "output" in row), {})
+    if "etcd" not in live:
         raise ConfigError(
             "the run has no figures of etcd; expected etcd on the PATH, so that one run fills both tables"
         )
@@ -52,16 +55,16 @@ def comparison(document: dict[str, Any]) -> str:
         "|---|---:|---:|---:|",
     ]
     for title, key, unit in _COMPARED:
-        if ratio := own["ratio_to_etcd"][key]:  # None on a system that reports no CPU times
-            better = 1 / ratio if key == "committed_per_s" else ratio
-            figures = (two_digits(output[key]) + unit for output in (own, own["etcd"]))
-            cells = (title.format_map(own), *figures, f"{two_digits(better)} times")
+        if ratio := live["ratio_to_etcd"][key]:  # None on a system that reports no CPU times
+            etcd_advantage = 1 / ratio if key == "committed_per_s" else ratio
+            figures = (two_digits(output[key]) + unit for output in (live, live["etcd"]))
+            cells = (title.format_map(live), *figures, f"{two_digits(etcd_advantage)} times")
             lines.append(f"| {' | '.join(cells)} |")
-    readers = own["with_rpc_load"]
+    readers = live["with_rpc_load"]
     lines += [
         "",
         f"With {readers['readers']} clients that read full blocks, receipts, fee history and the pool, the validators "
-        f"keep {two_digits(readers['committed_per_s'] / own['committed_per_s'])} of their",
+        f"keep {two_digits(readers['committed_per_s'] / live['committed_per_s'])} of their",
         f"throughput, and give {two_digits(readers['rpc_calls_per_s'])} answers a second.",
     ]
     return "\n".join(lines)
@@ -69,8 +72,8 @@ def comparison(document: dict[str, Any]) -> str:
 
 def renew(path: Path, document: dict[str, Any]) -> None:
     """Replace both tables in the page at `path`, or neither, and keep the rest. Raises ConfigError and OSError."""
-    text = replace_block(path.read_text(encoding="utf-8"), "bench", page(document))
-    path.write_text(replace_block(text, "etcd", comparison(document)), encoding="utf-8", newline="\n")
+    text = replace_block(path.read_text(encoding="utf-8"), "bench", benchmark_table(document))
+    path.write_text(replace_block(text, "etcd", etcd_table(document)), encoding="utf-8", newline="\n")
 
 
 if __name__ == "__main__":
@@ -78,6 +81,6 @@ if __name__ == "__main__":
         if sys.argv[1:]:
             renew(Path(sys.argv[1]), json.loads(sys.stdin.read()))
         else:
-            sys.stdout.write(page(json.loads(sys.stdin.read())) + "\n")
+            sys.stdout.write(benchmark_table(json.loads(sys.stdin.read())) + "\n")
     except (ConfigError, OSError) as error:
         sys.exit(str(error))

@@ -1,4 +1,8 @@
-"""Command `raclette lab bench suite`: CPU cost of a contract test suite on Raclette and other test chains."""
+"""Command `raclette lab bench suite`: CPU cost of a contract test suite on Raclette and other test chains.
+
+The tests are in `raclette.testing.suite_work` and run in a subprocess. A chain either lives inside that process, or is
+a server (a *node*) whose CPU time is added to the tests' own.
+"""
 
 import json as json_module
 import os
@@ -19,11 +23,11 @@ from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.installation import install_command
 from raclette.system.interpreters import python_command
 
-# Chains in the tests' own process, and what each needs beside web3.py.
-INSIDE = {"raclette.testing": ("raclette", ""), "RacletteBackend": ("raclette-tester", "eth_tester")}
-INSIDE |= {"py-evm": ("py-evm", "eth")}
-HEAD = ("chain", "passed", "tests' CPU s", "node's CPU s", "together", "times raclette.testing")
-SUITE_S = 600
+# In-process chains: display name -> (argument of `suite_work`, module that it needs besides web3.py, or "").
+IN_PROCESS = {"raclette.testing": ("raclette", ""), "RacletteBackend": ("raclette-tester", "eth_tester")}
+IN_PROCESS |= {"py-evm": ("py-evm", "eth")}
+COLUMNS = ("chain", "passed", "tests' CPU s", "node's CPU s", "together", "times raclette.testing")
+SUITE_TIMEOUT_S = 600
 NO_BYTECODE = (
     "PYTHONDONTWRITEBYTECODE is set and no bytecode is cached: each Python process compiles its imports, which adds "
     "seconds to its figure. Unset the variable to measure an ordinary installation."
@@ -46,7 +50,7 @@ def suite(
     if find_spec("web3") is None:
         raise ConfigError(f"web3 is not installed; it comes with: {install_command('testing')}")
     nodes = _nodes(anvil, hardhat)
-    chains = [*nodes, *(name for name, (_, module) in INSIDE.items() if not module or find_spec(module))]
+    chains = [*nodes, *(name for name, (_, module) in IN_PROCESS.items() if not module or find_spec(module))]
     if unknown := set(only or ()) - set(chains):
         raise ConfigError(f"--only {min(unknown)}: not here; accepted: {', '.join(chains)}")
     chosen = [name for name in chains if only is None or name in only]
@@ -57,17 +61,20 @@ def suite(
         for name in chosen:
             errors.print(f"round {number + 1} of {rounds}: {name}", markup=False)
             runs[name].append(_measure(name, nodes))
-    found = {name: _median(several) for name, several in runs.items()}
-    reference = found.get("raclette.testing")
-    for each in found.values():
-        each["times_raclette_testing"] = each["cpu_s"] / reference["cpu_s"] if reference else None
+    medians = {name: _median(chain_runs) for name, chain_runs in runs.items()}
+    reference = medians.get("raclette.testing")
+    for figures in medians.values():
+        figures["times_raclette_testing"] = figures["cpu_s"] / reference["cpu_s"] if reference else None
     if json:
-        print_json({"chains": found, "rounds": rounds})
+        print_json({"chains": medians, "rounds": rounds})
     else:
         print_table(
-            "a suite of contract tests", HEAD, [_row(name, each) for name, each in found.items()], numbers=HEAD[1:]
+            "a suite of contract tests",
+            COLUMNS,
+            [_row(name, figures) for name, figures in medians.items()],
+            numbers=COLUMNS[1:],
         )
-    if any(each["failure"] for each in found.values()):
+    if any(figures["failure"] for figures in medians.values()):
         raise typer.Exit(1)
 
 
@@ -98,34 +105,40 @@ def _measure(name: str, nodes: Mapping[str, Sequence[str]]) -> dict[str, Any]:
     from raclette.cli.benchmarks.request_rate import Server
 
     if name not in nodes:
-        found = _run(INSIDE[name][0])
-        return {**found, "client_cpu_s": found["cpu_s"], "node_cpu_s": 0.0}
+        argument, _ = IN_PROCESS[name]
+        figures = _run_tests(argument)
+        return {**figures, "client_cpu_s": figures["cpu_s"], "node_cpu_s": 0.0}
     with Server(name, nodes[name]) as server:
-        found = _run(server.url)
-        node = server.cpu_seconds()
-    return {**found, "client_cpu_s": found["cpu_s"], "node_cpu_s": node, "cpu_s": found["cpu_s"] + node}
+        figures = _run_tests(server.url)
+        node_cpu_s = server.cpu_seconds()
+    return {
+        **figures,
+        "client_cpu_s": figures["cpu_s"],
+        "node_cpu_s": node_cpu_s,
+        "cpu_s": figures["cpu_s"] + node_cpu_s,
+    }
 
 
-def _run(chain: str) -> dict[str, Any]:
+def _run_tests(chain: str) -> dict[str, Any]:
     """Run the tests in a process of their own. Raises RacletteError."""
-    words = python_command("-m", "raclette.testing.suite_work", chain)
+    command = python_command("-m", "raclette.testing.suite_work", chain)
     try:
-        done = subprocess.run(words, capture_output=True, text=True, timeout=SUITE_S, check=False)
+        process = subprocess.run(command, capture_output=True, text=True, timeout=SUITE_TIMEOUT_S, check=False)
     except subprocess.TimeoutExpired:
-        raise RacletteError(f"the tests on {chain} have not ended after {SUITE_S} s") from None
-    if done.returncode:
-        raise RacletteError(f"the tests on {chain} did not run: {(done.stderr.strip() or '?').splitlines()[-1]}")
-    found: dict[str, Any] = json_module.loads(done.stdout.splitlines()[-1])
-    return found
+        raise RacletteError(f"the tests on {chain} have not ended after {SUITE_TIMEOUT_S} s") from None
+    if process.returncode:
+        raise RacletteError(f"the tests on {chain} did not run: {(process.stderr.strip() or '?').splitlines()[-1]}")
+    figures: dict[str, Any] = json_module.loads(process.stdout.splitlines()[-1])
+    return figures
 
 
 def _median(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
     """Return the worst count of passed tests, and medians of the seconds."""
-    found = min(runs, key=lambda run: run["passed"])
-    return {**found, **{key: statistics.median(run[key] for run in runs) for key in found if key.endswith("cpu_s")}}
+    worst = min(runs, key=lambda run: run["passed"])
+    return {**worst, **{key: statistics.median(run[key] for run in runs) for key in worst if key.endswith("cpu_s")}}
 
 
-def _row(name: str, found: dict[str, Any]) -> list[str]:
-    times, node = found["times_raclette_testing"], found["node_cpu_s"]
-    seconds = [f"{found['client_cpu_s']:.1f}", f"{node:.1f}" if node else "", f"{found['cpu_s']:.1f}"]
-    return [name, f"{found['passed']} of {found['tests']}", *seconds, "" if times is None else f"{times:.1f}"]
+def _row(name: str, figures: dict[str, Any]) -> list[str]:
+    times, node_cpu_s = figures["times_raclette_testing"], figures["node_cpu_s"]
+    seconds = [f"{figures['client_cpu_s']:.1f}", f"{node_cpu_s:.1f}" if node_cpu_s else "", f"{figures['cpu_s']:.1f}"]
+    return [name, f"{figures['passed']} of {figures['tests']}", *seconds, "" if times is None else f"{times:.1f}"]

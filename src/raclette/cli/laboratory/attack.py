@@ -1,4 +1,9 @@
-"""`raclette lab attack`: the best attack on a mining rule."""
+"""Command `raclette lab attack`: search for the most profitable selfish mining under a mining rule, and print it.
+
+A *mining rule* is a variant of Bitcoin's fork choice, rewards or difficulty. In a *race*, the attacker's withheld
+branch competes with the honest branch. A *policy* gives the attacker's action in each state of a race. The search
+itself is in `lab.attack.search`.
+"""
 
 from contextlib import chdir
 from json import dumps
@@ -22,8 +27,8 @@ from raclette.store.paths import parse_path
 if TYPE_CHECKING:
     from raclette.lab.attack import Attack
 
-# Blocks of a branch up to which the policy is printed.
-_SHOWN = 8
+# The printed policy covers races in which neither branch has more blocks than this.
+_SHOWN_BLOCKS = 8
 _DIGITS = 5
 
 
@@ -58,23 +63,23 @@ def attack(
         bar = bars.add_task(name, total=None)
         deadline = process_time() + seconds
 
-        def report(what: str) -> None:
+        def on_progress(stage: str) -> None:
             if process_time() > deadline:
                 raise ConfigError(
-                    f"the search has no result after {seconds:g} CPU seconds ({what}); lower or omit --depth, "
+                    f"the search has no result after {seconds:g} CPU seconds ({stage}); lower or omit --depth, "
                     "raise --seconds, or give the rule a summary (raclette docs attacks)"
                 )
-            bars.update(bar, description=what)
+            bars.update(bar, description=stage)
 
         with chdir(folder):
-            search = Search(name, gamma, read_values(chosen or []), report)
-            found = search.confirm(search.attack(share, depth))
+            search = Search(name, gamma, read_values(chosen or []), on_progress)
+            result = search.confirm(search.attack(share, depth))
     if save is not None:
-        write_file(follow_link(save), dumps(found.to_json()) + "\n")
+        write_file(follow_link(save), dumps(result.to_json()) + "\n")
     if json:
-        print_json(found.to_json())
+        print_json(result.to_json())
         return
-    _show(found)
+    _show(result)
     if save is not None:
         console.print(f"wrote {save}; to run it: raclette docs attacks", markup=False, soft_wrap=True)
 
@@ -93,26 +98,28 @@ def _locate(rule: str) -> tuple[Path, str]:
     return file.parent, file.stem
 
 
-def _show(found: "Attack") -> None:
-    """Print the result; each bound is rounded to its safe side."""
+def _show(best: "Attack") -> None:
+    """Print the revenue, its upper bound, and the policy as a table."""
     scale = 10**_DIGITS
-    low, high = floor(found.revenue * scale + 0.01) / scale, ceil(found.bound * scale - 0.01) / scale
-    scope = "races of any length" if found.bound_covers_all_races else "the races that were searched"
+    # Round the revenue down and its upper bound up. The 0.01 keeps floating-point noise from changing the last digit.
+    low, high = floor(best.revenue * scale + 0.01) / scale, ceil(best.bound * scale - 0.01) / scale
+    scope = "races of any length" if best.bound_covers_all_races else "the races that were searched"
     threshold = "none     the search found no share below 0.5 that pays"
-    if found.threshold is not None:
-        threshold = f"{found.threshold:.4f}   an attack pays from this share on; the true threshold is not higher"
+    if best.threshold is not None:
+        threshold = f"{best.threshold:.4f}   an attack pays from this share on; the true threshold is not higher"
     lines = (
-        f"{found.rule}, share {found.share:g}, gamma {found.gamma:g}: {found.states:,} states, depth {found.depth}",
-        f"revenue    {low:.{_DIGITS}f}  the policy's part of all rewards; honest mining earns {found.share:g}",
+        f"{best.rule}, share {best.share:g}, gamma {best.gamma:g}: {best.states:,} states, depth {best.depth}",
+        f"revenue    {low:.{_DIGITS}f}  the policy's part of all rewards; honest mining earns {best.share:g}",
         f"bound      {high:.{_DIGITS}f}  no policy earns more in {scope}",
         f"threshold  {threshold}",
-        f"simulated  {found.simulated:.3f}    the policy among engines; chance explains ±{found.tolerance:.3f}",
-        *found.notes,
+        f"simulated  {best.simulated:.3f}    the policy among engines; chance explains ±{best.tolerance:.3f}",
+        *best.notes,
     )
     console.print("\n".join(lines), markup=False, highlight=False, soft_wrap=True)
+    # (length of the attacker's branch, length of the honest branch) -> letters of the actions; see `legend`.
     cells: dict[tuple[int, int], set[str]] = {}
-    for state in found.policy:
-        if max(state.attacker, state.honest) <= _SHOWN and (state.attacker or state.honest):
+    for state in best.policy:
+        if max(state.attacker, state.honest) <= _SHOWN_BLOCKS and (state.attacker or state.honest):
             letter = "d" if state.action == "adopt" and state.publish else state.action[0]
             cell = cells.setdefault((state.attacker, state.honest), set())
             cell.add(letter.upper() if state.last == "honest" else letter)

@@ -57,6 +57,7 @@ def audit(
     from raclette.lab.audit.run import AuditRun, Plan
     from raclette.sim.measured_code import measured_code
 
+    # Load any custom protocol or ledger; this raises if the loaded code differs from its file.
     measured_code([protocol], [ledger])
     run = AuditRun(Plan(protocol, ledger, nodes, spenders, blocks, seed, network, read_values(put or [])))
     folder = report_for(out)
@@ -65,9 +66,9 @@ def audit(
     with progress_bar() as bar:
         task = bar.add_task("blocks", total=blocks)
         audited = run.audit(lambda height: bar.update(task, completed=min(height, blocks)))
-    unwritten = ""
+    write_error = ""
     if folder is not None:
-        unwritten = write_report(folder, lambda: write_page(audited, folder, typed(context)))
+        write_error = write_report(folder, lambda: write_page(audited, folder, typed(context)))
     if json:
         print_json(audited.to_json())
     else:
@@ -75,10 +76,10 @@ def audit(
         for reason in reasons_of(audited):
             remark("not legal", reason, "red")
         show_violations(audited.report.violations)
-        if folder is not None and not unwritten:
+        if folder is not None and not write_error:
             console.print(f"report: {folder / PAGE}", markup=False, soft_wrap=True)
         console.print(verdict_of(audited), style="green" if audited.legal else "red")
-    if unwritten:
-        fail(unwritten, USAGE)
+    if write_error:
+        fail(write_error, USAGE)
     if not audited.legal:
         raise typer.Exit(VERDICT_FAILED)

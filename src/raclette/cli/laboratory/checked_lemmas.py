@@ -1,4 +1,9 @@
-"""The line with which a passed exam, hunt or replay of a kit protocol says what its pass is worth."""
+"""Output that tells which lemmas a passed exam, hunt (randomised test) or replay has checked.
+
+A *lemma* is a step of a protocol's safety proof, written as a run-time check of signed messages ("words") or final
+blocks. The *kit* is the set of base classes for writing protocols. Below, `without` holds the checks that the user has
+disabled, and `ran` the names of the lemmas that ran at least once.
+"""
 
 from collections.abc import Collection
 
@@ -18,12 +23,13 @@ def show_lemmas(protocol: str, without: Collection[str], ran: Collection[str]) -
     """Name the lemmas that ran and those that did not, or say that a custom protocol on the kit needs some."""
     from raclette.lab.hunt.checked_lemmas import lemmas_in
 
-    found, names = find_protocol(protocol), lemmas_in(protocol, without)
+    definition, names = find_protocol(protocol), lemmas_in(protocol, without)
     if checked := [name for name in names if name in ran]:
         remark("lemmas checked:", ", ".join(checked), "green")
     if skipped := [name for name in names if name not in ran]:
         remark("lemmas that never ran:", f"{', '.join(skipped)}; no run checked their words or blocks", "yellow")
-    if not names and found.own is not None and found.is_of_kit:
+    # `own` is set only for a user's own protocol.
+    if not names and definition.own is not None and definition.is_of_kit:
         remark(
             "no lemma checked:",
             "most bugs can survive this pass, since a run must reach a whole fork. State each step of your proof as a "

@@ -1,4 +1,8 @@
-"""Command `raclette lab compare`: all protocols on one workload and network, with and without faults."""
+"""Command `raclette lab compare`: all protocols on one workload and network, with and without faults.
+
+This module parses the options and prints the tables; `lab.compare` runs the simulations. A `Row` is the result of one
+protocol with one seed in one *case*, such as a crashed leader. With --which, `recommendations` takes over.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -92,7 +96,7 @@ def compare(
         seconds=seconds,
         rate=rate,
         depth=depth,
-        parameters=_parameters(put or []),
+        parameters=_parse_parameters(put or []),
         ledger=ledger,
         warm_up=warm_up,
     )
@@ -112,69 +116,69 @@ def compare(
     only_here(given(context))
     if "depth" in given(context) and not is_by_depth(comparison):
         refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
-    rows, whole = _run(comparison, run_comparison, jobs or usable_cores())
-    unwritten = ""
+    rows, all_finished = _run(comparison, run_comparison, jobs or usable_cores())
+    write_error = ""
     if folder is not None and rows:
-        words = _command(comparison, put or [], has_depth=any("depth" in row.finality for row in rows))
-        write = partial(write_page, command=words) if whole else write_numbers
-        unwritten = write_report(folder, lambda: write(comparison, rows, folder))
-        if whole and not unwritten and not json:
+        command = _command(comparison, put or [], has_depth=any("depth" in row.finality for row in rows))
+        write = partial(write_page, command=command) if all_finished else write_numbers
+        write_error = write_report(folder, lambda: write(comparison, rows, folder))
+        if all_finished and not write_error and not json:
             console.print(f"report: {folder / PAGE}", markup=False, soft_wrap=True)
     if json and rows:
         print_json(to_json(comparison, rows))
     elif rows:
         _show(comparison, rows)
-    if unwritten:
-        fail(unwritten, USAGE)
-    if not whole:
+    if write_error:
+        fail(write_error, USAGE)
+    if not all_finished:
         interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")
 
 
-def _run(comparison: "Comparison", carry_out: Any, jobs: int) -> tuple[list["Row"], bool]:
+def _run(comparison: "Comparison", run_comparison: Any, jobs: int) -> tuple[list["Row"], bool]:
     """Return the finished rows and whether all runs finished."""
     from raclette.lab.compare import jobs_of
 
-    wanted, ended = list(jobs_of(comparison)), list["Row"]()
+    planned, finished = list(jobs_of(comparison)), list["Row"]()
     with progress_bar() as progress:
-        bar = progress.add_task("runs", total=len(wanted))
+        bar = progress.add_task("runs", total=len(planned))
 
-        def heard(row: "Row") -> None:
-            ended.append(row)
+        def on_row(row: "Row") -> None:
+            finished.append(row)
             progress.advance(bar)
 
         try:
-            return carry_out(comparison, jobs=jobs, progress=heard), True
+            return run_comparison(comparison, jobs=jobs, progress=on_row), True
         except KeyboardInterrupt:
-            places = {(job.protocol, job.case, job.seed): place for place, job in enumerate(wanted)}
-            return sorted(ended, key=lambda row: places[row.protocol, row.case, row.seed]), False
+            positions = {(job.protocol, job.case, job.seed): position for position, job in enumerate(planned)}
+            return sorted(finished, key=lambda row: positions[row.protocol, row.case, row.seed]), False
 
 
 def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
     from raclette.lab.compare import summarise
     from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, caveats, costs, method, trouble
 
-    found = summarise(rows)
-    print_table("while nothing goes wrong", COSTS_HEAD, costs(found), numbers=COSTS_HEAD[2:])
-    print_table("in trouble", TROUBLE_HEAD, trouble(found), numbers=TROUBLE_HEAD[3:-1])
-    for line in (*answer(found), *caveats(rows), method(comparison)):
+    summaries = summarise(rows)
+    print_table("while nothing goes wrong", COSTS_HEAD, costs(summaries), numbers=COSTS_HEAD[2:])
+    print_table("in trouble", TROUBLE_HEAD, trouble(summaries), numbers=TROUBLE_HEAD[3:-1])
+    for line in (*answer(summaries), *caveats(rows), method(comparison)):
         console.print(line, markup=False)
 
 
-def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
+def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
     """Parse `PROTOCOL.KEY=VALUE` pairs. Raises ConfigError."""
-    found: dict[str, dict[str, Any]] = {}
-    for text in put:
+    by_protocol: dict[str, dict[str, Any]] = {}
+    for text in overrides:
         path, equals, value = text.partition("=")
         protocol, dot, key = path.partition(".")
         if not equals or not dot or not key:
             raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as simplex.delta_ms=500")
-        if key in found.get(protocol, {}):
+        if key in by_protocol.get(protocol, {}):
             raise ConfigError(f"--set {path}: is given twice")
-        found.setdefault(protocol, {})[key] = read_value(value)
-    return found
+        by_protocol.setdefault(protocol, {})[key] = read_value(value)
+    return by_protocol
 
 
-def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -> str:
+def _command(comparison: "Comparison", overrides: Sequence[str], *, has_depth: bool) -> str:
     """Return the command that reproduces the rows."""
     words = [
         "raclette",
@@ -191,6 +195,6 @@ def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -
     words += ["--warm-up", str(comparison.warm_up_s)]
     words += ["--ledger", comparison.ledger] if comparison.ledger != DEFAULT_LEDGER else []
     words += ["--depth", str(comparison.depth)] if has_depth else []
-    for text in put:
+    for text in overrides:
         words += ["--set", text]
     return command_line(words)

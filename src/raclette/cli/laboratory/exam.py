@@ -1,4 +1,12 @@
-"""Command `raclette exam`: conformance tests of a built-in or custom protocol or ledger."""
+"""Command `raclette exam`: conformance tests of a built-in or custom protocol or ledger.
+
+An exam is a generator of `Question`s. It yields a question to announce a check, and runs that check when it is resumed.
+So an exception belongs to the question yielded last, and the next question means that the check has passed. A
+question's `asks` describes the check, and its `helps` is the hint for a failure.
+
+A protocol's `own` is set if it is the user's custom module. Such a protocol gets further checks: determinism across
+processes, progress with slow messages and, if it uses the base classes of the *kit*, attempts to cause a fork.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -29,23 +37,23 @@ if TYPE_CHECKING:
 
 
 # Latency measurement of a custom protocol: message delay in ms, and payments.
-PROGRESS_HOPS_MS, PROGRESS_PAYMENTS = (5, 300, 1_000), 6
+PROGRESS_DELAYS_MS, PROGRESS_PAYMENTS = (5, 300, 1_000), 6
 FORK_SEEDS = 30
 
 
 class Part(NamedTuple):
-    """One exam that is about to be held. `home` is the module that is examined."""
+    """The exam for one set of parameters. `kind` is "protocol" or "ledger", and `home` is the examined module."""
 
     kind: str
     parameters: Mapping[str, Any]
     questions: Iterator[Question]
     home: ModuleType | None
-    # Whether a failure ends the exam: further parts would not return if a mining rule does not.
+    # Whether a failure skips the remaining parts. If a mining rule hangs, they would hang too.
     is_decisive: bool = False
 
     @property
-    def place(self) -> str:
-        """The file of a custom module, since several may have the same name."""
+    def location_suffix(self) -> str:
+        """The text " in FILE" for a custom module, since several may have the same name; otherwise empty."""
         if self.home is None or self.home.__name__.startswith("raclette."):
             return ""
         return f" in {self.home.__file__}"
@@ -74,31 +82,35 @@ def exam(
     from raclette.sim.harness.recording import recording
 
     rows: list[dict[str, Any]] = []
-    ran: set[str] = set()
-    chosen = read_values(put or [])
-    for part in _parts(name, chosen, seed, without or ()):
+    lemmas_run: set[str] = set()
+    overrides = read_values(put or [])
+    for part in _parts(name, overrides, seed, without or ()):
         if not json:
-            said = "".join(f" {key}={value}" for key, value in part.parameters.items())
-            console.print(f"{name}, a {part.kind}{part.place}{',' if said else ''}{said}", markup=False, soft_wrap=True)
+            parameter_text = "".join(f" {key}={value}" for key, value in part.parameters.items())
+            console.print(
+                f"{name}, a {part.kind}{part.location_suffix}{',' if parameter_text else ''}{parameter_text}",
+                markup=False,
+                soft_wrap=True,
+            )
         with recording() as events, recording_lemmas() as ran_in_part:
-            rows.append({"kind": part.kind, "parameters": part.parameters, **_hold(name, part, events, quiet=json)})
-        ran |= ran_in_part
+            rows.append({"kind": part.kind, "parameters": part.parameters, **_run_part(name, part, events, quiet=json)})
+        lemmas_run |= ran_in_part
         if rows[-1]["wrong"] and part.is_decisive:
             break
     passed = all(row["wrong"] is None for row in rows)
-    measured = _progress(name, chosen) if passed and _is_own_protocol(name) else []
-    passed = passed and all(latency.median_ms is not None for latency in measured)
+    latencies = _measure_progress(name, overrides) if passed and _is_own_protocol(name) else []
+    passed = passed and all(latency.median_ms is not None for latency in latencies)
     if json:
-        found = {"name": name, "seed": seed, "passed": passed, "exams": rows}
+        document = {"name": name, "seed": seed, "passed": passed, "exams": rows}
         if _is_own_protocol(name):
-            found.update(lemmas_to_json(name, without or (), ran))
-        print_json(found | {"progress": [latency.to_json() for latency in measured]} if measured else found)
-    elif measured:
-        _tell_progress(name, measured)
+            document.update(lemmas_to_json(name, without or (), lemmas_run))
+        print_json(document | {"progress": [latency.to_json() for latency in latencies]} if latencies else document)
+    elif latencies:
+        _print_progress(name, latencies)
     if not passed:
         raise typer.Exit(VERDICT_FAILED)
     if not json and _is_own_protocol(name):
-        show_lemmas(name, without or (), ran)
+        show_lemmas(name, without or (), lemmas_run)
         replicas = find_protocol(name).fewest_nodes
         tried = f"the checks above, in short runs of {replicas} replicas with seed {seed}. That does not show safety"
         remark("passed:", f"{tried}; `raclette hunt {name}` tries more schedules.", "green")
@@ -110,24 +122,25 @@ def _is_own_protocol(name: str) -> bool:
     return protocol is not None and protocol.own is not None and not protocol.has_mining_rule
 
 
-def _progress(name: str, chosen: Mapping[str, Any]) -> list["Latency"]:
+def _measure_progress(name: str, overrides: Mapping[str, Any]) -> list["Latency"]:
     """Measure payment latency in a small committee with increasing delays, until a payment fails to finalise."""
     from raclette.lab.compare.progress import cases_of, measure
     from raclette.sim.harness.slots import slots_of
 
-    hops: Sequence[int] = PROGRESS_HOPS_MS
+    delays_ms: Sequence[int] = PROGRESS_DELAYS_MS
+    # If a protocol's rounds follow the clock, it tolerates only a limited message delay.
     if (slots := slots_of(name)) is not None:
-        hops = sorted({min(hop, slots.hop_ms_max) for hop in hops})
-        errors.print(f"skipped: progress with messages slower than {hops[-1]} ms (rounds follow the clock)")
-    found: list[Latency] = []
-    for case in cases_of([name], [find_protocol(name).fewest_nodes], hops, {name: chosen}):
-        found.append(measure(replace(case, payments=PROGRESS_PAYMENTS)))
-        if found[-1].median_ms is None:
+        delays_ms = sorted({min(delay_ms, slots.hop_ms_max) for delay_ms in delays_ms})
+        errors.print(f"skipped: progress with messages slower than {delays_ms[-1]} ms (rounds follow the clock)")
+    latencies: list[Latency] = []
+    for case in cases_of([name], [find_protocol(name).fewest_nodes], delays_ms, {name: overrides}):
+        latencies.append(measure(replace(case, payments=PROGRESS_PAYMENTS)))
+        if latencies[-1].median_ms is None:
             break
-    return found
+    return latencies
 
 
-def _tell_progress(name: str, latencies: Sequence["Latency"]) -> None:
+def _print_progress(name: str, latencies: Sequence["Latency"]) -> None:
     from raclette.lab.compare.progress_page import head_of, rows_of
 
     head = head_of(latencies)
@@ -139,11 +152,11 @@ def _tell_progress(name: str, latencies: Sequence["Latency"]) -> None:
         )
 
 
-def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
+def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
     """Yield the exams for this name. Raises ConfigError if it is unknown."""
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
-    if (chosen or without) and not is_protocol:
-        raise ConfigError(f"{'--set' if chosen else '--without'}: accepted with a protocol, and {name} is none")
+    if (overrides or without) and not is_protocol:
+        raise ConfigError(f"{'--set' if overrides else '--without'}: accepted with a protocol, and {name} is none")
     if without:
         from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 
@@ -152,30 +165,30 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[st
         from raclette.exams.protocols import exam_runs
 
         protocol = find_protocol(name)
-        elsewhere = iter(() if protocol.own is None else questions("protocol", name))
-        forks = _fork_questions(name, chosen, seed, without) if protocol.own and protocol.is_of_kit else ()
-        for exam_run in exam_runs(name, chosen, seed=seed, without=without):
-            order = (exam_run.questions, elsewhere) if protocol.has_mining_rule else (elsewhere, exam_run.questions)
+        determinism = iter(() if protocol.own is None else questions("protocol", name))
+        forks = _fork_questions(name, overrides, seed, without) if protocol.own and protocol.is_of_kit else ()
+        for exam_run in exam_runs(name, overrides, seed=seed, without=without):
+            order = (exam_run.questions, determinism) if protocol.has_mining_rule else (determinism, exam_run.questions)
             yield Part("protocol", exam_run.parameters, chain(*order, forks), protocol.module, protocol.has_mining_rule)
     if is_ledger:
         from raclette.exams.ledgers import exam_of, variants_of
 
-        own = None if name in LEDGERS else extensions.find(extensions.LEDGER, name)
-        elsewhere = iter(() if own is None else questions("ledger", name))
-        yield Part("ledger", {}, chain(elsewhere, exam_of(name).questions()), own)
+        custom_module = None if name in LEDGERS else extensions.find(extensions.LEDGER, name)
+        determinism = iter(() if custom_module is None else questions("ledger", name))
+        yield Part("ledger", {}, chain(determinism, exam_of(name).questions()), custom_module)
         for parameters, variant in variants_of(name):
-            yield Part("ledger", parameters, variant.questions(), own)
+            yield Part("ledger", parameters, variant.questions(), custom_module)
     if not (is_protocol or is_ledger):
         known = [*protocol_names(), *ledger_names()]
         raise ConfigError(f"no protocol and no ledger: {extensions.unknown(extensions.PROTOCOL, name, known)}")
 
 
-def _fork_questions(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Question]:
-    """Run a few schedules of the hunt's tactic `forks`, which find a missing lock."""
+def _fork_questions(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Question]:
+    """Run a few randomised schedules that try to cause a fork. They expose a protocol that lacks a locking rule."""
     from raclette.lab.hunt.trial import run_seed
 
     asks = f"replicas agree in {FORK_SEEDS} runs that try to let one of them finalise a block alone"
-    if chosen or "agreement" in without:
+    if overrides or "agreement" in without:
         yield Skipped(asks, "it needs the default parameters and the invariant `agreement`")
         return
     yield Question(asks, "")
@@ -186,54 +199,58 @@ def _fork_questions(name: str, chosen: Mapping[str, Any], seed: int, without: Se
             raise FailedWithHint(str(outcome.breaches[0]), f"`{command}` shrinks the run and writes its transcript")
 
 
-def _write_transcript(name: str, wrong: Mapping[str, str], events: "Recorded") -> str:
+def _write_transcript(name: str, failure: Mapping[str, str], events: "Recorded") -> str:
     """Write a failed check's last events into the current folder; return the file's name, or why there is none."""
     from raclette.exams.engine.transcript import lines_of
 
     file = Path(f"exam-{name}.txt")
     try:
-        write_file(file, "\n".join([wrong["question"], wrong["what"], "", *lines_of(events), ""]))
+        write_file(file, "\n".join([failure["question"], failure["what"], "", *lines_of(events), ""]))
     except OSError as error:
         return f"{file} was not written: {error.strerror}"
     return str(file)
 
 
-def _hold(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict[str, Any]:
-    """Run the questions until one fails."""
+def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict[str, Any]:
+    """Run the part's checks until one fails; return the part's JSON entry.
+
+    Its "wrong" is None after a pass. Otherwise it holds the failed question, the error ("what"), the source line
+    ("where") and a hint ("look"). `events` collects the current check's events for the transcript.
+    """
     asked: list[Question] = []
     skipped: list[str] = []
-    wrong = running = None
+    failure = running = None
     try:
         for question in part.questions:
             events.clear()
-            _tell(running, question, quiet)
+            _print_question(running, question, quiet)
             running = None if isinstance(question, Skipped) else question
             if running:
                 asked.append(running)
             else:
                 skipped.append(question.asks)
-        _tell(running, None, quiet)
+        _print_question(running, None, quiet)
     except ConfigError:
         raise
     except Exception as error:
         asks, helps = asked[-1]
         if isinstance(error, FailedWithHint):
             helps = error.helps
-        where = _where(error, part.home)
+        where = _error_location(error, part.home)
         # The question's hint does not apply to an exception from the examined module.
-        look = helps if isinstance(error, InvariantBroken) or not where else ""
-        wrong = {"question": asks, "what": _what(error), "where": where, "look": look}
-        if events and part.place:
-            wrong["transcript"] = _write_transcript(name, wrong, events)
+        hint = helps if isinstance(error, InvariantBroken) or not where else ""
+        failure = {"question": asks, "what": _describe_error(error), "where": where, "look": hint}
+        if events and part.location_suffix:
+            failure["transcript"] = _write_transcript(name, failure, events)
         if not quiet:
             remark("failed:", asks, "red")
-            for word in ("what", "where", "look", "transcript"):
-                if wrong.get(word):
-                    console.print(f"      {word}: {wrong[word]}", markup=False, soft_wrap=True)
-    return {"asked": [question.asks for question in asked], "skipped": skipped, "wrong": wrong}
+            for key in ("what", "where", "look", "transcript"):
+                if failure.get(key):
+                    console.print(f"      {key}: {failure[key]}", markup=False, soft_wrap=True)
+    return {"asked": [question.asks for question in asked], "skipped": skipped, "wrong": failure}
 
 
-def _tell(finished: Question | None, following: Question | None, quiet: bool) -> None:
+def _print_question(finished: Question | None, following: Question | None, quiet: bool) -> None:
     """Print the finished question as passed, and a skipped one with its reason: with `quiet`, on standard error."""
     skipped = following if isinstance(following, Skipped) else None
     if finished and not quiet and not (skipped and skipped.asks == finished.asks):
@@ -244,13 +261,13 @@ def _tell(finished: Question | None, following: Question | None, quiet: bool) ->
         remark("skipped:", f"{skipped.asks} ({skipped.helps})", "yellow")
 
 
-def _what(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     if isinstance(error, InvariantBroken):
         return str(error).partition(" exam: ")[2] or str(error)
     return str(error) if isinstance(error, RacletteError) else f"{type(error).__name__}: {error}"
 
 
-def _where(error: Exception, home: ModuleType | None) -> str:
+def _error_location(error: Exception, home: ModuleType | None) -> str:
     """Return the last traceback line inside the examined module or package, or an empty string."""
     if home is None or home.__file__ is None:
         return ""
@@ -260,5 +277,5 @@ def _where(error: Exception, home: ModuleType | None) -> str:
     return f"{lines[-1].filename}:{lines[-1].lineno} in {lines[-1].name}" if lines else ""
 
 
-def _is_in(file: str, place: Path) -> bool:
-    return Path(file) == place or place in Path(file).parents
+def _is_in(file: str, root: Path) -> bool:
+    return Path(file) == root or root in Path(file).parents

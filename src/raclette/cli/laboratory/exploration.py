@@ -1,4 +1,8 @@
-"""Command `raclette lab explore`: exhaustive search of a small network's schedules up to a deviation bound."""
+"""Command `raclette lab explore`: exhaustive search of a small network's schedules up to a deviation bound.
+
+A *schedule* fixes the order of messages, timeouts and faults in a run. A *deviation* is a departure from the fault-free
+("calm") schedule. A *mutant* is a known bug, planted to test the search. The search itself is in `lab.explore`.
+"""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -60,10 +64,14 @@ def explore(
     if replay:
         refuse(given(context) & {"minutes", "deviations", "jobs"}, "has no effect with --replay, which is one run")
         if replay.isdecimal():
-            replay = f"./{replay}"  # a file: explorations have no seeds
+            replay = f"./{replay}"  # a bare number would be read as a seed, which explorations do not have
         ExploreConfig(protocol, without=distinct(without)).validate()
         run_again(
-            HuntConfig(protocol, seeds=1, mutant=mutant, out=out, without=distinct(without)), replay, None, "", json
+            HuntConfig(protocol, seeds=1, mutant=mutant, out=out, without=distinct(without)),
+            replay,
+            playback=None,
+            command="",
+            json=json,
         )
         return
     config = ExploreConfig(
@@ -79,27 +87,29 @@ def explore(
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task(protocol, total=1.0)
 
-        def heard(search: "Search") -> None:
-            said = f"{protocol}, {search.level} deviations: {len(search.seen):,} states"
-            progress.update(bar, completed=search.share, description=said)
+        def on_progress(search: "Search") -> None:
+            caption = f"{protocol}, {search.level} deviations: {len(search.seen):,} states"
+            progress.update(bar, completed=search.share, description=caption)
 
-        report = run(config, heard)
+        report = run(config, on_progress)
     if json:
         print_json(report.to_json())
     else:
         _show(report)
     if report.ended == "interrupted":
         interrupted(f"{report.seen:,} states had been explored")
+    # With a planted bug, success means finding a violation; without one, it means finding none.
     if report.caught != bool(mutant) or report.inconclusive:
         raise typer.Exit(VERDICT_FAILED)
 
 
 def _show(report: "ExploreReport") -> None:
+    """Print the result. `report.plan` is the failing schedule, if any, and `report.breach` its violation."""
     mutant, seconds = report.config.mutant, f"{report.seconds:,.0f} s"
     show_choices((), report.config.without)
-    for number, states in enumerate(report.states):
-        what = f"every schedule with at most {number} deviations" if number else "the calm schedule"
-        console.print(f"{what}: nothing broke, {states:,} states", markup=False)
+    for bound, states in enumerate(report.states):
+        scope = f"every schedule with at most {bound} deviations" if bound else "the calm schedule"
+        console.print(f"{scope}: nothing broke, {states:,} states", markup=False)
     if report.ended in ("time", "memory"):
         remark(
             "cut short", f"by {report.ended}, with {report.seen:,} states of {len(report.states)} deviations", "yellow"

@@ -1,4 +1,12 @@
-"""Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `lab testbed --over`."""
+"""Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `lab testbed --over`.
+
+An *axis* is one --over option: scenario keys with their values. A *cell* is one combination of values with one seed,
+and its result is a *row*. The *plan* lists all cells. The *journal* stores finished rows in the output folder, so that
+an interrupted sweep can resume.
+
+A folder must not mix rows that cannot be compared. So the names of plans and cells are hashes that include the *model*,
+a version of Raclette's defaults and metric definitions. The journal also has hashes of the user's code and data files.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -27,11 +35,14 @@ _UNRECORDED = "measured by a version of Raclette that did not record the custom 
 
 @dataclass(frozen=True)
 class Grid:
-    """The scenario `source` over the axes `over`, both as typed.
+    """A validated sweep: the scenario `source` over the axes `over`, both as typed on the command line.
 
-    `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
-    defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`. `is_revised`: the
-    results of a part that it uses have changed since the last model (`REVISIONS`). `title` heads the report.
+    `raw` is the parsed scenario file with --set applied. `former` holds its forms in earlier releases, by which old
+    folders are recognised. `is_revised` says that a feature in use gives other results than when the current model was
+    introduced (`lab.sweep.plan.REVISIONS`). `beyond` allows more Byzantine nodes than the protocol tolerates.
+
+    For the report, `metrics` are the columns to draw (empty for the defaults), `labels` are display names of keys and
+    metrics, and `title` is the heading.
     """
 
     source: str
@@ -58,12 +69,12 @@ class Grid:
 
         return scenario_from(with_values(self.raw, values), beyond=self.beyond, folder=self.file.folder)
 
-    def command(self, name: str, put: Sequence[str], options: Sequence[str]) -> str:
+    def command(self, name: str, overrides: Sequence[str], options: Sequence[str]) -> str:
         """Return the command that reproduces the rows."""
         words = ["raclette", *name.split(), self.source]
         for axis in self.over:
             words += ["--over", axis]
-        for pair in put:
+        for pair in overrides:
             words += ["--set", pair]
         for metric in self.metrics:
             words += ["--metric", metric]
@@ -75,7 +86,7 @@ class Grid:
 def read_grid(
     file: str,
     over: Sequence[str],
-    put: Sequence[str],
+    overrides: Sequence[str],
     seeds: Sequence[int],
     *,
     beyond: bool,
@@ -98,20 +109,21 @@ def read_grid(
     from raclette.sim.measured_code import measured_code
 
     opened = open_scenario(file)
-    put_in, axes = read_values(put), [parse_axis(text) for text in over]
+    override_values, axes = read_values(overrides), [parse_axis(text) for text in over]
     keys = [key for axis in axes for key in axis.keys]
     for key in keys:
-        if key in put_in:
+        if key in override_values:
             raise ConfigError(f"--set {key}: also given in --over; use only one of them")
-    named = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
-    raw = with_values(opened.raw, put_in)
-    given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
+    display_names = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
+    raw = with_values(opened.raw, override_values)
+    identity = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
     check_size(axes, seeds)
-    former = [with_values(form, put_in) for form in former_forms(file, opened.raw)]
+    former = [with_values(form, override_values) for form in former_forms(file, opened.raw)]
 
     def scenario_of(values: Mapping[str, Any]) -> "Scenario":
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)
 
+    # Validate every combination, and collect the code, files and features on which the results depend.
     protocols, ledgers, features = set(), set(), set()
     files: set[Path] = set()
     for values in combinations(axes):
@@ -127,9 +139,9 @@ def read_grid(
     check_axes(axes, scenario_of)
     revisions = revisions_of([*protocols, *features])
     code = measured_code(protocols, ledgers, files)
-    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=code)
-    title = opened.heading(str(raw.get("title") or ""), put_in)
-    return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions), title)
+    plan = replace(make_plan(identity, axes, seeds, MODELS[-1] + revisions), code=code)
+    title = opened.heading(str(raw.get("title") or ""), override_values)
+    return Grid(file, over, opened, raw, axes, plan, beyond, metrics, display_names, former, bool(revisions), title)
 
 
 def run_grid(
@@ -156,13 +168,14 @@ def run_grid(
     directory = report_for(directory, sweep=True) or directory
     plan, is_earlier = _plan_for(directory, grid)
     header = {"plan": plan.name, "command": command, "cells": len(plan.cells)}
-    caveat = _EARLIER if is_earlier else _check_own_code(directory, header, plan)
+    # A caveat is the reason why the folder's rows are only reported, and no new runs may be added.
+    caveat = _EARLIER if is_earlier else _check_custom_code(directory, header, plan)
     with Journal(directory, header) as journal:
         if not caveat:
             journal.forget_failures()
             if journal.files:
-                _tell_tables(grid, plan)
-        before = len(journal.rows)
+                _print_table_summaries(grid, plan)
+        resumed_rows = len(journal.rows)
         try:
             if not caveat:
                 work(plan, journal)
@@ -194,23 +207,23 @@ def run_grid(
             notes=[*warnings, *defaults],
         )
 
-    unwritten = write_report(directory, write, again=True)
-    found = _result(rows, before, directory / TABLE, directory / PAGE)
+    write_error = write_report(directory, write, again=True)
+    summary = _summarise(rows, resumed_rows, directory / TABLE, directory / PAGE)
     if json:
-        print_json(found)
+        print_json(summary)
     else:
-        _show(found)
-    if unwritten:
-        fail(unwritten, USAGE)
-    if missing := len(plan.cells) - len(rows) + (found["failed"] if caveat else 0):
+        _show(summary)
+    if write_error:
+        fail(write_error, USAGE)
+    if missing := len(plan.cells) - len(rows) + (summary["failed"] if caveat else 0):
         fail(
             f"--out {directory}: its runs were {caveat}, so the remaining {missing} of {len(plan.cells)} are not "
             "added; give another --out to repeat all runs, or finish with the version that began them",
             USAGE,
         )
-    if found["failed"] and not json:
+    if summary["failed"] and not json:
         errors.print("The same command repeats the failed runs.")
-    if found["failed"] or found["broken"]:
+    if summary["failed"] or summary["broken"]:
         raise typer.Exit(VERDICT_FAILED)
 
 
@@ -223,14 +236,14 @@ def _notes(
 
     scenarios = {values: grid.scenario(dict(values)) for values in dict.fromkeys(cell.values for cell in plan.cells)}
     runs = [(cell, row) for cell in plan.cells if (row := journal.rows.get(cell.name)) and not row["error"]]
-    idle = sweep_notes(((scenarios[cell.values], row) for cell, row in runs), grid.keys)
+    no_effect_notes = sweep_notes(((scenarios[cell.values], row) for cell, row in runs), grid.keys)
     if skipped is not None:
-        idle += gather([(row, skipped(cell, row)) for cell, row in runs], grid.keys)
+        no_effect_notes += gather([(row, skipped(cell, row)) for cell, row in runs], grid.keys)
     notes_of = default_notes if skipped is None else process_notes
-    return list(dict.fromkeys(note for scenario in scenarios.values() for note in notes_of(scenario))), idle
+    return list(dict.fromkeys(note for scenario in scenarios.values() for note in notes_of(scenario))), no_effect_notes
 
 
-def _check_own_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
+def _check_custom_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
     """Compare the user's files with those of the folder's finished runs, or record them if there are none.
 
     Returns why the folder takes no further rows, or "". Raises ConfigError if a file differs.
@@ -266,21 +279,21 @@ def _origin_warnings(journal: "Journal", plan: "Plan") -> Iterator[str]:
         yield f"This folder has no hash of {names}, which may have changed since its first run. {advice}"
 
 
-def _tell_tables(grid: Grid, plan: "Plan") -> None:
+def _print_table_summaries(grid: Grid, plan: "Plan") -> None:
     """Print once what is read from each file of latencies or links that the cells name."""
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
 
     points = dict.fromkeys(cell.values for cell in plan.cells)
-    found = (table_summaries(with_values(grid.raw, dict(values)), grid.file.folder) for values in points)
-    for summary in dict.fromkeys(map(tuple, found)):
+    summaries = (table_summaries(with_values(grid.raw, dict(values)), grid.file.folder) for values in points)
+    for summary in dict.fromkeys(map(tuple, summaries)):
         print_notes(summary)
 
 
 def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
-    """Return the plan that names the rows in `directory`, and whether its model is an earlier one.
+    """Return the plan under which the rows in `directory` are stored, and whether an earlier model measured them.
 
-    Raises ConfigError.
+    If the folder has an earlier model's plan but no rows, that plan's file is deleted. Raises ConfigError.
     """
     from raclette.lab.sweep import Journal
     from raclette.lab.sweep.plan import earlier_plan, has_current_model
@@ -296,11 +309,12 @@ def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
     return grid.plan, False
 
 
-def _result(rows: Sequence[Mapping[str, Any]], before: int, table: Path, report: Path) -> dict[str, Any]:
+def _summarise(rows: Sequence[Mapping[str, Any]], resumed_rows: int, table: Path, report: Path) -> dict[str, Any]:
+    """Summarise the rows. A run has "failed" if it ended in an error, and "agreed" if it violated no property."""
     failed = [row for row in rows if row["error"]]
     return {
         "runs": len(rows),
-        "run_before": before,
+        "run_before": resumed_rows,
         "failed": len(failed),
         "broken": sum(1 for row in rows if not row["error"] and not row["as_expected"]),
         "broken_as_expected": sum(1 for row in rows if not row["agreed"] and row.get("as_expected")),
@@ -311,7 +325,7 @@ def _result(rows: Sequence[Mapping[str, Any]], before: int, table: Path, report:
     }
 
 
-def _show(found: Mapping[str, Any]) -> None:
-    print_pairs("", {key.replace("_", " "): value for key, value in found.items() if key != "errors"})
-    for error in found["errors"]:
+def _show(summary: Mapping[str, Any]) -> None:
+    print_pairs("", {key.replace("_", " "): value for key, value in summary.items() if key != "errors"})
+    for error in summary["errors"]:
         remark("failed", error, "red")

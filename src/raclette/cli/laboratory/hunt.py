@@ -1,4 +1,12 @@
-"""Commands `raclette hunt` and `lab mutants`: randomised search for invariant violations."""
+"""Commands `raclette hunt` and `lab mutants`: randomised search for invariant violations.
+
+This module parses options and prints results; the search is in `lab.hunt`. Its terms:
+
+A *schedule* lists the faults of one simulated run, and a *tactic* is one way to draw a schedule from a seed. A *breach*
+is a violation of an invariant. A *finding* is a failing run, and *shrinking* removes faults from it while it still
+fails. A *mutant* is a known bug, planted to test the hunt. *Liars* are Byzantine nodes. *Coverage* counts what happened
+in the runs, and a check is *excused* if a run skipped or relaxed it. A *lemma* checks one step of a safety proof.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -38,7 +46,7 @@ if TYPE_CHECKING:
 
 SHOWN_FINDINGS_MAX = 10
 SHOWN_LINES_MAX = 20
-# What the table of coverage shows first; the rest follows by frequency.
+# The coverage table shows only this many of the most frequent events.
 COVERAGE_ROWS_MAX = 24
 
 Protocol = Annotated[str, typer.Argument(help="Consensus protocol: see `raclette protocols`.")]
@@ -101,16 +109,21 @@ def hunt(
     with importing():
         from raclette.lab.hunt import HuntConfig
 
-    said = given(context)
+    given_options = given(context)
     if replay:
         refuse(
-            said & {"minutes", "seeds", "first", "ledger", "jobs", "shrink"},
+            given_options & {"minutes", "seeds", "first", "ledger", "jobs", "shrink"},
             "has no effect with --replay, which is one run",
         )
     else:
-        refuse(said & {"explore", "page"}, "needs one run; accepted with it is --replay, of a seed or a replay file")
+        refuse(
+            given_options & {"explore", "page"},
+            "needs one run; accepted with it is --replay, of a seed or a replay file",
+        )
     if not replay and mutant and out is None:
-        refuse(said & {"shrink"}, "has no effect with --mutant; accepted with it is --out, for what is made small")
+        refuse(
+            given_options & {"shrink"}, "has no effect with --mutant; accepted with it is --out, for what is made small"
+        )
     out = folder_for(out)
 
     config = HuntConfig(
@@ -121,7 +134,7 @@ def hunt(
         mutant=mutant,
         jobs=jobs,
         out=out,
-        dissect=out is not None or not mutant,
+        dissect=out is not None or not mutant,  # whether to shrink findings and write their files
         shrink_seconds=shrink,
         tactics=distinct(tactic),
         without=distinct(without),
@@ -154,13 +167,13 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task(config.protocol, total=config.seeds or None)
 
-        def heard(outcome: "Outcome", coverage: "Coverage") -> None:
+        def on_outcome(outcome: "Outcome", coverage: "Coverage") -> None:
             seconds = max(progress.tasks[0].elapsed or 0.0, 1e-3)
             progress.update(bar, advance=1, description=_caption(config, coverage, coverage.seeds / seconds))
             if outcome.failed and not json:
                 remark(f"seed {outcome.seed}", f"({outcome.tactic}) {outcome.breaches[0]}", "red")
 
-        report = run_hunt(config, heard)
+        report = run_hunt(config, on_outcome)
     if json:
         print_json(report.to_json() | lemmas_to_json(config.protocol, config.without, report.coverage.reached))
     elif report.coverage.seeds:
@@ -169,12 +182,13 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
         interrupted(f"{report.coverage.seeds:,} seeds had ended")
     if not report.coverage.seeds:
         fail("no seed ended in this time, so nothing was tested; raise --minutes or give --seeds")
+    # With a planted bug, success means finding a violation; without one, it means finding none.
     if report.caught != bool(config.mutant):
         raise typer.Exit(VERDICT_FAILED)
 
 
 def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
-    seen = coverage.runs
+    run_counts = coverage.runs
     words = [f"{config.protocol}{' ' + config.mutant if config.mutant else ''}: {rate:.1f} seeds/s"]
     for name, label in (
         ("view-changes", "view changes"),
@@ -182,12 +196,13 @@ def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
         ("evidence", "evidence"),
         ("crashes", "crashes"),
     ):
-        if seen[name]:
-            words.append(f"{label} {seen[name]:,}")
-    return ", ".join((*words, f"liars {seen['liars']:,}"))
+        if run_counts[name]:
+            words.append(f"{label} {run_counts[name]:,}")
+    return ", ".join((*words, f"liars {run_counts['liars']:,}"))
 
 
 def _show(report: "HuntReport") -> None:
+    """Print a hunt's verdict, then its coverage and gaps, and then each finding."""
     from raclette.lab.hunt.catching_up.faulty_responses import WRONG
     from raclette.lab.hunt.outcome import FORKS_AMONG
     from raclette.lab.report.names import counted
@@ -195,13 +210,18 @@ def _show(report: "HuntReport") -> None:
     coverage, mutant = report.coverage, report.config.mutant
     tried = f"{counted(coverage.seeds, 'seed')} ({report.seconds:,.0f} s)"
     if not report.caught:
-        got_away = bool(mutant) and not report.interrupted
-        remark("nothing found", f"in {tried}" + f": {mutant} was not caught" * got_away, "red" if got_away else "green")
+        mutant_survived = bool(mutant) and not report.interrupted
+        remark(
+            "nothing found",
+            f"in {tried}" + f": {mutant} was not caught" * mutant_survived,
+            "red" if mutant_survived else "green",
+        )
     else:
         remark("found", f"{counted(report.failures, 'failing run')} in {tried}", "green" if mutant else "red")
     show_choices(report.config.tactics, report.config.without)
     runs = ", ".join(f"{name} {count:,}" for name, count in coverage.tactics.most_common())
     remark("runs of each tactic:", runs, "dim")
+    # Counters whose names begin with FORKS_AMONG or WRONG get summary lines instead of rows in the table.
     sizes = sorted(row for row in coverage.runs.items() if row[0].startswith(FORKS_AMONG))
     if sizes:
         counts = (f"{size.removeprefix(FORKS_AMONG)} ({counted(count, 'run')})" for size, count in sizes)
@@ -217,8 +237,8 @@ def _show(report: "HuntReport") -> None:
         remark("catching up", f"with {counted(coverage.wrong_answers, 'kind')} of wrong answers", "dim")
     if coverage.missing:
         remark("a weak hunt:", f"this never happened: {', '.join(coverage.missing)}", "yellow")
-    never = coverage.never
-    reached = len(coverage.situations) - len(never)
+    unreached = coverage.never
+    reached = len(coverage.situations) - len(unreached)
     remark("situations:", f"{reached:,} of {len(coverage.situations):,} reached; --json names the others", "dim")
     if not report.caught:
         _show_untested(coverage)
@@ -248,7 +268,7 @@ def _show(report: "HuntReport") -> None:
 
 
 def _show_untested(coverage: "Coverage") -> None:
-    """Print the conditions of a custom protocol that no run saw both ways."""
+    """Print the branches in a custom protocol's code that no run has taken."""
     if coverage.files:
         remark("conditions measured in:", ", ".join(coverage.files), "dim")
     untested = coverage.untested
@@ -270,6 +290,7 @@ def _show_votes(coverage: "Coverage") -> None:
     """Print how often honest votes came close to a fork; a pass says little where they never did."""
     from raclette.lab.hunt.engines.reached_situations import PATTERNS
 
+    # These counters are named "KIND OF MESSAGE: PATTERN".
     pairs = (name.rpartition(": ") for name in coverage.reached)
     kinds = sorted({kind for kind, _, pattern in pairs if pattern in PATTERNS})
     rows = [(pattern, *(f"{coverage.reached[f'{kind}: {pattern}']:,}" for kind in kinds)) for pattern in PATTERNS]
@@ -278,7 +299,7 @@ def _show_votes(coverage: "Coverage") -> None:
     console.print("No run failed. A hunt samples schedules, so it cannot prove that a protocol is safe.")
 
 
-def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
+def run_again(config: "HuntConfig", replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
@@ -290,51 +311,53 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     if replay.isdecimal():
         tactic = tactic_of(config.protocol, int(replay), config.tactics, config.without)
         schedule = draw_schedule(tactic, config.protocol, int(replay), config.mutant, config.without)
-        content = Replay(tactic, schedule, config.mutant, without=config.without, tactics=config.tactics)
+        replayed = Replay(tactic, schedule, config.mutant, without=config.without, tactics=config.tactics)
     elif parse_path(replay).is_file():
-        content = read_replay(parse_path(replay), config.protocol)
-        if config.mutant and config.mutant != content.mutant:
-            raise ConfigError(f"mutant: the file is about {content.mutant or 'none'}; leave the option out")
-        if config.tactics and content.tactic.name not in config.tactics:
-            raise ConfigError(f"--tactic: the file is a run of {content.tactic.name!r}; leave the option out")
-        content = replace(content, without=distinct((*content.without, *config.without)))
+        replayed = read_replay(parse_path(replay), config.protocol)
+        if config.mutant and config.mutant != replayed.mutant:
+            raise ConfigError(f"mutant: the file is about {replayed.mutant or 'none'}; leave the option out")
+        if config.tactics and replayed.tactic.name not in config.tactics:
+            raise ConfigError(f"--tactic: the file is a run of {replayed.tactic.name!r}; leave the option out")
+        replayed = replace(replayed, without=distinct((*replayed.without, *config.without)))
     else:
         raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
     entries: list[Entry] = []
-    # Only a logged run has a story.
-    listen = entries.append if config.out is not None or content.tactic.name in NARRATED else None
-    with recording_lemmas() as ran:
-        if screen is None:
-            outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
+    # The log is needed for the files in `out`, and for `outcome.story`, the account of the run in words.
+    log_sink = entries.append if config.out is not None or replayed.tactic.name in NARRATED else None
+    with recording_lemmas() as lemmas_run:
+        if playback is None:
+            outcome = run_schedule(
+                replayed.tactic, replayed.schedule, replayed.mutant, log_sink, without=replayed.without
+            )
         else:
             from raclette.lab.hunt.film import film_finding
 
-            with filming(listen) as recorder:
+            with filming(log_sink) as recorder:
                 outcome = run_schedule(
-                    content.tactic, content.schedule, content.mutant, recorder, without=content.without
+                    replayed.tactic, replayed.schedule, replayed.mutant, recorder, without=replayed.without
                 )
-            screen.show(film_finding(content, outcome, recorder, command))
-    _show_replay(config, content, replace(outcome, reached=outcome.reached | ran), screen, json)
+            playback.show(film_finding(replayed, outcome, recorder, command))
+    _show_replay(config, replayed, replace(outcome, reached=outcome.reached | lemmas_run), playback, json)
     if config.out is not None:
-        keep_finding(config.out, content, outcome, entries, [f"{config.protocol}, seed {content.schedule.seed}"])
-    if outcome.failed != bool(content.mutant):
+        keep_finding(config.out, replayed, outcome, entries, [f"{config.protocol}, seed {replayed.schedule.seed}"])
+    if outcome.failed != bool(replayed.mutant):
         raise typer.Exit(VERDICT_FAILED)
 
 
 def _show_replay(
-    config: "HuntConfig", content: Any, outcome: "Outcome", screen: PlaybackFile | None, json: bool
+    config: "HuntConfig", replayed: Any, outcome: "Outcome", playback: PlaybackFile | None, json: bool
 ) -> None:
     if json:
         first = outcome.breaches[0] if outcome.breaches else None
         print_json(
             {
                 "protocol": config.protocol,
-                "mutant": content.mutant or None,
+                "mutant": replayed.mutant or None,
                 "seed": outcome.seed,
                 "tactic": outcome.tactic,
-                "tactics": list(content.tactics),
-                "without": list(content.without),
-                **lemmas_to_json(config.protocol, content.without, outcome.reached),
+                "tactics": list(replayed.tactics),
+                "without": list(replayed.without),
+                **lemmas_to_json(config.protocol, replayed.without, outcome.reached),
                 "caught": outcome.failed,
                 "invariant": first.checker if first else None,
                 "breaches": [breach.to_json() for breach in outcome.breaches],
@@ -345,14 +368,14 @@ def _show_replay(
                 "unplayed": list(outcome.unplayed),
                 "last_step_played": outcome.played[-1] if outcome.played else None,
                 "undecodable": outcome.undecodable,
-                "schedule": content.schedule.to_json(),
-                **({"page": str(screen.path)} if screen is not None else {}),
+                "schedule": replayed.schedule.to_json(),
+                **({"page": str(playback.path)} if playback is not None else {}),
             }
         )
         return
-    for line in content.schedule.describe():
+    for line in replayed.schedule.describe():
         console.print(line, markup=False)
-    show_choices(content.tactics, content.without)
+    show_choices(replayed.tactics, replayed.without)
     print_pairs("what happened", dict(outcome.happened) | {"digest": outcome.digest})
     for line in outcome.story:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
@@ -363,10 +386,10 @@ def _show_replay(
         if breach.traceback:
             console.print(breach.traceback, markup=False)
     if not outcome.breaches:
-        show_lemmas(config.protocol, content.without, outcome.reached)
-        _show_pass(outcome, content.without)
-    if screen is not None:
-        screen.tell()
+        show_lemmas(config.protocol, replayed.without, outcome.reached)
+        _show_pass(outcome, replayed.without)
+    if playback is not None:
+        playback.tell()
 
 
 def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
@@ -426,14 +449,14 @@ def mutants(
     names = [protocol] if protocol else list(PROTOCOLS)
     wanted = [name.lower() for name in only or ()]
     page = file_for(page, "--page")
-    rows, whole = list[dict[str, Any]](), True
+    rows, all_finished = list[dict[str, Any]](), True
     try:
         for row in hunt_all(names, wanted, seeds=seeds, seconds=60 * minutes, first=first, jobs=jobs):
             rows.append(row)
             if not json:
-                _tell(row)
+                _show_mutant(row)
     except KeyboardInterrupt:
-        whole = False
+        all_finished = False
     if json:
         print_json(rows)
     elif rows:
@@ -441,18 +464,18 @@ def mutants(
         print_table("", columns, ([row[key] for key in columns] for row in rows), numbers=("seeds", "seconds"))
     if page is not None and rows:
         update_page(page, rows)
-    if not whole:
+    if not all_finished:
         interrupted(f"{len(rows)} mutants had been hunted")
     if not all(row["caught"] for row in rows):
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _tell(row: Mapping[str, Any]) -> None:
+def _show_mutant(row: Mapping[str, Any]) -> None:
     """Print the result for one mutant."""
     from raclette.lab.report.names import counted
 
-    said = "no seed ended in this time"
+    verdict = "no seed ended in this time"
     if row["seeds"]:
-        said = f"caught by {row['invariant']}" if row["caught"] else "not caught"
-        said += f" in {counted(row['seeds'], 'seed')}"
-    remark(f"{row['protocol']} {row['id']}", said, "green" if row["caught"] else "red")
+        verdict = f"caught by {row['invariant']}" if row["caught"] else "not caught"
+        verdict += f" in {counted(row['seeds'], 'seed')}"
+    remark(f"{row['protocol']} {row['id']}", verdict, "green" if row["caught"] else "red")

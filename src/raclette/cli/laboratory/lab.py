@@ -1,4 +1,8 @@
-"""`raclette lab`: experiments that reproduce papers."""
+"""Commands `raclette lab list`, `lab run` and `lab all`: experiments that reproduce results of published papers.
+
+The experiments are in `lab.experiments`. Each `Row` of a result compares one simulated value with its reference value,
+and has the verdict "pass", "fail" or "unjudged".
+"""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -44,9 +48,9 @@ def list_(
 ) -> None:
     """List the experiments with the papers they reproduce, or one of them with the parameters it takes."""
     if experiment is None:
-        _list(json)
+        _print_experiments(json)
     else:
-        _describe(experiment, json)
+        _print_experiment(experiment, json)
 
 
 @examples(
@@ -68,9 +72,9 @@ def run(
     """Run one experiment. Exit code 1 if a simulated value is further from its reference than the stated tolerance."""
     from raclette.lab.experiments import find
 
-    found = find(experiment)
-    settings = _chosen(chosen or [])
-    document = _carry_out(found, settings, quick=quick, seed=seed, out=_place(out), json=json)
+    definition = find(experiment)
+    settings = _parse_overrides(chosen or [])
+    document = _run_experiment(definition, settings, quick=quick, seed=seed, out=_check_output(out), json=json)
     if json:
         print_json(document)
     if document["verdict"] == "fail":
@@ -83,30 +87,30 @@ def all_(quick: Quick = False, seed: Seed = 1, out: Out = None, json: bool = Jso
     """Run every experiment with its defaults. Exit code 1 if any fails."""
     from raclette.lab.experiments import experiments
 
-    out, documents, whole = _place(out), list[dict[str, Any]](), True
+    out, documents, all_finished = _check_output(out), list[dict[str, Any]](), True
     try:
         for experiment in experiments():
-            documents.append(_carry_out(experiment, {}, quick=quick, seed=seed, out=out, json=json))
+            documents.append(_run_experiment(experiment, {}, quick=quick, seed=seed, out=out, json=json))
     except KeyboardInterrupt:
-        whole = False
+        all_finished = False
     failed = [document["id"] for document in documents if document["verdict"] == "fail"]
     if json:
         print_json({"verdict": "fail" if failed else "pass", "experiments": documents})
     else:
         print_table("", ("experiment", "rows", "verdict"), ((d["id"], len(d["rows"]), d["verdict"]) for d in documents))
-    if not whole:
+    if not all_finished:
         interrupted(f"{len(documents)} of {len(experiments())} experiments had ended")
     if failed:
         fail(f"does not hold: {', '.join(failed)}")
 
 
-def _place(out: Path | None) -> Path | None:
+def _check_output(out: Path | None) -> Path | None:
     """Check the output folder and the dependencies before running. Raises ConfigError."""
     need("numpy", *(DRAWING if out is not None else ()))
     return folder_for(out)
 
 
-def _list(json: bool) -> None:
+def _print_experiments(json: bool) -> None:
     from raclette.lab.experiments import experiments
 
     if json:
@@ -117,7 +121,7 @@ def _list(json: bool) -> None:
     console.print("Parameters, papers and bounds of one: raclette lab list NAME. Run it: raclette lab run NAME.")
 
 
-def _describe(name: str, json: bool) -> None:
+def _print_experiment(name: str, json: bool) -> None:
     from raclette.lab.experiments import find
     from raclette.lab.experiments.reference import text_of
 
@@ -125,12 +129,12 @@ def _describe(name: str, json: bool) -> None:
     if json:
         print_json(describe(experiment))
         return
-    _headline(experiment)
+    _print_headline(experiment)
     rows = [(p.name, text_of(p.default), p.meaning, p.accepted) for p in experiment.parameters]
     print_table("", ("parameter", "default", "meaning", "accepted"), rows)
 
 
-def _headline(experiment: "Experiment") -> None:
+def _print_headline(experiment: "Experiment") -> None:
     remark(experiment.id, experiment.title, "bold")
     console.print(experiment.claim, markup=False)
     console.print("; ".join(map(str, experiment.papers)), markup=False, style="dim")
@@ -150,23 +154,23 @@ def describe(experiment: "Experiment") -> dict[str, Any]:
     }
 
 
-def _chosen(pairs: Sequence[str]) -> dict[str, str]:
-    chosen: dict[str, str] = {}
+def _parse_overrides(pairs: Sequence[str]) -> dict[str, str]:
+    overrides: dict[str, str] = {}
     for pair in pairs:
-        name, found, value = pair.partition("=")
-        if not found or not name or not value:
+        name, equals, value = pair.partition("=")
+        if not equals or not name or not value:
             raise ConfigError(f"--set {pair}: NAME=VALUE is accepted")
-        if name.strip() in chosen:
+        if name.strip() in overrides:
             raise ConfigError(f"--set {name.strip()}: is given twice")
-        chosen[name.strip()] = value
-    return chosen
+        overrides[name.strip()] = value
+    return overrides
 
 
-def _carry_out(
-    experiment: "Experiment", chosen: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
+def _run_experiment(
+    experiment: "Experiment", overrides: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
 ) -> dict[str, Any]:
     """Run an experiment, write its figures and return its JSON document. KeyboardInterrupt carries the progress."""
-    settings = experiment.settings(chosen, seed=seed, quick=quick)
+    settings = experiment.settings(overrides, seed=seed, quick=quick)
     with progress_bar() as bars:
         bar = bars.add_task(experiment.id, total=1.0)
         try:
@@ -175,11 +179,11 @@ def _carry_out(
             )
         except KeyboardInterrupt:
             raise KeyboardInterrupt(f"{bars.tasks[0].percentage:.0f} % of {experiment.id} were done") from None
-    files, unwritten = _draw(experiment, result, out)
+    files, write_error = _draw(experiment, result, out)
     if not json:
         _show(experiment, result, files)
-    if unwritten:
-        errors.print(f"not written: {unwritten}", markup=False, soft_wrap=True)
+    if write_error:
+        errors.print(f"not written: {write_error}", markup=False, soft_wrap=True)
     return {
         "id": experiment.id,
         "title": experiment.title,
@@ -199,7 +203,7 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
     from raclette.lab.figures import write_figure
 
     files: list[Path] = []
-    # The verdict stands where a narrow page has it too.
+    # Move the verdict from the last column to the third, where it is visible on a narrow page too.
     head, *rows = ((*cells[:2], cells[-1], *cells[2:-1]) for cells in (_COLUMNS, *map(_cells, result.rows)))
     try:
         if out is not None:
@@ -210,14 +214,14 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
                     head=head,
                     rows=rows,
                     title=experiment.title,
-                    answer=[experiment.claim, _answer(result)],
+                    answer=[experiment.claim, _conclusion(result)],
                 )
     except OSError as error:
         return files, describe_os_error(error)
     return files, ""
 
 
-def _answer(result: "Result") -> str:
+def _conclusion(result: "Result") -> str:
     """Return a sentence on whether the results match their references."""
     judged = [row for row in result.rows if row.verdict != "unjudged"]
     failed = [row for row in judged if row.verdict == "fail"]
@@ -229,7 +233,7 @@ def _answer(result: "Result") -> str:
 
 
 def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> None:
-    _headline(experiment)
+    _print_headline(experiment)
     print_table("", _COLUMNS, map(_cells, result.rows), numbers=_COLUMNS[2:5])
     for note in result.notes:
         console.print(note, markup=False, style="dim")

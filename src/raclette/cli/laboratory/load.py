@@ -2,6 +2,9 @@
 
 The generator shares the machine with the nodes, so it signs in advance, sends batches over WebSockets where nodes stay
 up, and learns of commits from one node's new heads. Each account's transactions go to the same node, in order.
+
+`ClosedLoop` is the generator, which `raclette lab load` and the demo use too. `measure_live` is the workload of
+`raclette lab bench live`. Throughout, `raws` are signed, encoded transactions.
 """
 
 import asyncio
@@ -35,7 +38,7 @@ SINGLES, SINGLES_WARM_UP = 200, 30
 WARM_UP_S = 2.0
 # How long after the last submission everything must be committed.
 DRAIN_S = 30.0
-# Transactions signed beforehand for each second of load, and the factor on that after they have run out.
+# Transactions signed beforehand for each second of load. If they run out, the next attempt signs MORE times as many.
 SIGNED_PER_S, MORE = 6_000, 3
 
 
@@ -53,14 +56,15 @@ class ClosedLoop:
     def __init__(
         self, clients: Sequence[RpcClient | RpcSocket], raws: Sequence[bytes], turns: Sequence[int], outstanding: int
     ) -> None:
-        """Take `raws` and, in `turns`, the number of each one's sender (`ledgers.samples.sample_turns_of`)."""
+        """Queue `raws` by sender: `turns[i]` is the number of the account that signed `raws[i]`."""
         self._clients = list(clients)
         self._queues: list[deque[bytes]] = [deque() for _ in clients]
         for turn, raw in zip(turns, raws, strict=True):
             self._queues[turn % len(clients)].append(raw)
-        self._share = max(1, outstanding // len(clients))
-        self._flying = [0] * len(clients)
-        self._room = [asyncio.Event() for _ in clients]
+        self._limit_per_node = max(1, outstanding // len(clients))
+        self._in_flight = [0] * len(clients)
+        self._capacity_freed = [asyncio.Event() for _ in clients]
+        # Transactions in flight: hash -> (time sent, index of the client).
         self._sent: dict[str, tuple[float, int]] = {}
         self.committed: list[tuple[float, float]] = []  # (when, latency) in seconds
         self.submitted = 0
@@ -91,7 +95,7 @@ class ClosedLoop:
     def stop(self) -> None:
         """Send no more."""
         self._stopping = True
-        for event in self._room:
+        for event in self._capacity_freed:
             event.set()
 
     @property
@@ -111,39 +115,40 @@ class ClosedLoop:
             await asyncio.sleep(0.01)
 
     async def _send(self, index: int) -> None:
-        queue, room = self._queues[index], self._room[index]
+        queue, capacity_freed = self._queues[index], self._capacity_freed[index]
         while queue and not self._stopping and not self.refused:
-            free = self._share - self._flying[index]
-            if free < min(BATCH, self._share):
-                room.clear()
+            free = self._limit_per_node - self._in_flight[index]
+            if free < min(BATCH, self._limit_per_node):
+                capacity_freed.clear()
                 with suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(room.wait(), 1.0)
+                    await asyncio.wait_for(capacity_freed.wait(), 1.0)
                 continue
             batch = [queue.popleft() for _ in range(min(BATCH, free, len(queue)))]
-            await self._hand_over(index, batch)
+            await self._submit(index, batch)
 
-    async def _hand_over(self, index: int, batch: list[bytes]) -> None:
+    async def _submit(self, index: int, batch: list[bytes]) -> None:
         now = time.perf_counter()
         for raw in batch:
             self._sent["0x" + keccak256(raw).hex()] = (now, index)
-        self._flying[index] += len(batch)
+        self._in_flight[index] += len(batch)
         self.submitted += len(batch)
         answers = await self._clients[index].call("raclette_sendRawTransactions", ["0x" + raw.hex() for raw in batch])
         for raw, answer in zip(batch, answers, strict=True):
-            if not isinstance(answer, str):
+            if not isinstance(answer, str):  # an accepted transaction is answered with its hash
                 self._sent.pop("0x" + keccak256(raw).hex(), None)
-                self._flying[index] -= 1
+                self._in_flight[index] -= 1
                 self.refused.append(str(answer["message"] if isinstance(answer, dict) else answer))
 
     def _block_committed(self, hashes: Sequence[str]) -> None:
         now = time.perf_counter()
-        for item in hashes:
-            sent = self._sent.pop(item, None)
+        for transaction_hash in hashes:
+            sent = self._sent.pop(transaction_hash, None)
             if sent is not None:
-                self.committed.append((now, now - sent[0]))
-                self._flying[sent[1]] -= 1
+                sent_at, index = sent
+                self.committed.append((now, now - sent_at))
+                self._in_flight[index] -= 1
         self.on_progress(len(self.committed))
-        for event in self._room:
+        for event in self._capacity_freed:
             event.set()
 
 
@@ -155,8 +160,8 @@ async def open_sockets(clients: Sequence[RpcClient]) -> AsyncIterator[list[RpcSo
 
 
 @asynccontextmanager
-async def watch_blocks(client: RpcClient, seen: Callable[[Sequence[str]], None]) -> AsyncIterator[RpcSocket]:
-    """Call `seen` with the transaction hashes of every new block of the head's branch. Yields the socket used."""
+async def watch_blocks(client: RpcClient, on_block: Callable[[Sequence[str]], None]) -> AsyncIterator[RpcSocket]:
+    """Call `on_block` with the transaction hashes of every new block of the node's chain. Yields the socket used."""
 
     async def follow(socket: RpcSocket, height: int) -> None:
         async for head in socket.subscribed_heads():
@@ -164,7 +169,7 @@ async def watch_blocks(client: RpcClient, seen: Callable[[Sequence[str]], None])
             for missing in range(height + 1, number + 1):
                 block = await socket.call("eth_getBlockByNumber", hex(missing), False)
                 if block is not None:
-                    seen(block["transactions"])
+                    on_block(block["transactions"])
             height = max(height, number)
 
     async with client.socket() as socket:
@@ -198,8 +203,9 @@ def percentiles(latencies: Sequence[float]) -> tuple[float, float]:
     return cuts[49] * 1000, cuts[98] * 1000
 
 
-# Sample accounts of the chain that is measured, and how many of them only make plain transfers beside the tokens.
-ACCOUNTS, PLAIN = 1_000, 499
+# Funded accounts of the measured chain. The last one is reserved for `measure_singles`. On a ledger with contracts, the
+# first PLAIN_SENDERS accounts send plain transfers, and the others send tokens.
+ACCOUNTS, PLAIN_SENDERS = 1_000, 499
 
 
 def with_enough_signed(measure: Callable[[int], dict[str, Any]]) -> dict[str, Any]:
@@ -234,8 +240,8 @@ async def measure_live(
         async with LocalNetwork(plan) as network:
             await network.linked()
             single = await measure_singles(network)
-            found = await measure_load(network, seconds, outstanding, readers, signed_per_s, ledger=ledger, join=join)
-            return found | single
+            figures = await measure_load(network, seconds, outstanding, readers, signed_per_s, ledger=ledger, join=join)
+            return figures | single
 
 
 async def measure_load(
@@ -250,34 +256,34 @@ async def measure_load(
 ) -> dict[str, Any]:
     """Load a new, linked network with ACCOUNTS sample accounts, as `measure_live` describes. Raises LoadFailed."""
     clients = [node.client for node in network.nodes]
-    chain, per_window = network.genesis.chain_id, int(signed_per_s * (seconds + WARM_UP_S))
-    count = per_window * (2 + join)
+    chain_id, per_window = network.genesis.chain_id, int(signed_per_s * (seconds + WARM_UP_S))
+    count = per_window * (2 + join)  # one window without readers, one with them, and one more if a node joins
     # Signing blocks the event loop, so it comes first: an open WebSocket would miss its pings.
     if traits_of(ledger).contracts:
-        senders = ACCOUNTS - 1 - PLAIN
-        plain_raws = sample_transfers(per_window, 1, chain, accounts=PLAIN)
-        raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
+        senders = ACCOUNTS - 1 - PLAIN_SENDERS
+        plain_raws = sample_transfers(per_window, seed=1, chain_id=chain_id, accounts=PLAIN_SENDERS)
+        raws = sample_token_transfers(count, 1, chain_id, accounts=senders, first_account=PLAIN_SENDERS)
     else:
         senders, plain_raws = ACCOUNTS - 1, None
-        raws = sample_transfers(count, 1, chain, accounts=senders)
+        raws = sample_transfers(count, seed=1, chain_id=chain_id, accounts=senders)
     async with open_sockets(clients) as sockets:
         plain: dict[str, Any] = {}
         if plain_raws is not None:
             plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding, plain_raws)}
-        loop = ClosedLoop(sockets, raws, sample_turns_of(ledger, len(raws), senders), outstanding)
-        run = asyncio.create_task(loop.run(clients[0]))
-        alone = await _measure_window(network, loop, seconds)
-        with Readers([node.rpc_url for node in network.nodes], readers) as asking:
-            answered, since = asking.answered, time.perf_counter()
-            beside = await _measure_window(network, loop, seconds)
-            calls_per_s = (asking.answered - answered) / (time.perf_counter() - since)
-        joined = {"with_newcomer": await _measure_joining(network, loop, seconds)} if join else {}
-        await _finish(loop, run)
+        generator = ClosedLoop(sockets, raws, sample_turns_of(ledger, len(raws), senders), outstanding)
+        run = asyncio.create_task(generator.run(clients[0]))
+        alone = await _measure_window(network, generator, seconds)
+        with Readers([node.rpc_url for node in network.nodes], readers) as read_load:
+            answered, since = read_load.answered, time.perf_counter()
+            with_readers = await _measure_window(network, generator, seconds)
+            calls_per_s = (read_load.answered - answered) / (time.perf_counter() - since)
+        joined = {"with_newcomer": await _measure_joining(network, generator, seconds)} if join else {}
+        await _finish(generator, run)
     return {
         "nodes": len(clients),
         **alone,
         **plain,
-        "with_rpc_load": {**beside, "rpc_calls_per_s": calls_per_s, "readers": readers},
+        "with_rpc_load": {**with_readers, "rpc_calls_per_s": calls_per_s, "readers": readers},
         **joined,
         "outstanding": outstanding,
         "seconds": seconds,
@@ -287,11 +293,14 @@ async def measure_load(
 
 async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
     """Send transfers one at a time to the first node; return their latency, and the CPU time of all nodes for one."""
-    client, chain = network.nodes[0].client, network.genesis.chain_id
-    raws = sample_transfers(SINGLES_WARM_UP + SINGLES, 2, chain, accounts=1, first_account=ACCOUNTS - 1)
+    client, chain_id = network.nodes[0].client, network.genesis.chain_id
+    raws = sample_transfers(
+        SINGLES_WARM_UP + SINGLES, seed=2, chain_id=chain_id, accounts=1, first_account=ACCOUNTS - 1
+    )
     await single_requests(client, raws[:SINGLES_WARM_UP])
     before = network.cpu_seconds()
     p50, p99 = percentiles(await single_requests(client, raws[SINGLES_WARM_UP:]))
+    # CPU seconds per thousand transfers are milliseconds per transfer.
     cpu = used_per(SINGLES / 1e3, before, network.cpu_seconds())
     return {"single_p50_ms": p50, "single_p99_ms": p99, "single_cpu_ms": cpu}
 
@@ -300,26 +309,26 @@ async def _measure_plain(
     network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int, raws: Sequence[bytes]
 ) -> dict[str, Any]:
     """Measure plain transfers, sent by separate accounts."""
-    loop = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN), outstanding)
-    run = asyncio.create_task(loop.run(network.nodes[0].client))
-    found = await _measure_window(network, loop, seconds)
-    await _finish(loop, run)
-    return found
+    generator = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN_SENDERS), outstanding)
+    run = asyncio.create_task(generator.run(network.nodes[0].client))
+    figures = await _measure_window(network, generator, seconds)
+    await _finish(generator, run)
+    return figures
 
 
-async def _finish(loop: ClosedLoop, run: asyncio.Task[None]) -> None:
+async def _finish(generator: ClosedLoop, run: asyncio.Task[None]) -> None:
     """Stop the load and wait for its commits. Raises LoadFailed."""
-    loop.stop()
+    generator.stop()
     await run
-    if loop.has_run_out:
-        raise RanOut(f"the signed transactions ran out after {loop.submitted:,}")
+    if generator.has_run_out:
+        raise RanOut(f"the signed transactions ran out after {generator.submitted:,}")
 
 
-async def _measure_joining(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, Any]:
+async def _measure_joining(network: LocalNetwork, generator: ClosedLoop, seconds: float) -> dict[str, Any]:
     """Measure commits while one more node starts and syncs, and its time to catch up."""
     joining = asyncio.create_task(_join(network.members[-1], network.nodes[0].client))
-    found = await _measure_window(network, loop, seconds)
-    return {**found, "caught_up_s": await joining}
+    figures = await _measure_window(network, generator, seconds)
+    return {**figures, "caught_up_s": await joining}
 
 
 async def _join(newcomer: LocalNode, other: RpcClient) -> float:
@@ -332,13 +341,13 @@ async def _join(newcomer: LocalNode, other: RpcClient) -> float:
     return time.perf_counter() - began
 
 
-async def _measure_window(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, Any]:
+async def _measure_window(network: LocalNetwork, generator: ClosedLoop, seconds: float) -> dict[str, Any]:
     """Measure commits for `seconds`, after a warm-up."""
     await asyncio.sleep(WARM_UP_S)
     start, cpu = time.perf_counter(), network.cpu_seconds()
     await asyncio.sleep(seconds)
     end, cpu_after = time.perf_counter(), network.cpu_seconds()
-    latencies = [latency for when, latency in loop.committed if start <= when < end]
+    latencies = [latency for when, latency in generator.committed if start <= when < end]
     p50, p99 = percentiles(latencies)
     return {
         "committed_per_s": len(latencies) / (end - start),

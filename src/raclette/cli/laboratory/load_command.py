@@ -25,13 +25,16 @@ from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
 
-# Draws amounts, receivers and choices.
+# The seed from which the transactions' amounts, receivers and choices are drawn.
 SEED = 1
 
 
 @dataclass(frozen=True)
 class LoadPlan:
-    """`count` transactions of `accounts` sample accounts, `outstanding` of them in flight, to `nodes` nodes."""
+    """A load test: `accounts` accounts send `count` transactions to `nodes` nodes, at most `outstanding` at a time.
+
+    `outputs` is the number of recipients of each payment on the UTXO ledger `coins`.
+    """
 
     protocol: str
     ledger: str
@@ -44,9 +47,9 @@ class LoadPlan:
     def check(self) -> None:
         """Raise ConfigError if the plan is invalid."""
         find_protocol(self.protocol)
-        if wrong := unknown_ledger(self.ledger):
-            raise ConfigError(f"--ledger: {wrong}")
-        check_outputs(self.ledger, (self.outputs, self.outputs))
+        if problem := unknown_ledger(self.ledger):
+            raise ConfigError(f"--ledger: {problem}")
+        check_outputs(self.ledger, (self.outputs, self.outputs))  # (minimum, maximum)
 
 
 @examples(
@@ -72,6 +75,7 @@ def load(
 
     plan = LoadPlan(protocol, ledger, nodes, count, outstanding, accounts, outputs)
     plan.check()
+    # Load any custom protocol or ledger, and warn if the node processes will not see objects of this program.
     measured_code([protocol], [ledger]).send_to("real nodes")
     if keep is not None:
         result = asyncio.run(measure(plan, keep))
@@ -96,36 +100,36 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
     )
     async with LocalNetwork(network_plan) as network:
         demand = Demand(plan.count, SEED, plan.accounts, outputs=(plan.outputs, plan.outputs))
-        raws = sample_transactions(network.genesis, demand)
-        turns = sample_turns_of(plan.ledger, plan.count, plan.accounts)
+        transactions = sample_transactions(network.genesis, demand)
+        senders = sample_turns_of(plan.ledger, plan.count, plan.accounts)
         clients = [node.client for node in network.nodes]
-        loop = ClosedLoop(clients, raws, turns, plan.outstanding)
+        generator = ClosedLoop(clients, transactions, senders, plan.outstanding)
         start, cpu = time.perf_counter(), network.cpu_seconds()
-        await loop.run(clients[0])
+        await generator.run(clients[0])
         seconds, cpu_after = time.perf_counter() - start, network.cpu_seconds()
-        # Only now: what the testbed counts with takes as long to import as all the rest.
+        # Imported late, because these modules take as long to import as all the others.
         from raclette.lab.testbed.observe import count_frames
         from raclette.sim.record import RunRecord
 
         record = RunRecord(protocol=plan.protocol, seed=SEED, nodes=plan.nodes, fidelity="processes")
         await count_frames(network.nodes, record)
         height = int(await clients[0].call("eth_blockNumber"), 16)
-    last = max(when for when, _ in loop.committed)
-    p50, p99 = percentiles([latency for _, latency in loop.committed])
+    last_commit_at = max(when for when, _ in generator.committed)
+    p50, p99 = percentiles([latency for _, latency in generator.committed])
     return {
         "protocol": plan.protocol,
         "ledger": plan.ledger,
         "nodes": plan.nodes,
-        "transactions": len(loop.committed),
-        "transaction_bytes": sum(map(len, raws)) // len(raws),
+        "transactions": len(generator.committed),
+        "transaction_bytes": sum(map(len, transactions)) // len(transactions),
         "height": height,
-        "committed_per_s": len(loop.committed) / (last - start),
+        "committed_per_s": len(generator.committed) / (last_commit_at - start),
         "p50_ms": p50,
         "p99_ms": p99,
-        "cpu_us_per_transaction": used_per(len(loop.committed) / 1e6, cpu, cpu_after),
+        "cpu_us_per_transaction": used_per(len(generator.committed) / 1e6, cpu, cpu_after),
         "seconds": seconds,
-        "messages": {kind: sum(row) for kind, row in sorted(record.sent.items())},
-        "bytes": {kind: sum(row) for kind, row in sorted(record.sent_bytes.items())},
+        "messages": {kind: sum(by_node) for kind, by_node in sorted(record.sent.items())},
+        "bytes": {kind: sum(by_node) for kind, by_node in sorted(record.sent_bytes.items())},
     }
 
 

@@ -21,7 +21,11 @@ NAME_MAX = 32
 
 
 class Template(NamedTuple):
-    """A template module and its test. `name` is the placeholder name in them, `next` the suggested commands."""
+    """The import paths of a template `module` and its `test`, whose source files are copied.
+
+    `name` is the placeholder that the user's name replaces. The closing message calls the result `what`, suggests the
+    commands `next` ({0} is the user's name), and points to the manual's page `guide`.
+    """
 
     module: str
     test: str
@@ -99,10 +103,12 @@ def ledger(name: Name, json: bool = Json) -> None:
 def _write(name: str, template: Template, json: bool) -> None:
     """Write both files, or neither. Raises ConfigError."""
     _check_name(name)
-    texts = {Path(f"{name}.py"): _text(template.module), Path(f"test_{name}.py"): _text(template.test)}
-    there = [str(path) for path in (*texts, Path(name)) if path.exists()]
-    if there:
-        raise ConfigError(f"{there[0]} exists, and nothing is overwritten; accepted is another name, or another folder")
+    texts = {Path(f"{name}.py"): _read_source(template.module), Path(f"test_{name}.py"): _read_source(template.test)}
+    existing = [str(path) for path in (*texts, Path(name)) if path.exists()]
+    if existing:
+        raise ConfigError(
+            f"{existing[0]} exists, and nothing is overwritten; accepted is another name, or another folder"
+        )
     for path, text in texts.items():
         with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(_renamed(text, template.name, name))
@@ -110,8 +116,8 @@ def _write(name: str, template: Template, json: bool) -> None:
     if json:
         print_json({"files": list(map(str, texts)), "next": lines})
         return
-    written, test = texts
-    console.print(f"Created {written} (a working {template.what} to edit) and {test}.")
+    module_file, test = texts
+    console.print(f"Created {module_file} (a working {template.what} to edit) and {test}.")
     console.print(
         "\n".join(["", *(f"  {line}" for line in lines), "", f"More: raclette docs {template.guide}"]), markup=False
     )
@@ -121,12 +127,12 @@ def _check_name(name: str) -> None:
     """Raise ConfigError for a name that is invalid or would shadow a module of Python or Raclette."""
     if not re.fullmatch(rf"[a-z][a-z0-9_]{{0,{NAME_MAX - 1}}}", name):
         raise ConfigError(f"{name!r}: accepted is a module's name: 1 to {NAME_MAX} of a-z, 0-9 and _, a letter first")
-    pythons = iskeyword(name) or name in sys.stdlib_module_names
-    if pythons or name in PROTOCOLS or name in LEDGERS or name == "raclette":
+    is_python_name = iskeyword(name) or name in sys.stdlib_module_names
+    if is_python_name or name in PROTOCOLS or name in LEDGERS or name == "raclette":
         raise ConfigError(f"{name!r} is taken, by Raclette or by Python; accepted is another name")
 
 
-def _text(module: str) -> str:
+def _read_source(module: str) -> str:
     spec = find_spec(module)
     assert spec is not None
     assert spec.origin is not None

@@ -1,4 +1,8 @@
-"""Options `--explore` and `--page`: playback of a run in the browser, from a self-contained HTML file."""
+"""Options `--explore` and `--page`: playback of a run in the browser, from a self-contained HTML file.
+
+`raclette sim` and `raclette hunt` use them. A `FilmRecorder` collects the log entries of a run, and a `Film` is the
+recording that the page plays.
+"""
 
 import os
 import sys
@@ -26,7 +30,7 @@ Page = Annotated[
     Path | None, typer.Option(help="Write what --explore shows into this file (HTML), which opens offline.")
 ]
 # Marker near the top of every page that Raclette writes.
-_OURS = b'name="generator" content="Raclette"'
+_GENERATOR_MARKER = b'name="generator" content="Raclette"'
 _TOP_BYTES = 1_000
 
 
@@ -36,10 +40,10 @@ class PlaybackFile:
     def __init__(self, path: Path, *, opens: bool) -> None:
         """Raise ConfigError if the path is unwritable or holds an unrelated file."""
         file_for(path, "--page")
-        if path.is_file() and path.stat().st_size and _OURS not in path.read_bytes()[:_TOP_BYTES]:
+        if path.is_file() and path.stat().st_size and _GENERATOR_MARKER not in path.read_bytes()[:_TOP_BYTES]:
             raise ConfigError(f"--page {path}: the file exists and was not written by Raclette; choose another name")
         self.path = path
-        self._opens = opens
+        self._should_open = opens
         self._opened = False
 
     def show(self, film: "Film") -> None:
@@ -47,12 +51,14 @@ class PlaybackFile:
         from raclette.explorer.film import draw_film
 
         self.path.write_text(draw_film(film), encoding="utf-8", newline="\n")
-        self._opened = self._opens and has_browser() and webbrowser.open(self.path.absolute().as_uri())
+        self._opened = self._should_open and has_browser() and webbrowser.open(self.path.absolute().as_uri())
 
     def tell(self) -> None:
         """Print the page's path."""
-        rest = "" if self._opened or not self._opens else " (there is no browser here: open it where there is one)"
-        console.print(f"page: {self.path}{rest}", markup=False, soft_wrap=True)
+        hint = (
+            "" if self._opened or not self._should_open else " (there is no browser here: open it where there is one)"
+        )
+        console.print(f"page: {self.path}{hint}", markup=False, soft_wrap=True)
 
 
 def screen_for(name: str, page: Path | None, *, explore: bool) -> PlaybackFile | None:
@@ -75,10 +81,10 @@ def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task("simulating", total=blocks or None)
 
-        def hear(entry: "Entry") -> None:
+        def on_entry(entry: "Entry") -> None:
             if also is not None:
                 also(entry)
             if entry.what == "head" and not progress.disable:
                 progress.update(bar, completed=entry.detail["height"])
 
-        yield FilmRecorder(hear)
+        yield FilmRecorder(on_entry)

@@ -1,4 +1,7 @@
-"""Command `raclette lab progress`: payment latency with slow links and offline members."""
+"""Command `raclette lab progress`: payment latency with slow links and offline members.
+
+A *hop* is the one-way delay of a message. Each *case* is one simulated network, measured by `lab.compare.progress`.
+"""
 
 from pathlib import Path
 from typing import Annotated
@@ -50,48 +53,48 @@ def progress(
     folder = report_for(out)
     if folder is not None:
         need(*DRAWING)
-    chosen = read_values(put or [])
-    if chosen and len(protocols or ()) != 1:
+    overrides = read_values(put or [])
+    if overrides and len(protocols or ()) != 1:
         raise ConfigError("--set: accepted with one protocol")
     names = list(dict.fromkeys(protocols or PROTOCOLS))
     cases = list(
         cases_of(
             names,
-            _numbers("--nodes", nodes, NODES_MAX),
-            _numbers("--hops", hops, HOP_MAX_MS),
-            dict.fromkeys(names, chosen),
+            _parse_numbers("--nodes", nodes, NODES_MAX),
+            _parse_numbers("--hops", hops, HOP_MAX_MS),
+            dict.fromkeys(names, overrides),
         )
     )
     with progress_bar() as bar:
         task = bar.add_task("networks", total=len(cases))
 
-        def heard(latency: Latency) -> None:
+        def on_result(latency: Latency) -> None:
             bar.advance(task)
 
-        latencies = measure_all(cases, jobs=jobs or usable_cores(), progress=heard)
-    unwritten = ""
+        latencies = measure_all(cases, jobs=jobs or usable_cores(), progress=on_result)
+    write_error = ""
     if folder is not None:
-        unwritten = write_report(folder, lambda: write_page(latencies, folder, command=typed(context)))
+        write_error = write_report(folder, lambda: write_page(latencies, folder, command=typed(context)))
     if json:
         print_json(to_json(latencies))
     else:
-        head = head_of(latencies)
+        columns = head_of(latencies)
         title = "latency of a payment, median / longest, by the time that a message takes"
-        print_table(title, head, rows_of(latencies), numbers=head[1:])
+        print_table(title, columns, rows_of(latencies), numbers=columns[1:])
         for why in dict.fromkeys(latency.why for latency in latencies if latency.why):
             console.print(why, markup=False, soft_wrap=True)
-        if folder is not None and not unwritten:
+        if folder is not None and not write_error:
             console.print(f"report: {folder / PAGE}", markup=False, soft_wrap=True)
-    if unwritten:
-        fail(unwritten, USAGE)
+    if write_error:
+        fail(write_error, USAGE)
     if any(latency.median_ms is None for latency in latencies):
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _numbers(option: str, text: str, most: int) -> list[int]:
+def _parse_numbers(option: str, text: str, maximum: int) -> list[int]:
     """Parse comma-separated integers into a sorted list. Raises ConfigError."""
-    found = [parse_number(part) for part in text.split(",")]
-    numbers = [number for number in found if isinstance(number, int) and 1 <= number <= most]
-    if len(numbers) < len(found):
-        raise ConfigError(f"{option} {text}: accepted are whole numbers from 1 to {most:,}, separated by commas")
+    parsed = [parse_number(part) for part in text.split(",")]
+    numbers = [number for number in parsed if isinstance(number, int) and 1 <= number <= maximum]
+    if len(numbers) < len(parsed):
+        raise ConfigError(f"{option} {text}: accepted are whole numbers from 1 to {maximum:,}, separated by commas")
     return sorted(set(numbers))

@@ -1,4 +1,9 @@
-"""Command `raclette lab compare --which`: protocol recommendations for several network settings."""
+"""Command `raclette lab compare --which`: protocol recommendations for several network settings.
+
+`compare` parses the options and calls this module. A `Place` is a network setting: nodes, latency and bandwidth. A
+`Curve` is one protocol's latency under rising load in one place. A `Trouble` holds a protocol's longest waits when a
+node crashes or equivocates.
+"""
 
 from collections.abc import Collection
 from pathlib import Path
@@ -14,8 +19,8 @@ if TYPE_CHECKING:
     from raclette.lab.compare.choice import Curve, Place, Trouble
 
 # Options that do not apply to --which, and options that describe a custom network.
-_ELSEWHERE = {"network", "seeds", "seconds", "ledger"}
-_OWN = {"nodes", "distance", "uplink"}
+_INAPPLICABLE_OPTIONS = {"network", "seeds", "seconds", "ledger"}
+_NETWORK_OPTIONS = {"nodes", "distance", "uplink"}
 
 
 def choose(
@@ -44,55 +49,60 @@ def choose(
     from raclette.lab.figures.amounts import say_time
 
     comparison.validate()
-    about = say_time(1_000 * effort(comparison, places, rate) / jobs)
-    errors.print(f"this takes about {about} on {jobs} idle core{'' if jobs == 1 else 's'}", markup=False)
-    total, ended = len(list(orders_of(comparison, places))), list["Curve | Trouble"]()
+    estimate = say_time(1_000 * effort(comparison, places, rate) / jobs)
+    errors.print(f"this takes about {estimate} on {jobs} idle core{'' if jobs == 1 else 's'}", markup=False)
+    total, finished = len(list(orders_of(comparison, places))), list["Curve | Trouble"]()
     with progress_bar() as progress:
         bar = progress.add_task("protocols in places", total=total)
 
-        def heard(result: "Curve | Trouble") -> None:
-            ended.append(result)
+        def on_result(result: "Curve | Trouble") -> None:
+            finished.append(result)
             progress.advance(bar)
 
         try:
-            curves, troubles = measure_all(comparison, places, rate=rate, jobs=jobs, progress=heard)
+            curves, troubles = measure_all(comparison, places, rate=rate, jobs=jobs, progress=on_result)
         except KeyboardInterrupt:
-            if not ended:
+            if not finished:
                 raise
-            curves, troubles = in_order(comparison, places, ended)
-    unwritten = ""
+            curves, troubles = in_order(comparison, places, finished)
+    write_error = ""
     if folder is not None:
-        unwritten = write_report(folder, lambda: write_page(curves, troubles, folder, rate=rate, command=command))
+        write_error = write_report(folder, lambda: write_page(curves, troubles, folder, rate=rate, command=command))
     if json:
         print_json(to_json(curves, troubles, rate))
     else:
         print_table("which protocol for me?", HEAD, table(curves), numbers=HEAD[2:])
         if rate:
-            asked = asked_table(curves, rate)
-            print_table(f"at {rate:,} transactions a second", ASKED_HEAD, asked, numbers=ASKED_HEAD[2:3])
+            rows_at_rate = asked_table(curves, rate)
+            print_table(f"at {rate:,} transactions a second", ASKED_HEAD, rows_at_rate, numbers=ASKED_HEAD[2:3])
         if troubles:
             print_table("the longest wait", TROUBLE_HEAD, trouble_table(troubles), numbers=TROUBLE_HEAD[1:])
         for line in advice(curves, troubles, rate):
             console.print(line, markup=False)
-        if folder is not None and not unwritten:
+        if folder is not None and not write_error:
             console.print(f"report: {folder / PAGE}", markup=False, soft_wrap=True)
-    if unwritten:
-        fail(unwritten, USAGE)
-    if len(ended) < total:
-        interrupted(f"{len(ended)} of {total} pieces had ended")
+    if write_error:
+        fail(write_error, USAGE)
+    if len(finished) < total:
+        interrupted(f"{len(finished)} of {total} pieces had ended")
 
 
-def places_of(typed: Collection[str], nodes: int, distance: int, uplink: int, *, full: bool) -> "tuple[Place, ...]":
+def places_of(
+    given_options: Collection[str], nodes: int, distance: int, uplink: int, *, full: bool
+) -> "tuple[Place, ...]":
     """Return the requested network settings. Raises ConfigError for options that do not apply."""
     from raclette.lab.compare.choice import MORE_PLACES, PLACES, Place
 
-    refuse(_ELSEWHERE & set(typed), "has no effect with --which; --nodes, --distance and --uplink describe a network")
-    if own := _OWN & set(typed):
-        refuse(own if full else (), "has no effect with --full, which looks at places of its own")
+    refuse(
+        _INAPPLICABLE_OPTIONS & set(given_options),
+        "has no effect with --which; --nodes, --distance and --uplink describe a network",
+    )
+    if network_options := _NETWORK_OPTIONS & set(given_options):
+        refuse(network_options if full else (), "has no effect with --full, which looks at places of its own")
         return (Place("in your network", nodes, distance, uplink),)
     return MORE_PLACES if full else PLACES
 
 
-def only_here(typed: Collection[str]) -> None:
+def only_here(given_options: Collection[str]) -> None:
     """Raise ConfigError for options that require --which."""
-    refuse({"distance", "uplink", "full"} & set(typed), "has no effect without --which")
+    refuse({"distance", "uplink", "full"} & set(given_options), "has no effect without --which")

@@ -1,4 +1,4 @@
-"""Commands `raclette protocols` and `raclette ledger list`."""
+"""Commands `raclette protocols` and `raclette ledger list`, which list the built-in and the user's custom ones."""
 
 import inspect
 import re
@@ -19,38 +19,42 @@ from raclette.store.extensions import LEDGER, PROTOCOL, Kind, place_and_summary
 def parameters_of(model: Any) -> list[dict[str, Any]]:
     """Return name, default, value on new networks and meaning of each of a protocol's parameters."""
     documented = {
-        name: text for base in model.__mro__[::-1] for name, text in _attributes(inspect.getdoc(base) or "").items()
+        name: text
+        for base in model.__mro__[::-1]
+        for name, text in _parse_attributes(inspect.getdoc(base) or "").items()
     }
-    rows, new = [], {**model.deployed, **model.fresh}
+    # `model` is the protocol's Pydantic class of parameters. A new genesis file gets its recommended timeouts
+    # (`deployed`) and other recommended values (`fresh`) instead of the fields' defaults.
+    rows, recommended = [], {**model.deployed, **model.fresh}
     for name in model.names():
         field = model.model_fields[name]
         default = None if field.default is PydanticUndefined else field.default
         meaning = field.description or documented.get(name, "")
-        rows.append({"name": name, "default": default, "new": new.get(name, default), "meaning": meaning})
+        rows.append({"name": name, "default": default, "new": recommended.get(name, default), "meaning": meaning})
     return rows
 
 
-def _attributes(docstring: str) -> dict[str, str]:
+def _parse_attributes(docstring: str) -> dict[str, str]:
     """Parse the "Attributes:" section of a docstring into names and meanings."""
     section = docstring.partition("Attributes:\n")[2]
-    found = re.findall(r"(?ms)^    (\w+): (.*?)(?=^    \w|\Z)", section)
-    return {name: " ".join(meaning.split()) for name, meaning in found}
+    entries = re.findall(r"(?ms)^    (\w+): (.*?)(?=^    \w|\Z)", section)
+    return {name: " ".join(meaning.split()) for name, meaning in entries}
 
 
-def _own(kind: Kind, names: Iterable[str], builtin: Container[str]) -> list[dict[str, Any]]:
-    """Describe the user's own modules among `names` from their text: a list runs no code of the current folder."""
-    found = []
+def _describe_custom(kind: Kind, names: Iterable[str], builtin: Container[str]) -> list[dict[str, Any]]:
+    """Describe the custom modules among `names` from their source text, so that listing them runs no user code."""
+    entries = []
     for name in names:
         if name not in builtin:
-            place, summary = place_and_summary(kind, name)
-            found.append({"name": name, "description": summary, "file": place})
-    return found
+            location, summary = place_and_summary(kind, name)
+            entries.append({"name": name, "description": summary, "file": location})
+    return entries
 
 
-def _print_own(kind: Kind, found: list[dict[str, Any]]) -> None:
-    if found:
+def _print_custom(kind: Kind, entries: list[dict[str, Any]]) -> None:
+    if entries:
         head = (f"your own {kind.word}", "what it is", "where")
-        print_table("", head, ((entry["name"], entry["description"], entry["file"]) for entry in found))
+        print_table("", head, ((entry["name"], entry["description"], entry["file"]) for entry in entries))
 
 
 Names = Annotated[
@@ -66,7 +70,7 @@ def protocols(names: Names = None, json: bool = Json) -> None:
 
     "new genesis" is the value in a genesis file made today, "if absent" what a file without the parameter means.
     """
-    found: list[dict[str, Any]] = [
+    entries: list[dict[str, Any]] = [
         {
             "name": p.name,
             "description": p.description,
@@ -75,11 +79,11 @@ def protocols(names: Names = None, json: bool = Json) -> None:
         }
         for p in (find_protocol(name) for name in names or PROTOCOLS)
     ]
-    own = [] if names else _own(PROTOCOL, protocol_names(), PROTOCOLS | MINING_RULES)
+    custom = [] if names else _describe_custom(PROTOCOL, protocol_names(), PROTOCOLS | MINING_RULES)
     if json:
-        print_json([*found, *({**entry, "parameters": []} for entry in own)])
+        print_json([*entries, *({**entry, "parameters": []} for entry in custom)])
         return
-    for protocol in found:
+    for protocol in entries:
         rows = [(row["name"], row["new"], row["default"], row["meaning"]) for row in protocol["parameters"]]
         head = ("parameter", "new genesis", "if absent", "meaning")
         kind = " (research design)" if protocol["research"] else ""
@@ -87,17 +91,17 @@ def protocols(names: Names = None, json: bool = Json) -> None:
     if not names:
         rules = ((name, rule.description) for name, rule in MINING_RULES.items())
         print_table("", ("mining rule", "what it is; `raclette protocols NAME` has its parameters"), rules)
-    _print_own(PROTOCOL, own)
+    _print_custom(PROTOCOL, custom)
 
 
 @examples("raclette ledger list")
 @one_line_errors
 def ledgers(json: bool = Json) -> None:
     """List the ledgers: the applications that run on top of consensus."""
-    found = [{"name": name, "description": traits_of(name).description} for name in BUILT_IN]
-    own = _own(LEDGER, ledger_names(), LEDGERS)
+    entries = [{"name": name, "description": traits_of(name).description} for name in BUILT_IN]
+    custom = _describe_custom(LEDGER, ledger_names(), LEDGERS)
     if json:
-        print_json([*found, *own])
+        print_json([*entries, *custom])
         return
-    print_table("", ("ledger", "what it is"), ((entry["name"], entry["description"]) for entry in found))
-    _print_own(LEDGER, own)
+    print_table("", ("ledger", "what it is"), ((entry["name"], entry["description"]) for entry in entries))
+    _print_custom(LEDGER, custom)

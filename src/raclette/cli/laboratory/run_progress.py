@@ -15,20 +15,29 @@ if TYPE_CHECKING:
 
 @contextmanager
 def run_progress(title: str) -> Iterator["Callable[[Simulation], Simulation]"]:
-    """Show that a run lasts. Yield a function that adds the progress of a simulation, and returns that simulation."""
-    with waiting_line(title) as say:
+    """Show a status line with `title` while the context lasts.
+
+    Yields a function that makes a simulation report its progress on that line, and returns the same simulation.
+    """
+    with waiting_line(title) as set_text:
 
         def follow(simulation: "Simulation") -> "Simulation":
             began = time.monotonic()
-            if say is not None:
-                simulation.on_slice = lambda: say(f"{title}: {_described(simulation, time.monotonic() - began)}")
+            if set_text is not None:  # None without a terminal
+                simulation.on_slice = lambda: set_text(
+                    f"{title}: {_describe_progress(simulation, time.monotonic() - began)}"
+                )
             return simulation
 
         yield follow
 
 
-def _described(simulation: "Simulation", seconds: float) -> str:
-    virtual, done = f"{simulation.world.kernel.now / SECOND:,.1f} s of virtual time", simulation.progress
-    if done == 1:
+def _describe_progress(simulation: "Simulation", elapsed_s: float) -> str:
+    virtual, fraction_done = f"{simulation.world.kernel.now / SECOND:,.1f} s of virtual time", simulation.progress
+    if fraction_done == 1:
         return f"{virtual}; the network settles"
-    return f"{virtual}, {done:.0%}; about {format_duration(seconds * (1 - done) / done)} left" if done else virtual
+    return (
+        f"{virtual}, {fraction_done:.0%}; about {format_duration(elapsed_s * (1 - fraction_done) / fraction_done)} left"
+        if fraction_done
+        else virtual
+    )

@@ -1,4 +1,13 @@
-"""Command group `raclette scenarios`, and the execution of `raclette sim FILE`."""
+"""Command group `raclette scenarios`, and the execution of `raclette sim FILE`.
+
+A *scenario* is a TOML file that defines a simulated network, its workload and its faults; the *library* is the set that
+comes with Raclette. Its *fidelity* says how much of each node is simulated ("full": all of it), and its *liars* are
+Byzantine nodes. `put` holds the KEY=VALUE texts of --set.
+
+Each seed gives an `Outcome`. The *verdict* sums them up as the document that --json prints. In it, "agreed" means that
+no run violated a property, "as_expected" that the result is what the file's `expect` says, and "answer" holds the
+conclusion as sentences.
+"""
 
 import json as jsonlib
 from collections.abc import Mapping, Sequence
@@ -41,7 +50,7 @@ if TYPE_CHECKING:
     from raclette.lab.scenario import Outcome, Scenario, ScenarioFile
 
 # The width of the committees' tables, also in a pipe.
-POINT_COLUMNS = 100
+COMMITTEE_TABLE_WIDTH = 100
 SHOWN_FAILURES_MAX = 20
 # Rows below a run's results: the verdict, the path of a page or report, and the shell's prompt.
 CLOSING_ROWS = 4
@@ -121,10 +130,10 @@ def check(
 
     opened = open_scenario(file)
     scenario = read_scenario(opened, read_values(put or []), beyond=beyond)
-    _tell_tables(opened, put or [])
+    _print_table_summaries(opened, put or [])
     resolved = resolve(scenario, scenario.seeds[0])
     check_start(resolved, opened.folder)
-    found = {
+    summary = {
         "valid": True,
         "scenario": opened.name,
         "protocol": scenario.protocol.name,
@@ -133,18 +142,19 @@ def check(
         "seeds": len(scenario.seeds),
         "liars": {f"n{node:02d}": str(spec) for node, spec in resolved.liars.items()},
         "faults": len(resolved.faults),
+        # Whether `raclette lab testbed` can run the whole scenario on real processes.
         "on_processes": scenario.fidelity == "full"
         and not (resolved.liars or scenario.changes or scenario.workload.mischief)
         and all(plan.fault.on_processes for plan in resolved.faults),
         "beyond": resolved.beyond,
     }
     if json:
-        print_json(found)
+        print_json(summary)
     else:
-        print_pairs("", {name.replace("_", " "): value for name, value in found.items() if value not in ("", {})})
+        print_pairs("", {name.replace("_", " "): value for name, value in summary.items() if value not in ("", {})})
 
 
-def _tell_tables(file: "ScenarioFile", put: Sequence[str]) -> None:
+def _print_table_summaries(file: "ScenarioFile", put: Sequence[str]) -> None:
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
 
@@ -164,19 +174,19 @@ class ScenarioRequest:
         self.file: ScenarioFile = open_scenario(source)
         self.scenario: Scenario = read_scenario(self.file, values, beyond=beyond)
         self.heading = self.file.heading(self.scenario.title, values)
-        self._seeds: list[str] = []
+        self._seed_options: list[str] = []
         if seed is not None or seeds:
             first = self.scenario.seeds[0] if seed is None else seed
             values["seeds"] = {"first": first, "count": max(1, seeds)}
-            self._seeds = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
+            self._seed_options = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
             self.scenario = read_scenario(self.file, values, beyond=beyond)
 
     def tell_tables(self) -> None:
         """Print what is read from the scenario's files of latencies and links."""
-        _tell_tables(self.file, self.put)
+        _print_table_summaries(self.file, self.put)
 
     def first(self) -> "ScenarioRequest":
-        """Return the order for the first seed only."""
+        """Return the same request for the first seed only."""
         seeds = self.scenario.seeds
         if len(seeds) == 1:
             return self
@@ -192,7 +202,7 @@ class ScenarioRequest:
         return cautions(to_config(resolve(self.scenario, self.scenario.seeds[0]), self.file.folder))
 
     def size_notes(self) -> list[str]:
-        """Return how a slow run of many whole nodes becomes faster."""
+        """Return advice on how to speed up a slow simulation of many full nodes."""
         from raclette.lab.scenario import resolve, to_config
         from raclette.sim.graph_of_run import size_notes
 
@@ -206,7 +216,7 @@ class ScenarioRequest:
 
     def replay_all(self) -> str:
         """Return the command that runs every seed again."""
-        return self._command(self._seeds)
+        return self._command(self._seed_options)
 
     def _command(self, options: list[str], command: str = "sim") -> str:
         words = ["raclette", *command.split(), self.source, *options]
@@ -215,101 +225,103 @@ class ScenarioRequest:
         return command_line([*words, *(["--beyond"] if self.wants_beyond else [])])
 
 
-def run_order(order: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
+def run_order(request: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
     """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
-    folder = place_for_report(order, out)
+    folder = place_for_report(request, out)
     if not json:
-        tell(order.size_notes())
-    outcomes, whole = _run_seeds(order, jobs, record=folder is not None)
-    tell_outcomes(order, outcomes, json=json, folder=folder, whole=whole)
+        tell(request.size_notes())
+    outcomes, all_finished = _run_seeds(request, jobs, record=folder is not None)
+    tell_outcomes(request, outcomes, json=json, folder=folder, all_finished=all_finished)
 
 
-def place_for_report(order: ScenarioRequest, out: Path | None) -> Path | None:
+def place_for_report(request: ScenarioRequest, out: Path | None) -> Path | None:
     """Return the report's folder after checking that it can be drawn and written. Raises ConfigError."""
-    folder = report_for(out, scenario=order.file.text)
+    folder = report_for(out, scenario=request.file.text)
     if folder is not None:
         need(*DRAWING)
     return folder
 
 
 def tell_outcomes(
-    order: ScenarioRequest,
+    request: ScenarioRequest,
     outcomes: "Sequence[Outcome]",
     *,
     json: bool,
     folder: Path | None,
-    whole: bool = True,
-    screen: PlaybackFile | None = None,
-    unwritten: str = "",
+    all_finished: bool = True,
+    playback: PlaybackFile | None = None,
+    write_error: str = "",
 ) -> None:
     """Print the verdict, write a report if there is a `folder`, and exit with the verdict's code.
 
-    After an interruption (not `whole`) only numbers are written. `unwritten` describes earlier write errors.
+    After an interruption (not `all_finished`), only verdict.json is written. `write_error` has earlier write errors.
     """
-    ended = f"{len(outcomes)} of {len(order.scenario.seeds)} runs had ended"
+    progress_text = f"{len(outcomes)} of {len(request.scenario.seeds)} runs had ended"
     if not outcomes:
-        interrupted(ended)
-    found = judged(order, outcomes)
+        interrupted(progress_text)
+    summary = build_verdict(request, outcomes)
     if folder is not None:
-        write = _write if whole else _write_verdict
-        unwritten += write_report(folder, lambda: write(order, found, outcomes, folder))
+        write = _write_report_files if all_finished else _write_verdict
+        write_error += write_report(folder, lambda: write(request, summary, outcomes, folder))
     if json:
-        print_json(found | ({"page": str(screen.path)} if screen is not None and not unwritten else {}))
+        print_json(summary | ({"page": str(playback.path)} if playback is not None and not write_error else {}))
     else:
-        show_verdict(found | {"title": order.heading}, order.scenario, folder if whole and not unwritten else None)
-        if screen is None and found["failures"]:
+        show_verdict(
+            summary | {"title": request.heading}, request.scenario, folder if all_finished and not write_error else None
+        )
+        if playback is None and summary["failures"]:
             console.print("see it happen: the replay with --explore", markup=False)
-        elif screen is not None and not unwritten:
-            screen.tell()
-    if unwritten:
-        fail(unwritten, USAGE)
-    if not whole:
-        interrupted(ended)
-    if not found["agreed"]:
+        elif playback is not None and not write_error:
+            playback.tell()
+    if write_error:
+        fail(write_error, USAGE)
+    if not all_finished:
+        interrupted(progress_text)
+    if not summary["agreed"]:
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
+def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
     """Return the finished outcomes in seed order, and whether all finished."""
     from raclette.lab.scenario import run_scenario, run_seed
     from raclette.system.usage import usable_cores
 
-    scenario, ended = order.scenario, list["Outcome"]()
+    scenario, finished = request.scenario, list["Outcome"]()
     if len(scenario.seeds) == 1:
-        with suppress(KeyboardInterrupt), run_progress(order.file.name) as follow:
-            ended.append(run_seed(scenario, scenario.seeds[0], order.file.folder, record=record, before=follow))
-        return ended, bool(ended)
+        with suppress(KeyboardInterrupt), run_progress(request.file.name) as follow:
+            finished.append(run_seed(scenario, scenario.seeds[0], request.file.folder, record=record, before=follow))
+        return finished, bool(finished)
     with progress_bar() as progress:
-        bar = progress.add_task(order.file.name, total=len(scenario.seeds))
+        bar = progress.add_task(request.file.name, total=len(scenario.seeds))
 
-        def heard(outcome: "Outcome") -> None:
-            ended.append(outcome)
+        def on_outcome(outcome: "Outcome") -> None:
+            finished.append(outcome)
             progress.advance(bar)
 
         try:
             jobs = jobs or usable_cores()
-            return run_scenario(scenario, order.file.folder, jobs=jobs, record=record, progress=heard), True
+            return run_scenario(scenario, request.file.folder, jobs=jobs, record=record, progress=on_outcome), True
         except KeyboardInterrupt:
-            return sorted(ended, key=lambda outcome: scenario.seeds.index(outcome.seed)), False
+            return sorted(finished, key=lambda outcome: scenario.seeds.index(outcome.seed)), False
 
 
-def judged(order: ScenarioRequest, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
+def build_verdict(request: ScenarioRequest, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
     """Return the verdict, with a replay command for every failed seed."""
     from raclette.lab.scenario import verdict
 
-    found = verdict(order.file.name, order.scenario, outcomes)
-    found["cautions"] = order.cautions()
-    found["failures"] = [
+    summary = verdict(request.file.name, request.scenario, outcomes)
+    summary["cautions"] = request.cautions()
+    summary["failures"] = [
         {
             "seed": outcome.seed,
             "violations": outcome.violations,
             "blame": outcome.report.get("verdict", ""),
-            "replay": order.replay(outcome.seed),
+            "replay": request.replay(outcome.seed),
         }
         for outcome in outcomes
         if not outcome.agreed
     ]
-    return found
+    return summary
 
 
 def tell(cautions: Sequence[str]) -> None:
@@ -318,49 +330,54 @@ def tell(cautions: Sequence[str]) -> None:
         errors.print(f"note: {caution}", markup=False, soft_wrap=True)
 
 
-def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
+def show_verdict(summary: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
     """Print the verdict as text, conclusion first."""
     from raclette.lab.report.names import counted
     from raclette.lab.report.run_summary import attack_result
 
-    tell(found["cautions"])
-    _show_results(found)
-    if found["beyond"]:
-        remark("beyond:", found["beyond_why"], "yellow")
-    show_violations(found["violations"])
-    for failure in found["failures"][:SHOWN_FAILURES_MAX]:
+    tell(summary["cautions"])
+    _show_results(summary)
+    if summary["beyond"]:
+        remark("beyond:", summary["beyond_why"], "yellow")
+    show_violations(summary["violations"])
+    for failure in summary["failures"][:SHOWN_FAILURES_MAX]:
         show_blame(failure["blame"])
         console.print(f"  replay: {failure['replay']}", markup=False, soft_wrap=True)
-    word = "everything held" if found["agreed"] else f"{counted(len(found['failures']), 'run')} broke a property"
-    expected = "as expected" if found["as_expected"] else f"the file expects {scenario.expect!r}"
-    if found["agreed"] and not found["as_expected"]:
+    headline = (
+        "everything held" if summary["agreed"] else f"{counted(len(summary['failures']), 'run')} broke a property"
+    )
+    expected = "as expected" if summary["as_expected"] else f"the file expects {scenario.expect!r}"
+    if summary["agreed"] and not summary["as_expected"]:
         expected = f"but {expected}"
-    if found["as_expected"] and not found["agreed"]:
+    if summary["as_expected"] and not summary["agreed"]:
         expected += f": the file expects {scenario.expect!r}. Every violation gives exit code 1"
-    if found["agreed"] and found["as_expected"] and (achieved := attack_result(found["runs"])):
+    if summary["agreed"] and summary["as_expected"] and (achieved := attack_result(summary["runs"])):
         remark("result:", achieved, "yellow")
     else:
-        remark(f"{word},", expected, "green" if found["agreed"] else "red")
+        remark(f"{headline},", expected, "green" if summary["agreed"] else "red")
     if out is not None:
         console.print(f"report: {out / 'report.html'}", markup=False, soft_wrap=True)
 
 
-def _show_results(found: Mapping[str, Any]) -> None:
-    """Print conclusion and committees, then metrics and settings. Repeat the former if they leave the terminal."""
+def _show_results(summary: Mapping[str, Any]) -> None:
+    """Print the conclusion and committees, then metrics and settings.
+
+    If the conclusion and committees have scrolled off the terminal by then, they are printed again.
+    """
     from raclette.lab.report.committees import committee_tables
     from raclette.lab.report.names import counted
 
-    tables = list(committee_tables(found["runs"][0], found["runs"][0]["seed"]))
-    conclusion = Text("".join(f"{sentence}\n" for sentence in found["answer"]))
+    tables = list(committee_tables(summary["runs"][0], summary["runs"][0]["seed"]))
+    conclusion = Text("".join(f"{sentence}\n" for sentence in summary["answer"]))
     with console.capture() as results:
-        console.print(Text(found["title"] or found["scenario"], style="bold"))
-        console.print(conclusion, width=POINT_COLUMNS if tables else None)
+        console.print(Text(summary["title"] or summary["scenario"], style="bold"))
+        console.print(conclusion, width=COMMITTEE_TABLE_WIDTH if tables else None)
         _show_committees(tables)
-        _show_metrics(found, counted(len(found["seeds"]), "run"))
-        for note in found["notes"]:
+        _show_metrics(summary, counted(len(summary["seeds"]), "run"))
+        for note in summary["notes"]:
             console.print(Text(note, style="dim"), soft_wrap=not console.is_terminal)
         shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
-        print_pairs("", non_empty({key: found[key] for key in shown if key in found}))
+        print_pairs("", non_empty({key: summary[key] for key in shown if key in summary}))
     print(results.get(), end="", file=console.file, flush=True)
     if console.is_terminal and results.get().count("\n") + CLOSING_ROWS > console.height:
         console.print()
@@ -369,60 +386,62 @@ def _show_results(found: Mapping[str, Any]) -> None:
 
 
 def _show_committees(tables: "Sequence[Table]") -> None:
-    """Print a run's committees, where stake draws or mining elects them."""
+    """Print the tables of a run's voters, for protocols that choose them by stake or by mining."""
     from raclette.lab.report.committees import NUMBERS
 
     for table in tables:
-        print_table(table.title, table.head, table.rows, numbers=NUMBERS, width_max=POINT_COLUMNS)
-        console.print(Text(table.note, style="dim"), width=POINT_COLUMNS)
+        print_table(table.title, table.head, table.rows, numbers=NUMBERS, width_max=COMMITTEE_TABLE_WIDTH)
+        console.print(Text(table.note, style="dim"), width=COMMITTEE_TABLE_WIDTH)
         console.print()
 
 
-def _show_metrics(found: Mapping[str, Any], title: str) -> None:
+def _show_metrics(summary: Mapping[str, Any], title: str) -> None:
     """Print the metrics with display names, units and their scenario keys."""
     from raclette.lab.figures.amounts import say
     from raclette.lab.report.names import capital
     from raclette.lab.scenario.metrics import METRICS
 
-    # One run has a value, several have a spread.
-    several = {"mean": "mean", "low": "95 % from", "high": "to", "min": "least", "max": "most"}
-    values = several if len(found["seeds"]) > 1 else {"mean": "value"}
-    theory = ["theory"] if any("published" in entry for entry in found["metrics"].values()) else []
+    # Key of a statistic -> column heading. One run has only a value; several also have a confidence interval and range.
+    statistics = {"mean": "mean", "low": "95 % from", "high": "to", "min": "least", "max": "most"}
+    values = statistics if len(summary["seeds"]) > 1 else {"mean": "value"}
+    theory = ["theory"] if any("published" in entry for entry in summary["metrics"].values()) else []
     rows = []
-    for name, entry in found["metrics"].items():
+    for name, entry in summary["metrics"].items():
         cells = ["" if entry[key] is None else say(entry[key], entry["unit"]) for key in values]
-        said = [say(entry["published"], entry["unit"]) if "published" in entry else "" for _ in theory]
-        rows.append([capital(METRICS[name].called), *cells, *said, name])
+        theory_cells = [say(entry["published"], entry["unit"]) if "published" in entry else "" for _ in theory]
+        rows.append([capital(METRICS[name].called), *cells, *theory_cells, name])
     columns = ["", *values.values(), *theory, "metric"]
     print_table(title, columns, rows, numbers=(*values.values(), "theory"))
 
 
-def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
+def _write_report_files(
+    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path
+) -> None:
     """Write report, verdict, scenario and the record of each run."""
     from raclette.lab.report.run import Run, write_run_report
 
-    notes = [f"More liars than claimed: {found['beyond_why']}."] if found["beyond"] else []
-    if not found["agreed"] and found["as_expected"]:
+    notes = [f"More liars than claimed: {summary['beyond_why']}."] if summary["beyond"] else []
+    if not summary["agreed"] and summary["as_expected"]:
         notes.append("This is what the scenario wants to show.")
-    if order.put:
-        notes.append("Changed: " + ", ".join(order.put) + ".")
-    notes += found["notes"]
+    if request.put:
+        notes.append("Changed: " + ", ".join(request.put) + ".")
+    notes += summary["notes"]
     runs = [Run(outcome.report, outcome.record) for outcome in outcomes if outcome.record is not None]
     out.mkdir(parents=True, exist_ok=True)
     if runs:
         write_run_report(
             runs,
             out,
-            title=order.heading,
-            scenario=order.file.text,
-            replay=order.replay_all(),
+            title=request.heading,
+            scenario=request.file.text,
+            replay=request.replay_all(),
             notes=notes,
-            replay_of=order.replay,
-            answer=found["answer"],
-            metrics=order.scenario.metrics,
+            replay_of=request.replay,
+            answer=summary["answer"],
+            metrics=request.scenario.metrics,
         )
-    (out / SCENARIO).write_text(order.file.text, encoding="utf-8", newline="\n")
-    _write_verdict(order, found, outcomes, out)
+    (out / SCENARIO).write_text(request.file.text, encoding="utf-8", newline="\n")
+    _write_verdict(request, summary, outcomes, out)
     records = out / "records"
     records.mkdir(exist_ok=True)
     for run in runs:
@@ -431,7 +450,9 @@ def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence
         )
 
 
-def _write_verdict(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
+def _write_verdict(
+    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path
+) -> None:
     """Write only verdict.json."""
     out.mkdir(parents=True, exist_ok=True)
-    (out / "verdict.json").write_text(jsonlib.dumps(found, indent=1) + "\n", encoding="utf-8", newline="\n")
+    (out / "verdict.json").write_text(jsonlib.dumps(summary, indent=1) + "\n", encoding="utf-8", newline="\n")

@@ -1,4 +1,12 @@
-"""Command `raclette sim`: runs of the node code in the simulator."""
+"""Command `raclette sim`: runs of the node code in the simulator.
+
+There are three paths. A scenario file normally goes to `scenarios.run_request`, which runs all its seeds. If a log,
+trace, diagram, playback page or live view is wanted, `_run_scenario_once` runs a single seed. Without a file, the
+options make a `SimConfig` for `_run_config`.
+
+`put` holds the KEY=VALUE texts of --set. A *film* is the recording that the playback page shows. A report's `agreed`
+means that no property was violated, and *liars* are Byzantine nodes.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -52,9 +60,10 @@ if TYPE_CHECKING:
     from raclette.sim.simulate import SimReport, Simulation
 
 
-# As in a scenario: virtual time has 63 bits of nanoseconds, with room to add.
+# The same limit as in scenario files. Virtual time must fit into 63 bits of nanoseconds, with a margin for sums.
 SECONDS_MAX = 3_600_000_000
-# Virtual times (ns) between which a diagram is drawn; the second None: to the end. None: where something happens.
+# A diagram's (start, end) in virtual ns; an end of None is the end of the run. Without a window, `_draw_diagram`
+# chooses one.
 Window: TypeAlias = tuple[int, int | None] | None
 
 
@@ -65,7 +74,7 @@ class RunOutputs:
     log: Path | None
     diagram: Path | None
     window: Window
-    screen: PlaybackFile | None
+    screen: PlaybackFile | None  # the page of --explore or --page
     trace: TraceFile
     # Kinds of messages in the diagram; empty for the default.
     kinds: Sequence[str] = ()
@@ -167,51 +176,61 @@ def sim(
 
     FILE gives the scenario; without it, the options do. Exit code 0 only if the nodes agreed and no checker failed.
     """
-    said = given(context)
+    given_options = given(context)
     if diagram is None:
-        refuse(said & {"start", "stop", "messages"}, "has no effect without --diagram")
+        refuse(given_options & {"start", "stop", "messages"}, "has no effect without --diagram")
     if watch:
         need("textual")
-        refuse(said & {"out", "explore", "page"}, "has no effect with --watch; accepted is one of them")
-    window = (int(start * SECOND), None if stop is None else int(stop * SECOND)) if said & {"start", "stop"} else None
+        refuse(given_options & {"out", "explore", "page"}, "has no effect with --watch; accepted is one of them")
+    window = (
+        (int(start * SECOND), None if stop is None else int(stop * SECOND))
+        if given_options & {"start", "stop"}
+        else None
+    )
     kinds = [kind.strip() for kind in messages.split(",")] if messages else []
     log, diagram = file_for(log, "--log"), file_for(diagram, "--diagram")
     if trace is not None and trace.resolve() in [
         Path(other).resolve() for other in (file, log, diagram, page) if other
     ]:
         raise ConfigError(f"--trace {trace}: is also the scenario or another output; accepted is a file of its own")
-    traced = TraceFile(file_for(trace, "--trace"))
-    context.call_on_close(traced.close)
+    trace_file = TraceFile(file_for(trace, "--trace"))
+    context.call_on_close(trace_file.close)
     if file is not None:
-        refuse(said & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
+        refuse(given_options & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
         if chain is not None:
             put = [*_preset_keys(chain), *(put or [])]
         put = [*fan_out_keys(fan_out), *(put or [])]
-        order = ScenarioRequest(file, put=put, beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
-        order.tell_tables()
-        if (explore or page) and not said & {"seed", "seeds"}:
-            order = order.first()
+        request = ScenarioRequest(
+            file, put=put, beyond=beyond, seed=seed if "seed" in given_options else None, seeds=seeds
+        )
+        request.tell_tables()
+        if (explore or page) and not given_options & {"seed", "seeds"}:
+            request = request.first()
         if log or trace or diagram or watch or explore or page:
-            screen = screen_for(f"{order.file.name}-{order.scenario.seeds[0]}", page, explore=explore)
-            _scenario_once(
-                order, RunOutputs(log, diagram, window, screen, traced, kinds), out=out, json=json, watch=watch
+            playback = screen_for(f"{request.file.name}-{request.scenario.seeds[0]}", page, explore=explore)
+            _run_scenario_once(
+                request, RunOutputs(log, diagram, window, playback, trace_file, kinds), out=out, json=json, watch=watch
             )
         else:
-            run_order(order, json=json, out=out, jobs=jobs)
+            run_order(request, json=json, out=out, jobs=jobs)
         return
-    refuse(said & _WITH_FILE, "needs a scenario file: see `raclette scenarios`")
+    refuse(given_options & _WITH_FILE, "needs a scenario file: see `raclette scenarios`")
 
     from raclette.sim.config import cautions
     from raclette.sim.graph_of_run import size_notes
 
-    config = _plain(protocol, ledger, nodes, seed, network, seconds, transactions, faults, put or [])
+    config = _config_from_options(protocol, ledger, nodes, seed, network, seconds, transactions, faults, put or [])
     if not json:
         tell([*cautions(config), *size_notes(config)])
-    screen = screen_for(f"{protocol}-{seed}", page, explore=explore)
-    _single(
-        config, RunOutputs(log, diagram, window, screen, traced, kinds), command=typed(context), json=json, watch=watch
+    playback = screen_for(f"{protocol}-{seed}", page, explore=explore)
+    _run_config(
+        config,
+        RunOutputs(log, diagram, window, playback, trace_file, kinds),
+        command=typed(context),
+        json=json,
+        watch=watch,
     )
 
 
@@ -229,7 +248,7 @@ def _preset_keys(name: str) -> list[str]:
     return [f"workload.accounts={len(balances)}", f"stake={{{stake}}}"]
 
 
-def _plain(
+def _config_from_options(
     protocol: str,
     ledger: str,
     nodes: int,
@@ -262,45 +281,47 @@ def _plain(
     return with_faults(config)
 
 
-def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None, json: bool, watch: bool) -> None:
+def _run_scenario_once(
+    request: ScenarioRequest, outputs: RunOutputs, *, out: Path | None, json: bool, watch: bool
+) -> None:
     """Run one seed of a scenario with its log, trace, diagram, playback page or live view."""
     from raclette.lab.scenario import resolve, run_seed, to_config
 
-    scenario = order.scenario
+    scenario = request.scenario
     if len(scenario.seeds) != 1:
         raise ConfigError(
             f"seeds: {len(scenario.seeds)} runs; accepted with --log, --trace, --diagram, --explore and --watch is "
             "one (--seed)"
         )
-    if scenario.fidelity != "full" and (kept.needs_entries or watch):
+    if scenario.fidelity != "full" and (outputs.needs_entries or watch):
         raise ConfigError(
             f'fidelity: "{scenario.fidelity}"; accepted with --log, --diagram and --watch is "full", whole nodes'
         )
-    kept.trace.check(scenario)
-    seed, title = scenario.seeds[0], f"{order.file.name}, seed {scenario.seeds[0]}"
-    config = to_config(resolve(scenario, seed), order.file.folder)
+    outputs.trace.check(scenario)
+    seed, title = scenario.seeds[0], f"{request.file.name}, seed {scenario.seeds[0]}"
+    config = to_config(resolve(scenario, seed), request.file.folder)
     if watch:
-        _single(config, kept, title, json=json, watch=True)
+        _run_config(config, outputs, title, json=json, watch=True)
         return
-    folder = place_for_report(order, out)
+    folder = place_for_report(request, out)
     entries: list[Entry] = []
     ended: list[Simulation] = []
     with (
-        filming(entries.append if kept.needs_entries else None, blocks=scenario.stop.blocks) as recorder,
+        filming(entries.append if outputs.needs_entries else None, blocks=scenario.stop.blocks) as recorder,
         run_progress(title) as follow,
     ):
-        sink = recorder if kept.screen else entries.append if kept.needs_entries else None
+        sink = recorder if outputs.screen else entries.append if outputs.needs_entries else None
         outcome = run_seed(
             scenario,
             seed,
-            order.file.folder,
+            request.file.folder,
             record=True,
             log=sink,
-            before=lambda simulation: follow(kept.trace.follow(simulation)),
+            before=lambda simulation: follow(outputs.trace.follow(simulation)),
             after=ended.append,
         )
-    kept.trace.finish(outcome.report, outcome.record)
-    unwritten = _write_entries(entries, config, title, outcome.violations, kept)
+    outputs.trace.finish(outcome.report, outcome.record)
+    write_error = _write_entries(entries, config, title, outcome.violations, outputs)
 
     def film() -> "Film":
         from raclette.explorer.film import film_run
@@ -312,40 +333,42 @@ def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None
             outcome.record,
             recorder,
             ended[0] if ended else None,
-            title=order.heading,
-            intro=scenario.about or order.file.introduction,
-            command=order.replay(seed, options=["--explore"]),
+            title=request.heading,
+            intro=scenario.about or request.file.introduction,
+            command=request.replay(seed, options=["--explore"]),
         )
 
-    unwritten += _show_film(kept.screen, film)
-    tell_outcomes(order, [outcome], json=json, folder=folder, screen=kept.screen, unwritten=unwritten)
+    write_error += _show_film(outputs.screen, film)
+    tell_outcomes(request, [outcome], json=json, folder=folder, playback=outputs.screen, write_error=write_error)
 
 
-def _show_film(screen: PlaybackFile | None, make: "Callable[[], Film]") -> str:
+def _show_film(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:
     """Write the playback page; return an error message, empty on success."""
-    if screen is None:
+    if playback is None:
         return ""
     try:
-        screen.show(make())
+        playback.show(make())
     except OSError as error:
         return describe_os_error(error)
     except Misuse as error:
-        return f"--page {screen.path}: not written: {error}"
+        return f"--page {playback.path}: not written: {error}"
     return ""
 
 
-def _report(report: "SimReport", config: "SimConfig", screen: PlaybackFile | None, json: bool, unwritten: str) -> None:
+def _report(
+    report: "SimReport", config: "SimConfig", playback: PlaybackFile | None, json: bool, write_error: str
+) -> None:
     from raclette.sim.config import cautions
 
     if json:
-        page = {"page": str(screen.path)} if screen is not None and not unwritten else {}
+        page = {"page": str(playback.path)} if playback is not None and not write_error else {}
         print_json(report.to_json() | {"cautions": cautions(config)} | page)
     else:
         _show(report.to_json())
-        if screen is not None and not unwritten:
-            screen.tell()
-    if unwritten:
-        fail(unwritten, USAGE)
+        if playback is not None and not write_error:
+            playback.tell()
+    if write_error:
+        fail(write_error, USAGE)
     if not report.agreed:
         raise typer.Exit(VERDICT_FAILED)
 
@@ -355,83 +378,92 @@ def _write_entries(
     config: "SimConfig",
     title: str,
     violations: Sequence[Mapping[str, Any]],
-    kept: RunOutputs,
+    outputs: RunOutputs,
 ) -> str:
     """Write the log and the diagram; return an error message, empty on success."""
     try:
-        if kept.log:
-            kept.log.write_text("".join(entry.line() + "\n" for entry in entries), encoding="utf-8", newline="\n")
-            errors.print(f"log: {kept.log}", markup=False, soft_wrap=True)
-        if kept.diagram:
-            kept.diagram.write_text(_picture(entries, config, title, violations, kept), encoding="utf-8", newline="\n")
-            errors.print(f"diagram: {kept.diagram}", markup=False, soft_wrap=True)
+        if outputs.log:
+            outputs.log.write_text("".join(entry.line() + "\n" for entry in entries), encoding="utf-8", newline="\n")
+            errors.print(f"log: {outputs.log}", markup=False, soft_wrap=True)
+        if outputs.diagram:
+            outputs.diagram.write_text(
+                _draw_diagram(entries, config, title, violations, outputs), encoding="utf-8", newline="\n"
+            )
+            errors.print(f"diagram: {outputs.diagram}", markup=False, soft_wrap=True)
     except OSError as error:
         return describe_os_error(error)
     return ""
 
 
-def _picture(
+def _draw_diagram(
     entries: Sequence["Entry"],
     config: "SimConfig",
     title: str,
     violations: Sequence[Mapping[str, Any]],
-    kept: RunOutputs,
+    outputs: RunOutputs,
 ) -> str:
+    """Return the space-time diagram as SVG, by default around the first violation or other notable event."""
     from raclette.sim.diagram import Broken, Diagram, around, select
 
     # A violation without a node, such as a lack of progress, has no time either.
-    found = [each for each in violations if each["node"] >= 0]
-    broken = Broken(found[0]["checker"], _moment_of(entries, found[0]), found[0]["node"]) if found else None
-    entries, window = select(entries, kept.kinds), kept.window
+    located = [each for each in violations if each["node"] >= 0]
+    broken = (
+        Broken(located[0]["checker"], _violation_time(entries, located[0]), located[0]["node"]) if located else None
+    )
+    entries, window = select(entries, outputs.kinds), outputs.window
     if window is None and broken is not None:
         window = around(entries, broken.time)
     elif window is None:
-        window = around(entries, _first_of_note(entries, config), led_to=0.25 if config.faults else 0.75)
+        # `led_to` is the fraction of messages before the event: show what follows a fault, or what leads to a block.
+        window = around(entries, _first_notable_time(entries, config), led_to=0.25 if config.faults else 0.75)
     begin, end = window
     liars = {node: spec.name for node, spec in config.liars.items()}
     return Diagram(entries, config.nodes, start=begin, end=end, title=title, liars=liars, broken=broken).svg()
 
 
-def _moment_of(entries: Sequence["Entry"], violation: Mapping[str, Any]) -> int:
+def _violation_time(entries: Sequence["Entry"], violation: Mapping[str, Any]) -> int:
     """Return a violation's exact time: that of its node's last entry within its millisecond."""
     millisecond, node = violation["time_ms"], violation["node"]
     times = [entry.time for entry in entries if entry.node == node and entry.time // MILLISECOND == millisecond]
     return times[-1] if times else millisecond * MILLISECOND
 
 
-def _first_of_note(entries: Sequence["Entry"], config: "SimConfig") -> int:
-    """Return the time of the first border or fault, else of the first block."""
-    faults = [entry.time for entry in entries if entry.what == "term-started"] or [fault.at for fault in config.faults]
+def _first_notable_time(entries: Sequence["Entry"], config: "SimConfig") -> int:
+    """Return the time of the first change of validators, else of the first fault, else of the first block."""
+    event_times = [entry.time for entry in entries if entry.what == "term-started"] or [
+        fault.at for fault in config.faults
+    ]
     heads = [entry.time for entry in entries if entry.what == "head"]
-    return min(faults or heads[:1], default=0)
+    return min(event_times or heads[:1], default=0)
 
 
-def _single(
-    config: "SimConfig", kept: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
+def _run_config(
+    config: "SimConfig", outputs: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
 ) -> None:
+    """Run one simulation, write the requested outputs and print its report."""
     from raclette.sim.measured_code import measured_code
     from raclette.sim.simulate import Simulation
 
     measured_code([config.protocol], [config.ledger])
     title = title or f"{config.protocol}, seed {config.seed}"
     entries: list[Entry] = []
-    remember = entries.append if kept.needs_entries else None
+    log_sink = entries.append if outputs.needs_entries else None
     if watch:
         from raclette.cli.laboratory.watch import watch as show
 
-        simulation = kept.trace.follow(Simulation(config, remember, record=True))
+        simulation = outputs.trace.follow(Simulation(config, log_sink, record=True))
         report = show(simulation, title)
-        if report is None:
+        if report is None:  # the user quit before the end
             return
-    elif kept.screen is not None:
-        with filming(remember) as recorder, run_progress(title) as follow:
-            simulation = kept.trace.follow(Simulation(config, recorder, record=True))
+    elif outputs.screen is not None:
+        with filming(log_sink) as recorder, run_progress(title) as follow:
+            simulation = outputs.trace.follow(Simulation(config, recorder, record=True))
             report = follow(simulation).run()
     else:
         with run_progress(title) as follow:
-            report = follow(kept.trace.follow(Simulation(config, remember))).run()
-    kept.trace.finish(report.to_json())
-    unwritten = _write_entries(entries, config, title, report.violations, kept)
+            report = follow(outputs.trace.follow(Simulation(config, log_sink))).run()
+    outputs.trace.finish(report.to_json())
+    write_error = _write_entries(entries, config, title, report.violations, outputs)
 
     def film() -> "Film":
         from raclette.explorer.film import film_run
@@ -439,8 +471,8 @@ def _single(
         assert simulation.record is not None
         return film_run(report.to_json(), simulation.record, recorder, simulation, title=title, command=command)
 
-    unwritten += _show_film(kept.screen, film)
-    _report(report, config, kept.screen, json, unwritten)
+    write_error += _show_film(outputs.screen, film)
+    _report(report, config, outputs.screen, json, write_error)
 
 
 def _show(result: dict[str, Any]) -> None:
@@ -450,9 +482,18 @@ def _show(result: dict[str, Any]) -> None:
     for sentence in answer([result]):
         console.print(sentence, markup=False)
     console.print()
-    # These are said in words.
-    apart = {"messages", "bytes", "violations", "verdict", "agreed", "sometimes", "ledger_error", "double_spends"}
-    pairs = {named(key): value for key, value in non_empty(result).items() if key not in apart}
+    # Keys that are left out of the list, because sentences or tables report them.
+    shown_elsewhere = {
+        "messages",
+        "bytes",
+        "violations",
+        "verdict",
+        "agreed",
+        "sometimes",
+        "ledger_error",
+        "double_spends",
+    }
+    pairs = {named(key): value for key, value in non_empty(result).items() if key not in shown_elsewhere}
     print_pairs("", pairs)
     kinds = sorted(result["messages"].items(), key=lambda item: -item[1])
     print_table(
@@ -463,7 +504,7 @@ def _show(result: dict[str, Any]) -> None:
     )
     show_violations(result["violations"])
     show_blame(result["verdict"])
-    word, colour = ("everything held", "green") if result["agreed"] else ("a property was broken", "red")
+    verdict, colour = ("everything held", "green") if result["agreed"] else ("a property was broken", "red")
     if result["agreed"] and (achieved := attack_result([result])):
-        word, colour = achieved, "yellow"
-    console.print(word, style=colour, markup=False)
+        verdict, colour = achieved, "yellow"
+    console.print(verdict, style=colour, markup=False)

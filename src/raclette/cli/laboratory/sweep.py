@@ -1,4 +1,8 @@
-"""`raclette sweep`: one scenario over a grid of values and seeds."""
+"""`raclette sweep`: one scenario over a grid of values and seeds.
+
+A *cell* is one combination of values with one seed. The `Plan` lists all cells, and the `Journal` stores the results of
+the finished ones. `grid` builds the plan and writes the report; this module runs the cells in the simulator.
+"""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -80,7 +84,7 @@ def sweep(
         labels=label or (),
     )
 
-    def work(plan: "Plan", journal: "Journal") -> None:
+    def run_missing_cells(plan: "Plan", journal: "Journal") -> None:
         with progress_bar() as progress:
             bar = progress.add_task("runs", total=len(plan.cells), completed=len(journal.rows))
             run_sweep(
@@ -93,4 +97,4 @@ def sweep(
             )
 
     command = grid.command("sweep", put or [], ["--seeds", str(seeds), "--first", str(first)])
-    run_grid(grid, out or Path(f"sweep-{grid.file.name}"), work, command=command, json=json)
+    run_grid(grid, out or Path(f"sweep-{grid.file.name}"), run_missing_cells, command=command, json=json)

@@ -1,4 +1,11 @@
-"""Command `raclette lab testbed`: a scenario on real processes, compared with its simulation."""
+"""Command `raclette lab testbed`: a scenario on real processes, compared with its simulation.
+
+A *scenario* is a file that defines a network, its workload and its faults. The *wires* are the network between the
+processes: Linux network namespaces with emulated delays, plain loopback, or remote hosts. A report's "agreed" means
+that no property was violated, and "skipped" lists what real processes could not reproduce.
+
+A single run is followed by its simulation. With --over or --repeat, `_run_series` runs a grid without simulations.
+"""
 
 import asyncio
 import tempfile
@@ -110,9 +117,9 @@ def run_testbed(
     from raclette.lab.scenario.notes import mining_notes
     from raclette.sim.measured_code import measured_code
 
-    order = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
-    order.tell_tables()
-    _check_fidelity(order.scenario)
+    request = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
+    request.tell_tables()
+    _check_fidelity(request.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
     keep, profile = folder_for(keep, "--keep"), folder_for(profile, "--profile")
@@ -121,61 +128,64 @@ def run_testbed(
             given(context) & {"simulate"} if simulate else (),
             "has no effect with --over and --repeat; `raclette sweep` simulates them",
         )
-        seeds = range(order.scenario.seeds[0], order.scenario.seeds[0] + (repeat or 1))
-        bed = _Placement(wires, hosts, neighbours)
-        _run_series(order, over or [], seeds, bed, keep=keep, profile=profile, out=out, json=json)
+        seeds = range(request.scenario.seeds[0], request.scenario.seeds[0] + (repeat or 1))
+        placement = _Placement(wires, hosts, neighbours)
+        _run_series(request, over or [], seeds, placement, keep=keep, profile=profile, out=out, json=json)
         return
-    out = place_for_report(order, out)
-    first = order.scenario.seeds[0]
-    config = to_config(resolve(order.scenario, first), order.file.folder)
+    out = place_for_report(request, out)
+    first_seed = request.scenario.seeds[0]
+    config = to_config(resolve(request.scenario, first_seed), request.file.folder)
+    # Load any custom protocol or ledger, and warn if the node processes will not see objects of this program.
     measured_code([config.protocol], [config.ledger]).send_to("real nodes")
-    screen = errors if json else console
+    status_console = errors if json else console
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
-        bed = _Placement(wires, hosts, neighbours)
-        real = _on_processes(lambda progress: bed.run(config, folder, profile, progress), screen)
-    simulated, whole = _simulated(config, screen) if simulate else (None, True)
-    found, unwritten = _result(real.report, simulated), ""
-    found["notes"] = seed_notes(order.scenario, [real.report]) + mining_notes(order.scenario)
-    if simulated is not None and found["skipped"]:
-        found["notes"].append(
+        placement = _Placement(wires, hosts, neighbours)
+        real = _run_with_status(lambda progress: placement.run(config, folder, profile, progress), status_console)
+    simulated, all_finished = _simulated(config, status_console) if simulate else (None, True)
+    result, write_error = _combine_reports(real.report, simulated), ""
+    result["notes"] = seed_notes(request.scenario, [real.report]) + mining_notes(request.scenario)
+    if simulated is not None and result["skipped"]:
+        result["notes"].append(
             "The simulator ran the whole scenario, including what was not done on processes, "
             "so the ratios compare different conditions."
         )
     if profile is not None:
-        found["profiles"] = str(profile)
+        result["profiles"] = str(profile)
     if out is not None:
-        replay = order.replay(first, "lab testbed", bed.options() + ([] if simulate else ["--no-sim"]))
-        unwritten = write_report(out, partial(_write, order, real, simulated, out, replay, notes=found["notes"]))
-        if not unwritten:
-            found["written"] = str(out / PAGE)
+        replay = request.replay(first_seed, "lab testbed", placement.options() + ([] if simulate else ["--no-sim"]))
+        write_error = write_report(out, partial(_write, request, real, simulated, out, replay, notes=result["notes"]))
+        if not write_error:
+            result["written"] = str(out / PAGE)
     if json:
-        print_json(found)
+        print_json(result)
     else:
-        _show(found, simulated)
-    if unwritten:
-        fail(unwritten, USAGE)
-    if not whole:
+        _show(result, simulated)
+    if write_error:
+        fail(write_error, USAGE)
+    if not all_finished:
         interrupted("the run on processes had ended, the simulator's had not")
     if not real.report["agreed"]:
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "RunResult"]], screen: Console) -> "RunResult":
+def _run_with_status(
+    run: Callable[[Progress], Coroutine[Any, Any, "RunResult"]], status_console: Console
+) -> "RunResult":
     """Run with a status line and return the result. An interruption reports the last status."""
-    last, found = "", None
-    with screen.status("") as status:
+    last_status, result = "", None
+    with status_console.status("") as status:
 
         def progress(text: str) -> None:
-            nonlocal last
-            last = text.strip()
+            nonlocal last_status
+            last_status = text.strip()
             status.update(text)
 
         with suppress(KeyboardInterrupt):
-            found = asyncio.run(run(progress))
-    if found is None:
-        interrupted(last)
-    return found
+            result = asyncio.run(run(progress))
+    if result is None:
+        interrupted(last_status)
+    return result
 
 
 @dataclass(frozen=True)
@@ -208,10 +218,10 @@ class _Placement:
 
 
 def _run_series(
-    order: ScenarioRequest,
+    request: ScenarioRequest,
     over: Sequence[str],
     seeds: Sequence[int],
-    bed: _Placement,
+    placement: _Placement,
     *,
     keep: Path | None,
     profile: Path | None,
@@ -224,24 +234,29 @@ def _run_series(
     from raclette.lab.testbed.namespaces import why_not
 
     need("pyarrow", *DRAWING)
-    inventory = read_inventory(bed.hosts) if bed.hosts is not None else None
-    where = {"testbed": [bed.wires, str(inventory), bed.neighbours]}
-    grid = read_grid(order.source, over, order.put, seeds, beyond=order.wants_beyond, where=where)
+    inventory = read_inventory(placement.hosts) if placement.hosts is not None else None
+    where = {"testbed": [placement.wires, str(inventory), placement.neighbours]}
+    grid = read_grid(request.source, over, request.put, seeds, beyond=request.wants_beyond, where=where)
     for values in {cell.values: None for cell in grid.plan.cells}:
         scenario = grid.scenario(dict(values))
         _check_fidelity(scenario)
         if inventory is not None:
             place_nodes(inventory.hosts, scenario.nodes)
-    emulates = bed.wires == "namespaces" or (bed.wires == "auto" and bed.hosts is None and not why_not())
-    refuse_skipped_axes(grid, bed.neighbours, emulates=emulates)
-    # A series over the network must not fall back to loopback.
-    used = replace(bed, wires="namespaces") if skipped_axis(grid, emulates=False) else bed
+    # Only namespaces emulate delays and loss. `why_not` returns why they are unavailable, or "".
+    emulates = placement.wires == "namespaces" or (
+        placement.wires == "auto" and placement.hosts is None and not why_not()
+    )
+    refuse_skipped_axes(grid, placement.neighbours, emulates=emulates)
+    # If --over varies something that only namespaces emulate, the runs must not fall back to loopback.
+    effective_placement = replace(placement, wires="namespaces") if skipped_axis(grid, emulates=False) else placement
     grid.plan.code.send_to("real nodes")
-    series = Series(grid, used.run, keep=keep, profiles=profile)
-    options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *bed.options()]
-    command = grid.command("lab testbed", order.put, options)
-    directory = out or Path(f"testbed-{order.file.name}")
-    run_grid(grid, directory, series.work, command=command, json=json, skipped=partial(series.skipped, bed.neighbours))
+    series = Series(grid, effective_placement.run, keep=keep, profiles=profile)
+    options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *placement.options()]
+    command = grid.command("lab testbed", request.put, options)
+    directory = out or Path(f"testbed-{request.file.name}")
+    run_grid(
+        grid, directory, series.work, command=command, json=json, skipped=partial(series.skipped, placement.neighbours)
+    )
 
 
 def _check_fidelity(scenario: "Scenario") -> None:
@@ -278,14 +293,14 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
         return Loopback()
 
 
-def _simulated(config: "SimConfig", screen: Console) -> "tuple[Run | None, bool]":
+def _simulated(config: "SimConfig", status_console: Console) -> "tuple[Run | None, bool]":
     """Simulate; return the result (None if interrupted) and whether it finished."""
     from raclette.lab.report import Run
     from raclette.sim.simulate import Simulation
 
     simulation = Simulation(config, record=True)
     try:
-        with screen.status("the same in the simulator"):
+        with status_console.status("the same in the simulator"):
             report = simulation.run().to_json()
     except KeyboardInterrupt:
         return None, False
@@ -294,7 +309,7 @@ def _simulated(config: "SimConfig", screen: Console) -> "tuple[Run | None, bool]
     return Run(report, simulation.record), True
 
 
-def _result(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
+def _combine_reports(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
     if simulated is None:
         return dict(real)
     from raclette.lab.report.side_by_side import compare
@@ -305,7 +320,13 @@ def _result(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
 
 
 def _write(
-    order: ScenarioRequest, real: "RunResult", simulated: "Run | None", out: Path, replay: str, *, notes: Sequence[str]
+    request: ScenarioRequest,
+    real: "RunResult",
+    simulated: "Run | None",
+    out: Path,
+    replay: str,
+    *,
+    notes: Sequence[str],
 ) -> None:
     from raclette.lab.report import Run
     from raclette.lab.report.side_by_side import write_side_by_side
@@ -314,33 +335,33 @@ def _write(
         simulated,
         Run(real.report, real.record),
         out,
-        title=order.heading,
-        scenario=order.file.text,
+        title=request.heading,
+        scenario=request.file.text,
         replay=replay,
         notes=notes,
     )
 
 
-def _show(found: Mapping[str, Any], simulated: "Run | None") -> None:
+def _show(result: Mapping[str, Any], simulated: "Run | None") -> None:
     from raclette.lab.report.names import named
 
     if simulated is not None:
-        rows = found["side_by_side"].items()
+        rows = result["side_by_side"].items()
         columns = ("quantity", "simulator", "processes", "ratio")
-        cells = ((named(name), row["simulator"], row["processes"], _short(row["ratio"])) for name, row in rows)
-        print_table(f"{found['protocol']} on {found['wires']}", columns, cells, numbers=columns[1:])
-    for each in found["skipped"]:
+        cells = ((named(name), row["simulator"], row["processes"], _format_ratio(row["ratio"])) for name, row in rows)
+        print_table(f"{result['protocol']} on {result['wires']}", columns, cells, numbers=columns[1:])
+    for each in result["skipped"]:
         remark("not done", f"{each['what']}: {each['why']}", "yellow")
-    for note in found["notes"]:
+    for note in result["notes"]:
         remark("note", note, "yellow")
-    show_violations(found["violations"])
-    if "profiles" in found:
-        console.print(f"profiles: {found['profiles']}, for python -m pstats and snakeviz", markup=False)
-    if "written" in found:
-        console.print(f"report: {found['written']}", markup=False)
-    verdict = "[green]every property held[/green]" if found["agreed"] else "[red]a property was broken[/red]"
-    console.print(f"{verdict} on {found['nodes']} processes")
+    show_violations(result["violations"])
+    if "profiles" in result:
+        console.print(f"profiles: {result['profiles']}, for python -m pstats and snakeviz", markup=False)
+    if "written" in result:
+        console.print(f"report: {result['written']}", markup=False)
+    verdict = "[green]every property held[/green]" if result["agreed"] else "[red]a property was broken[/red]"
+    console.print(f"{verdict} on {result['nodes']} processes")
 
 
-def _short(ratio: Any) -> str:
+def _format_ratio(ratio: Any) -> str:
     return f"{ratio:.3g}" if isinstance(ratio, float) else str(ratio)

@@ -1,4 +1,9 @@
-"""`raclette lab testbed --over`: runs on real processes one after the other, over a grid of values and seeds."""
+"""`raclette lab testbed --over`: runs on real processes one after the other, over a grid of values and seeds.
+
+An *axis* is one --over option, and a *point* is one of its values. A *cell* is one combination of points with one seed;
+its result is a *row*, which the `Journal` stores. Real processes *skip* the parts of a scenario that they cannot
+reproduce. `emulates` says whether they run in network namespaces, which can add delays, loss and partitions.
+"""
 
 import asyncio
 import tempfile
@@ -26,7 +31,7 @@ RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, An
 """`run(config, folder, profiles)`: one run, whose files go into `folder`."""
 
 # Seconds to start and stop a network, until a run has shown how long it takes.
-START_S = 5.0
+DEFAULT_OVERHEAD_S = 5.0
 DAY_S = 86_400
 
 
@@ -35,29 +40,32 @@ class Series:
 
     def __init__(self, grid: "Grid", run: RunOnce, *, keep: Path | None = None, profiles: Path | None = None) -> None:
         self._grid, self._run, self._keep, self._profiles = grid, run, keep, profiles
-        self._places = {(cell.values, cell.seed): number for number, cell in enumerate(grid.plan.cells, 1)}
+        self._run_numbers = {(cell.values, cell.seed): number for number, cell in enumerate(grid.plan.cells, 1)}
         self._forecast = Forecast({cell.name: self._seconds(cell) for cell in grid.plan.cells})
-        self._tell: Callable[[str], None] = lambda text: None
+        self._set_status: Callable[[str], None] = lambda text: None
 
     def work(self, plan: "Plan", journal: "Journal") -> None:
         """Execute the runs in sequence; an error becomes a row and the series continues."""
         from raclette.lab.sweep import run_sweep
 
-        # An older folder has other names for the same cells.
+        # `plan` may come from a folder of an earlier release, which has other names for the same cells.
         for stored, cell in zip(plan.cells, self._grid.plan.cells, strict=True):
             if stored.name in journal.rows:
                 self._forecast.forget(cell.name)
         with progress_bar() as progress:
             bar = progress.add_task("", total=len(plan.cells), completed=len(journal.rows))
-            self._tell = lambda text: progress.update(bar, description=text)
+            self._set_status = lambda text: progress.update(bar, description=text)
             run_sweep(plan, journal, self.run_cell, workers=0, progress=lambda _: progress.advance(bar))
 
     def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
-        """Run one cell; return a row with the externally observable columns of `raclette sweep`."""
-        number = self._places[values, seed]
+        """Run one cell; return a row with the externally observable columns of `raclette sweep`.
+
+        `run_sweep` calls this. Its argument `given` is not needed, since the grid has the scenario.
+        """
+        number = self._run_numbers[values, seed]
         cell = self._grid.plan.cells[number - 1]
-        said = ", ".join(f"{key}={value}" for key, value in (*values, ("seed", seed)))
-        self._tell(f"{said}; the last run ends about {clock(time.time() + self._forecast.left())}")
+        cell_text = ", ".join(f"{key}={value}" for key, value in (*values, ("seed", seed)))
+        self._set_status(f"{cell_text}; the last run ends about {clock(time.time() + self._forecast.left())}")
         began = time.monotonic()
         try:
             return self._row(number, values, seed)
@@ -85,8 +93,8 @@ class Series:
     def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:
         """Return a note for each part of the scenario that a finished run left out."""
         config = _config(self._grid, cell.values, cell.seed)
-        found = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
-        return [f"Not done: {each.what}: {each.why}." for each in found]
+        omissions = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
+        return [f"Not done: {each.what}: {each.why}." for each in omissions]
 
     def _seconds(self, cell: "Cell") -> float:
         """Return the scenario's duration in seconds."""
@@ -101,15 +109,19 @@ def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> Non
     if axis := skipped_axis(grid, emulates=emulates):
         configs = (_config(grid, cell.values, cell.seed) for cell in grid.plan.cells)
         reasons = {each.why: each.what for one in configs for each in not_done(one, neighbours, emulates=emulates)}
-        told = "; ".join(f"{what}: {why}" for why, what in reasons.items())
+        explanation = "; ".join(f"{what}: {why}" for why, what in reasons.items())
         raise ConfigError(
             f"--over {','.join(axis.keys)}: different values give the same run on processes"
-            f"{f' (not done: {told})' if told else ''}; simulate them with `raclette sweep`"
+            f"{f' (not done: {explanation})' if explanation else ''}; simulate them with `raclette sweep`"
         )
 
 
 def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
-    """Return an axis of which processes cannot tell any two points apart, or two that the simulator can."""
+    """Return an axis whose variation would be lost on real processes, or None.
+
+    That is the case if all its points give the same real run, or if two points that differ in the simulator do.
+    `applied` reduces a config to what real processes reproduce.
+    """
     configs = [(dict(cell.values), _config(grid, cell.values, cell.seed)) for cell in grid.plan.cells]
     for axis in grid.axes:
         points = [
@@ -134,21 +146,21 @@ class Forecast:
 
     def __init__(self, planned: Mapping[str, float]) -> None:
         """Take each run's scenario duration in seconds, by name."""
-        self._planned = dict(planned)
-        self._beyond: list[float] = []
+        self._planned_s = dict(planned)
+        self._overheads_s: list[float] = []
 
     def forget(self, name: str) -> None:
         """Drop a run that was completed earlier."""
-        self._planned.pop(name, None)
+        self._planned_s.pop(name, None)
 
     def took(self, name: str, seconds: float) -> None:
         """Record the duration of a finished run."""
-        self._beyond.append(seconds - self._planned.pop(name))
+        self._overheads_s.append(seconds - self._planned_s.pop(name))
 
     def left(self) -> float:
         """Return the seconds until the last run ends, if the next starts now."""
-        each = sum(self._beyond) / len(self._beyond) if self._beyond else START_S
-        return max(0.0, sum(self._planned.values()) + each * len(self._planned))
+        overhead_s = sum(self._overheads_s) / len(self._overheads_s) if self._overheads_s else DEFAULT_OVERHEAD_S
+        return max(0.0, sum(self._planned_s.values()) + overhead_s * len(self._planned_s))
 
 
 def clock(moment: float) -> str:

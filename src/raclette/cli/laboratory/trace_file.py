@@ -1,4 +1,8 @@
-"""The file of `raclette sim --trace`."""
+"""The file of `raclette sim --trace`, which has one line of JSON for each event of a run.
+
+`sim` calls `follow` before the run, `finish` after it, and `close` in any case. A scenario's *fidelity* says how much
+of each node is simulated: "full" is the whole node, and "engine" only its consensus state machine.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -27,6 +31,7 @@ class TraceFile:
         """Raise ConfigError if the scenario's runs have no events of single nodes."""
         from raclette.protocols import find_protocol
 
+        # `seals` is true for protocols that mine their blocks.
         if self._path and scenario.fidelity == "engine" and not find_protocol(scenario.protocol.name).seals:
             raise ConfigError(
                 'fidelity: "engine" keeps only totals of a voting protocol\'s messages, not the events of each node; '
@@ -42,7 +47,7 @@ class TraceFile:
         return simulation
 
     def finish(self, report: Mapping[str, Any], record: "RunRecord | None" = None) -> None:
-        """Complete the file. A run without whole nodes is traced from its `record`; one that raised has no end."""
+        """Complete and close the file. Below full fidelity, the events are written only now, from `record`."""
         if self._path is None:
             return
         from raclette.sim.trace import last_line, trace_record
@@ -50,6 +55,7 @@ class TraceFile:
         self._flush()
         for line in trace_record(record) if record is not None and record.fidelity != "full" else ():
             self._write(line)
+        # A run that raised an exception has no digest, and its trace gets no closing line.
         if report["digest"]:
             self._write(last_line(report))
         with self._opened() as file:
@@ -72,7 +78,7 @@ class TraceFile:
             raise ConfigError(f"--trace {self._path}: {error.strerror}; the trace is incomplete") from None
 
     def close(self) -> None:
-        """Keep the lines of an unfinished trace, as far as the disk takes them."""
+        """Close the file and ignore write errors, so that an unfinished trace keeps as many lines as possible."""
         if self._file is not None:
             with suppress(OSError):
                 self._file.close()

@@ -1,4 +1,4 @@
-"""Text output of checker violations."""
+"""Text output of the invariant violations that the checkers of a simulation or testbed run have reported."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -6,23 +6,24 @@ from typing import Any
 from raclette.cli.output import console, print_table, remark
 
 
-def show_violations(found: Sequence[Mapping[str, Any]]) -> None:
+def show_violations(violations: Sequence[Mapping[str, Any]]) -> None:
     """Print a table of violations, if any, with seeds if there are several runs."""
-    if not found:
+    if not violations:
         return
     from raclette.lab.report.violations import first_of_each
 
-    shown, more = first_of_each(found)
+    shown, omitted_counts = first_of_each(violations)
     rows: list[list[Any]] = []
-    with_seed = any("seed" in each for each in found)
-    for each in shown:
-        where = "-" if each["node"] < 0 else f"n{each['node']:02}"
-        when = "-" if each["time_ms"] < 0 else f"{each['time_ms']:,}"
-        seed = [each.get("seed", "-")] if with_seed else []
-        rows.append([*seed, each["checker"], when, where, each["detail"]])
+    with_seed = any("seed" in violation for violation in violations)
+    for violation in shown:
+        # A negative node or time means that the violation has none, as with a lack of progress.
+        where = "-" if violation["node"] < 0 else f"n{violation['node']:02}"
+        when = "-" if violation["time_ms"] < 0 else f"{violation['time_ms']:,}"
+        seed = [violation.get("seed", "-")] if with_seed else []
+        rows.append([*seed, violation["checker"], when, where, violation["detail"]])
     columns = [*(["seed"] if with_seed else []), "violation", "at (ms)", "node", "what"]
     print_table("", columns, rows, numbers=("seed", "at (ms)"))
-    for checker, count in more.items():
+    for checker, count in omitted_counts.items():
         console.print(f"  and {count} more of {checker} (--json has all)", markup=False)
 
 

@@ -1,4 +1,4 @@
-"""The live view: a Textual app that steps a simulation. Space pauses it, + and - set its speed."""
+"""The Textual app of `raclette sim --watch`, which advances a simulation and redraws it on a timer."""
 
 from time import perf_counter
 from typing import ClassVar
@@ -15,13 +15,13 @@ from raclette.primitives.units import SECOND
 from raclette.sim.record import RunRecord
 from raclette.sim.simulate import SimReport, Simulation
 
-# Virtual seconds a second; 0 is as fast as it goes.
+# Virtual seconds per real second; 0 means as fast as possible. `WatchApp.speed` is an index into this tuple.
 SPEEDS = (0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 50.0, 0.0)
-START_SPEED = 3
-# Pictures a second, and the share of each that may be spent on simulating: the rest draws and listens to keys.
+START_SPEED_INDEX = 3
+# Seconds per frame, and how many of them may be spent on simulating. The rest is left for drawing and keys.
 FRAME_S, BUSY_S = 0.1, 0.06
-# Times shown lie this far apart when speed is measured.
-_SMOOTH = 0.8
+# The weight of the previous value in the moving averages of the displayed rates.
+_SMOOTHING = 0.8
 
 
 class WatchApp(App[SimReport]):
@@ -55,12 +55,12 @@ class WatchApp(App[SimReport]):
         self.report: SimReport | None = None
         self.has_quit = False
         self.paused = False
-        self.speed = START_SPEED
+        self.speed = START_SPEED_INDEX
         self._steps = simulation.steps()
-        self._owed = 0.0
-        self._told = -1
-        self._measured = (perf_counter(), 0, 0)
-        self._rates = (0.0, 0.0)
+        self._backlog_s = 0.0  # virtual seconds by which the run lags behind the chosen speed
+        self._shown_until_ns = -1  # virtual time up to which events have been shown
+        self._last_sample = (perf_counter(), 0, 0)  # (real seconds, virtual ns, event count)
+        self._rates = (0.0, 0.0)  # (virtual seconds, events) per real second
 
     def compose(self) -> ComposeResult:
         """Lay out the tree on top, nodes on the left, traffic and events on the right."""
@@ -116,15 +116,16 @@ class WatchApp(App[SimReport]):
         if self.paused or self.report is not None:
             return
         pace = SPEEDS[self.speed]
-        self._owed = min(self._owed + pace * FRAME_S, pace)
-        until = perf_counter() + BUSY_S
-        while self.report is None and perf_counter() < until and (pace == 0 or self._owed > 0):
+        self._backlog_s = min(self._backlog_s + pace * FRAME_S, pace)  # catch up at most one real second
+        deadline = perf_counter() + BUSY_S
+        while self.report is None and perf_counter() < deadline and (pace == 0 or self._backlog_s > 0):
             before = self.simulation.world.kernel.now
             self._step()
-            self._owed -= (self.simulation.world.kernel.now - before) / SECOND
+            self._backlog_s -= (self.simulation.world.kernel.now - before) / SECOND
         self._draw()
 
     def _step(self) -> None:
+        # `self` is only a sentinel for the end of the steps.
         if self.report is None and next(self._steps, self) is self:
             self.report = self.simulation.finish()
 
@@ -146,9 +147,9 @@ class WatchApp(App[SimReport]):
         width, height = traffic.content_size
         traffic.update(drawing.traffic(record, width, max(1, height)))
         log = self.query_one("#news", RichLog)
-        for line in drawing.news(record, now, self._told):
+        for line in drawing.news(record, now, self._shown_until_ns):
             log.write(line)
-        self._told = now
+        self._shown_until_ns = now
 
     def _state(self) -> str:
         if self.report is not None:
@@ -171,14 +172,14 @@ class WatchApp(App[SimReport]):
     def _measure(self, now: int, events: int) -> None:
         """Update the smoothed rates since the last frame."""
         clock = perf_counter()
-        then, virtual, count = self._measured
-        passed = max(clock - then, 1e-6)
-        fresh = ((now - virtual) / SECOND / passed, (events - count) / passed)
+        then, virtual, count = self._last_sample
+        elapsed_s = max(clock - then, 1e-6)
+        latest = ((now - virtual) / SECOND / elapsed_s, (events - count) / elapsed_s)
         self._rates = (
-            self._rates[0] * _SMOOTH + fresh[0] * (1 - _SMOOTH),
-            self._rates[1] * _SMOOTH + fresh[1] * (1 - _SMOOTH),
+            self._rates[0] * _SMOOTHING + latest[0] * (1 - _SMOOTHING),
+            self._rates[1] * _SMOOTHING + latest[1] * (1 - _SMOOTHING),
         )
-        self._measured = (clock, now, events)
+        self._last_sample = (clock, now, events)
 
 
 def watch(simulation: Simulation, title: str) -> SimReport | None:
