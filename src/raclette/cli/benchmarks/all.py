@@ -118,7 +118,7 @@ def everything(only: Only = None, json: bool = Json) -> None:
         print_json({"machine": machine_info, "rows": rows})
     else:
         columns = ("work", "measured", "goal", "reached", "beside its reference")
-        print_table(", ".join(machine_info.values()), columns, map(shown, rows), numbers=columns[1:3])
+        print_table(", ".join(machine_info.values()), columns, map(format_row, rows), numbers=columns[1:3])
     if any("error" in row for row in rows):
         raise typer.Exit(VERDICT_FAILED)
 
@@ -222,7 +222,7 @@ def two_digits(value: float) -> str:
     return f"{Decimal(f'{value:.1e}'):,f}"
 
 
-def shown(row: dict[str, Any]) -> tuple[str, ...]:
+def format_row(row: dict[str, Any]) -> tuple[str, ...]:
     """Format a row: workload, figure, goal, whether it is reached, and the reference."""
     if "error" in row:
         return row["work"], "-", "-", "no", row["error"]

@@ -30,7 +30,7 @@ TRIE_TARGET = 100_000  # updates a second
 MINE_TARGET = 25_000_000  # hashes a second a core with AVX-512; gcc's best vector code gave 23 to 26 million
 
 # Display names of simulator figures whose field names are unclear.
-OF_SIMULATOR = {
+SIMULATOR_LABELS = {
     "p10_ms": "until a tenth of the nodes have a block (ms)",
     "p50_ms": "until half of them have it (ms)",
     "p90_ms": "until nine tenths have it (ms)",
@@ -232,7 +232,7 @@ def sim(
 
         result = measure(nodes, blocks, seed, kernel=kernel, fidelity=fidelity, share=share, heard=on_progress)
     title = f"{nodes:,} nodes, {counted(blocks, 'block')}, {result['kernel']} kernel, {fidelity}"
-    show(result, json, title, OF_SIMULATOR)
+    show(result, json, title, SIMULATOR_LABELS)
 
 
 @examples(
@@ -265,7 +265,7 @@ def live(
     signatures or Byzantine fault tolerance. The output includes its client's CPU time. Ratios are Raclette's figure
     divided by etcd's. Exit code 1 if etcd is installed and fails.
     """
-    from raclette.cli.benchmarks.etcd import EtcdFailed, beside_etcd
+    from raclette.cli.benchmarks.etcd import EtcdFailed, compare_with_etcd
     from raclette.cli.laboratory.load import measure_live, with_enough_signed
     from raclette.ledgers import BUILT_IN, traits_of
 
@@ -289,7 +289,7 @@ def live(
     if "plain" in result:
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
     try:
-        result |= beside_etcd(result) if etcd else {}
+        result |= compare_with_etcd(result) if etcd else {}
     except EtcdFailed as error:
         fail(f"{error}; --no-etcd leaves it out", VERDICT_FAILED)
     finally:

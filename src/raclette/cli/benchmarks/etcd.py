@@ -51,7 +51,7 @@ class EtcdFailed(RacletteError):
     """etcd did not start, or refused a put."""
 
 
-def beside_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
+def compare_with_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
     """Measure etcd with the load of Raclette's result `own`; return its figures and the ratios. Raises EtcdFailed."""
     program = shutil.which("etcd")
     errors.print(f"measuring {program}" if program else MISSING, markup=False, highlight=False, soft_wrap=True)

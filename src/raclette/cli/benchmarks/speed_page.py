@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from raclette.cli.benchmarks.all import shown, two_digits
+from raclette.cli.benchmarks.all import format_row, two_digits
 from raclette.lab.compare.docs_page import replace_block
 from raclette.primitives.errors import ConfigError
 
@@ -33,7 +33,7 @@ def benchmark_table(document: dict[str, Any]) -> str:
     for row in document["rows"]:
         if "error" in row:
             raise ConfigError(f"`{row['command']}` failed: {row['error']}; expected a result for every benchmark")
-        work, result, _, _, reference_note = shown(row)
+        work, result, _, _, reference_note = format_row(row)
         lines.append(f"| {work} | {result}{f' ({reference_note})' if reference_note else ''} | `{row['command']}` |")
     return "\n".join(lines)
 

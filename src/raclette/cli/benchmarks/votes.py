@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from raclette.cli.benchmarks.commands import OF_SIMULATOR, show
+from raclette.cli.benchmarks.commands import SIMULATOR_LABELS, show
 from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors
 
@@ -36,6 +36,6 @@ def votes(
 
     result = measure(nodes, blocks, seed, policy, kernel)
     title = f"PBFT, {counted(nodes, 'replica')}, {counted(blocks, 'block')}, policy {policy}, {result['kernel']} kernel"
-    show(result, json, title, OF_SIMULATOR)
+    show(result, json, title, SIMULATOR_LABELS)
     if not result["complete"]:
         raise typer.Exit(VERDICT_FAILED)

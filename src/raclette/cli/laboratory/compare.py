@@ -13,7 +13,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
-from raclette.cli.laboratory.recommendations import choose, only_here, places_of
+from raclette.cli.laboratory.recommendations import network_settings, recommend, refuse_which_options
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
@@ -103,9 +103,9 @@ def compare(
     if which:
         if warm_up is not None:
             raise ConfigError("--warm-up has no effect with --which, which extends each run until latency is steady")
-        choose(
+        recommend(
             comparison,
-            places_of(given(context), nodes, distance, uplink, full=full),
+            network_settings(given(context), nodes, distance, uplink, full=full),
             folder,
             command=typed(context),
             rate=rate if "rate" in given(context) else 0,
@@ -113,7 +113,7 @@ def compare(
             json=json,
         )
         return
-    only_here(given(context))
+    refuse_which_options(given(context))
     if "depth" in given(context) and not is_by_depth(comparison):
         refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
     rows, all_finished = _run(comparison, run_comparison, jobs or usable_cores())

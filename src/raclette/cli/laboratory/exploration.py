@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.laboratory.hunt import Jobs, Mutant, Protocol, Without, distinct, run_again, show_choices
+from raclette.cli.laboratory.hunt import Jobs, Mutant, Protocol, Without, distinct, replay_run, show_choices
 from raclette.cli.options import given, refuse
 from raclette.cli.output import VERDICT_FAILED, Json, console, interrupted, one_line_errors, print_json, remark
 from raclette.cli.progress_bars import progress_bar
@@ -66,7 +66,7 @@ def explore(
         if replay.isdecimal():
             replay = f"./{replay}"  # a bare number would be read as a seed, which explorations do not have
         ExploreConfig(protocol, without=distinct(without)).validate()
-        run_again(
+        replay_run(
             HuntConfig(protocol, seeds=1, mutant=mutant, out=out, without=distinct(without)),
             replay,
             playback=None,

@@ -17,7 +17,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.laboratory.checked_lemmas import lemmas_to_json, show_lemmas
-from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
+from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, playback_file_for
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
     VERDICT_FAILED,
@@ -143,7 +143,7 @@ def hunt(
     config.validate()
     if replay:
         name = f"hunt-{protocol}-{replay if replay.isdecimal() else parse_path(replay).parent.name or 'replay'}"
-        run_again(config, replay, screen_for(name, page, explore=explore), typed(context), json)
+        replay_run(config, replay, playback_file_for(name, page, explore=explore), typed(context), json)
     else:
         _hunt(config, json)
 
@@ -299,7 +299,7 @@ def _show_votes(coverage: "Coverage") -> None:
     console.print("No run failed. A hunt samples schedules, so it cannot prove that a protocol is safe.")
 
 
-def run_again(config: "HuntConfig", replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
+def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
@@ -389,7 +389,7 @@ def _show_replay(
         show_lemmas(config.protocol, replayed.without, outcome.reached)
         _show_pass(outcome, replayed.without)
     if playback is not None:
-        playback.tell()
+        playback.print_path()
 
 
 def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:

@@ -53,7 +53,7 @@ class PlaybackFile:
         self.path.write_text(draw_film(film), encoding="utf-8", newline="\n")
         self._opened = self._should_open and has_browser() and webbrowser.open(self.path.absolute().as_uri())
 
-    def tell(self) -> None:
+    def print_path(self) -> None:
         """Print the page's path."""
         hint = (
             "" if self._opened or not self._should_open else " (there is no browser here: open it where there is one)"
@@ -61,7 +61,7 @@ class PlaybackFile:
         console.print(f"page: {self.path}{hint}", markup=False, soft_wrap=True)
 
 
-def screen_for(name: str, page: Path | None, *, explore: bool) -> PlaybackFile | None:
+def playback_file_for(name: str, page: Path | None, *, explore: bool) -> PlaybackFile | None:
     """Return the page's output, `name`.html by default, or None if no page was requested."""
     return PlaybackFile(page or Path(f"{name}.html"), opens=explore) if explore or page is not None else None
 

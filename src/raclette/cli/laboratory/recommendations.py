@@ -23,7 +23,7 @@ _INAPPLICABLE_OPTIONS = {"network", "seeds", "seconds", "ledger"}
 _NETWORK_OPTIONS = {"nodes", "distance", "uplink"}
 
 
-def choose(
+def recommend(
     comparison: "Comparison",
     places: "tuple[Place, ...]",
     folder: Path | None,
@@ -87,7 +87,7 @@ def choose(
         interrupted(f"{len(finished)} of {total} pieces had ended")
 
 
-def places_of(
+def network_settings(
     given_options: Collection[str], nodes: int, distance: int, uplink: int, *, full: bool
 ) -> "tuple[Place, ...]":
     """Return the requested network settings. Raises ConfigError for options that do not apply."""
@@ -103,6 +103,6 @@ def places_of(
     return MORE_PLACES if full else PLACES
 
 
-def only_here(given_options: Collection[str]) -> None:
+def refuse_which_options(given_options: Collection[str]) -> None:
     """Raise ConfigError for options that require --which."""
     refuse({"distance", "uplink", "full"} & set(given_options), "has no effect without --which")

@@ -181,11 +181,11 @@ class ScenarioRequest:
             self._seed_options = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
             self.scenario = read_scenario(self.file, values, beyond=beyond)
 
-    def tell_tables(self) -> None:
+    def print_table_summaries(self) -> None:
         """Print what is read from the scenario's files of latencies and links."""
         _print_table_summaries(self.file, self.put)
 
-    def first(self) -> "ScenarioRequest":
+    def with_first_seed(self) -> "ScenarioRequest":
         """Return the same request for the first seed only."""
         seeds = self.scenario.seeds
         if len(seeds) == 1:
@@ -210,11 +210,11 @@ class ScenarioRequest:
             return []
         return size_notes(to_config(resolve(self.scenario, self.scenario.seeds[0]), self.file.folder))
 
-    def replay(self, seed: int, command: str = "sim", options: Sequence[str] = ()) -> str:
+    def replay_command(self, seed: int, command: str = "sim", options: Sequence[str] = ()) -> str:
         """Return the command that runs only this seed, with extra `options`."""
         return self._command(["--seed", str(seed), *options], command)
 
-    def replay_all(self) -> str:
+    def replay_all_command(self) -> str:
         """Return the command that runs every seed again."""
         return self._command(self._seed_options)
 
@@ -225,16 +225,16 @@ class ScenarioRequest:
         return command_line([*words, *(["--beyond"] if self.wants_beyond else [])])
 
 
-def run_order(request: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
+def run_request(request: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
     """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
-    folder = place_for_report(request, out)
+    folder = check_report_folder(request, out)
     if not json:
-        tell(request.size_notes())
+        print_cautions(request.size_notes())
     outcomes, all_finished = _run_seeds(request, jobs, record=folder is not None)
-    tell_outcomes(request, outcomes, json=json, folder=folder, all_finished=all_finished)
+    report_outcomes(request, outcomes, json=json, folder=folder, all_finished=all_finished)
 
 
-def place_for_report(request: ScenarioRequest, out: Path | None) -> Path | None:
+def check_report_folder(request: ScenarioRequest, out: Path | None) -> Path | None:
     """Return the report's folder after checking that it can be drawn and written. Raises ConfigError."""
     folder = report_for(out, scenario=request.file.text)
     if folder is not None:
@@ -242,7 +242,7 @@ def place_for_report(request: ScenarioRequest, out: Path | None) -> Path | None:
     return folder
 
 
-def tell_outcomes(
+def report_outcomes(
     request: ScenarioRequest,
     outcomes: "Sequence[Outcome]",
     *,
@@ -272,7 +272,7 @@ def tell_outcomes(
         if playback is None and summary["failures"]:
             console.print("see it happen: the replay with --explore", markup=False)
         elif playback is not None and not write_error:
-            playback.tell()
+            playback.print_path()
     if write_error:
         fail(write_error, USAGE)
     if not all_finished:
@@ -316,7 +316,7 @@ def build_verdict(request: ScenarioRequest, outcomes: "Sequence[Outcome]") -> di
             "seed": outcome.seed,
             "violations": outcome.violations,
             "blame": outcome.report.get("verdict", ""),
-            "replay": request.replay(outcome.seed),
+            "replay": request.replay_command(outcome.seed),
         }
         for outcome in outcomes
         if not outcome.agreed
@@ -324,7 +324,7 @@ def build_verdict(request: ScenarioRequest, outcomes: "Sequence[Outcome]") -> di
     return summary
 
 
-def tell(cautions: Sequence[str]) -> None:
+def print_cautions(cautions: Sequence[str]) -> None:
     """Print warnings about the chosen parameters."""
     for caution in cautions:
         errors.print(f"note: {caution}", markup=False, soft_wrap=True)
@@ -335,7 +335,7 @@ def show_verdict(summary: Mapping[str, Any], scenario: "Scenario", out: Path | N
     from raclette.lab.report.names import counted
     from raclette.lab.report.run_summary import attack_result
 
-    tell(summary["cautions"])
+    print_cautions(summary["cautions"])
     _show_results(summary)
     if summary["beyond"]:
         remark("beyond:", summary["beyond_why"], "yellow")
@@ -434,9 +434,9 @@ def _write_report_files(
             out,
             title=request.heading,
             scenario=request.file.text,
-            replay=request.replay_all(),
+            replay=request.replay_all_command(),
             notes=notes,
-            replay_of=request.replay,
+            replay_of=request.replay_command,
             answer=summary["answer"],
             metrics=request.scenario.metrics,
         )

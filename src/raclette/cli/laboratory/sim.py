@@ -17,18 +17,18 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.extras import need
-from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
+from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, playback_file_for
 from raclette.cli.laboratory.run_progress import run_progress
 from raclette.cli.laboratory.scenarios import (
     Beyond,
     FanOut,
     ScenarioRequest,
     Set,
+    check_report_folder,
     fan_out_keys,
-    place_for_report,
-    run_order,
-    tell,
-    tell_outcomes,
+    print_cautions,
+    report_outcomes,
+    run_request,
 )
 from raclette.cli.laboratory.trace_file import TraceFile
 from raclette.cli.laboratory.violations import show_blame, show_violations
@@ -205,16 +205,16 @@ def sim(
         request = ScenarioRequest(
             file, put=put, beyond=beyond, seed=seed if "seed" in given_options else None, seeds=seeds
         )
-        request.tell_tables()
+        request.print_table_summaries()
         if (explore or page) and not given_options & {"seed", "seeds"}:
-            request = request.first()
+            request = request.with_first_seed()
         if log or trace or diagram or watch or explore or page:
-            playback = screen_for(f"{request.file.name}-{request.scenario.seeds[0]}", page, explore=explore)
+            playback = playback_file_for(f"{request.file.name}-{request.scenario.seeds[0]}", page, explore=explore)
             _run_scenario_once(
                 request, RunOutputs(log, diagram, window, playback, trace_file, kinds), out=out, json=json, watch=watch
             )
         else:
-            run_order(request, json=json, out=out, jobs=jobs)
+            run_request(request, json=json, out=out, jobs=jobs)
         return
     refuse(given_options & _WITH_FILE, "needs a scenario file: see `raclette scenarios`")
 
@@ -223,8 +223,8 @@ def sim(
 
     config = _config_from_options(protocol, ledger, nodes, seed, network, seconds, transactions, faults, put or [])
     if not json:
-        tell([*cautions(config), *size_notes(config)])
-    playback = screen_for(f"{protocol}-{seed}", page, explore=explore)
+        print_cautions([*cautions(config), *size_notes(config)])
+    playback = playback_file_for(f"{protocol}-{seed}", page, explore=explore)
     _run_config(
         config,
         RunOutputs(log, diagram, window, playback, trace_file, kinds),
@@ -303,7 +303,7 @@ def _run_scenario_once(
     if watch:
         _run_config(config, outputs, title, json=json, watch=True)
         return
-    folder = place_for_report(request, out)
+    folder = check_report_folder(request, out)
     entries: list[Entry] = []
     ended: list[Simulation] = []
     with (
@@ -335,11 +335,11 @@ def _run_scenario_once(
             ended[0] if ended else None,
             title=request.heading,
             intro=scenario.about or request.file.introduction,
-            command=request.replay(seed, options=["--explore"]),
+            command=request.replay_command(seed, options=["--explore"]),
         )
 
     write_error += _show_film(outputs.screen, film)
-    tell_outcomes(request, [outcome], json=json, folder=folder, playback=outputs.screen, write_error=write_error)
+    report_outcomes(request, [outcome], json=json, folder=folder, playback=outputs.screen, write_error=write_error)
 
 
 def _show_film(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:
@@ -366,7 +366,7 @@ def _report(
     else:
         _show(report.to_json())
         if playback is not None and not write_error:
-            playback.tell()
+            playback.print_path()
     if write_error:
         fail(write_error, USAGE)
     if not report.agreed:

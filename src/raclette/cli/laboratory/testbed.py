@@ -22,7 +22,7 @@ from rich.console import Console
 from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.laboratory.grid import read_grid, run_grid
-from raclette.cli.laboratory.scenarios import Beyond, FanOut, ScenarioRequest, Set, fan_out_keys, place_for_report
+from raclette.cli.laboratory.scenarios import Beyond, FanOut, ScenarioRequest, Set, check_report_folder, fan_out_keys
 from raclette.cli.laboratory.violations import show_violations
 from raclette.cli.options import given, refuse
 from raclette.cli.output import (
@@ -118,7 +118,7 @@ def run_testbed(
     from raclette.sim.measured_code import measured_code
 
     request = ScenarioRequest(file, put=[*fan_out_keys(fan_out), *(put or [])], beyond=beyond, seed=seed, seeds=0)
-    request.tell_tables()
+    request.print_table_summaries()
     _check_fidelity(request.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
@@ -132,7 +132,7 @@ def run_testbed(
         placement = _Placement(wires, hosts, neighbours)
         _run_series(request, over or [], seeds, placement, keep=keep, profile=profile, out=out, json=json)
         return
-    out = place_for_report(request, out)
+    out = check_report_folder(request, out)
     first_seed = request.scenario.seeds[0]
     config = to_config(resolve(request.scenario, first_seed), request.file.folder)
     # Load any custom protocol or ledger, and warn if the node processes will not see objects of this program.
@@ -153,7 +153,9 @@ def run_testbed(
     if profile is not None:
         result["profiles"] = str(profile)
     if out is not None:
-        replay = request.replay(first_seed, "lab testbed", placement.options() + ([] if simulate else ["--no-sim"]))
+        replay = request.replay_command(
+            first_seed, "lab testbed", placement.options() + ([] if simulate else ["--no-sim"])
+        )
         write_error = write_report(out, partial(_write, request, real, simulated, out, replay, notes=result["notes"]))
         if not write_error:
             result["written"] = str(out / PAGE)
