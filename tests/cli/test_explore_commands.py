@@ -138,4 +138,4 @@ def test_explore_prints_the_page_path_without_a_browser(
         assert "decided by too few votes" in Path(f"hunt-pbft-{seed}.html").read_text()
 
     search(check, range(1, 100, 10))
-    assert "accepted with it is --replay" in shell.refusal(2, "hunt", "pbft", "--explore")
+    assert "add --replay with a seed or a replay file" in shell.refusal(2, "hunt", "pbft", "--explore")

@@ -89,7 +89,7 @@ def test_the_table_of_mutants_has_a_row_for_each(shell: Shell) -> None:
     [
         (("hunt", "paxos", "--seeds", "1"), "nakamoto, pbft"),
         (("hunt", "pbft", "--seeds", "1", "--mutant", "Z9"), "P1"),
-        (("hunt", "pbft", "--replay", "nowhere.json"), "a seed and a replay file"),
+        (("hunt", "pbft", "--replay", "nowhere.json"), "give a seed or the path of a replay file"),
         (("mutants", "pbft", "--only", "Z9"), "z9"),
         (("mutants", "pbft", "--only", "P1", "--only", "P99"), "did you mean"),
     ],

@@ -40,7 +40,7 @@ def test_new_module_refuses_existing_files_and_reserved_names(shell: Shell, here
     assert not (here / "agora.py").exists()
     for name in ("json", "class", "pbft", "bank", "raclette"):
         assert "is taken" in shell.refusal(2, "new", "ledger", name)
-    assert "accepted is a module's name" in shell.refusal(2, "new", "ledger", "my-book")
+    assert "is not a valid module name" in shell.refusal(2, "new", "ledger", "my-book")
 
 
 @pytest.mark.slow
@@ -77,8 +77,8 @@ def test_exam_fails_a_protocol_whose_timeout_does_not_adapt(
 
 
 def test_exam_rejects_inapplicable_or_unknown_options(shell: Shell) -> None:
-    assert "accepted with a protocol" in shell.refusal(2, "exam", "bank", "--set", "names=1")
-    assert "--without: accepted with a protocol" in shell.refusal(2, "exam", "bank", "--without", "agreement")
+    assert "--set works only with protocols" in shell.refusal(2, "exam", "bank", "--set", "names=1")
+    assert "--without works only with protocols" in shell.refusal(2, "exam", "bank", "--without", "agreement")
     assert "unknown invariant 'agrement'" in shell.refusal(2, "exam", "pbft", "--without", "agrement")
     assert "config.protocol.names: unknown key" in shell.refusal(2, "exam", "pbft", "--set", "names=1", "--json")
 

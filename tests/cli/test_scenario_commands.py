@@ -61,7 +61,7 @@ def test_a_log_and_a_picture_of_one_seed(shell: Shell, file: str, tmp_path: Path
     assert (done.code, done.err.splitlines()) == (0, [f"log: {log}", f"diagram: {diagram}"])
     assert "receive" in log.read_text()
     assert diagram.read_text().startswith("<svg")
-    assert "one (--seed)" in shell.refusal(2, "sim", file, "--seeds", "2", "--log", str(log))
+    assert "choose one with --seed" in shell.refusal(2, "sim", file, "--seeds", "2", "--log", str(log))
 
 
 @pytest.mark.slow
@@ -139,8 +139,8 @@ def test_a_race_shows_theory_beside_what_was_measured(shell: Shell, tmp_path: Pa
 
 def test_mining_race_is_refused_on_a_testbed_and_with_watch(shell: Shell) -> None:
     said = shell.refusal(2, "testbed", *RACE)
-    assert said == 'fidelity: "instant" has no nodes that could be processes; accepted on a testbed is "full"'
-    assert 'fidelity: "instant"; accepted with --log' in shell.refusal(2, "sim", *RACE, "--seed", "1", "--watch")
+    assert said == 'fidelity: "instant" has no nodes that could be processes; a testbed needs fidelity "full"'
+    assert 'fidelity: "instant" does not support --log' in shell.refusal(2, "sim", *RACE, "--seed", "1", "--watch")
     assert shell("scenarios", "check", *RACE, "--json").json["on_processes"] is False
 
 

@@ -137,9 +137,9 @@ def test_trace_refusals_leave_the_file_intact(shell: Shell, tmp_path: Path) -> N
     file = tmp_path / "run.jsonl"
     file.write_text("earlier")
     to = ("--trace", str(file))
-    assert "is one (--seed)" in shell.refusal(2, "sim", "selfish-race", *to)
+    assert "choose one with --seed" in shell.refusal(2, "sim", "selfish-race", *to)
     assert "--set fidelity=full" in shell.refusal(2, "sim", "pbft-hundred", "--seed", "1", *to)
-    assert "a file of its own" in shell.refusal(2, "sim", *to, "--log", str(file))
+    assert "choose a different file" in shell.refusal(2, "sim", *to, "--log", str(file))
     assert "No such file" in shell.refusal(2, "sim", "--trace", str(tmp_path / "absent" / "run"))
     assert file.read_text() == "earlier"
 

@@ -163,7 +163,7 @@ def test_choice_uses_custom_network_and_prints_partial_results_on_interrupt(monk
     said = " ".join(result.output.split())
     assert "this takes about" in said
     assert "lowest latency at 500 transactions/s: pbft" in said
-    assert "interrupted: 1 of 16 pieces had ended" in said
+    assert "interrupted: 1 of 16 measurements had ended" in said
 
 
 @pytest.mark.parametrize(

@@ -223,7 +223,7 @@ def sim(
     from raclette.lab.report.names import counted
 
     if kernel == "reference" or fidelity == "model":
-        refuse(given(context) & {"share"}, "has no effect here; accepted with the fast kernel and --fidelity engine")
+        refuse(given(context) & {"share"}, "has no effect here; it needs the fast kernel and --fidelity engine")
     with progress_bar(wanted=nodes * blocks >= PROGRESS_BAR_DELIVERIES) as progress:
         bar = progress.add_task("linking nodes" if fidelity == "model" else "nodes at work", total=None)
 

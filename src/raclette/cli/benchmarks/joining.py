@@ -130,7 +130,9 @@ async def _measure(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, 
             scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined), "--from-snapshot"
         )
         if join_output["sync"]["block"] != blocks:
-            raise ProcessFailed(f"join took no snapshot of block {blocks}: {join_output['sync']}")
+            raise ProcessFailed(
+                f"`raclette join` did not download the snapshot of block {blocks}: {join_output['sync']}"
+            )
         size_mb, starts = (
             _megabytes(joined / "data" / "db"),
             [await _start_times(joined) for _ in range(1 + STARTS)][1:],

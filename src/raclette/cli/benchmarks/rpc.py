@@ -41,7 +41,7 @@ def rpc(
     from raclette.cli.benchmarks.request_rate import measure
 
     if anvil is not None and shutil.which(anvil) is None:
-        raise ConfigError(f"{anvil}: no program")
+        raise ConfigError(f"{anvil}: no program found there; give --anvil the path of Anvil's executable")
     anvil_program = shutil.which(anvil or "anvil")
     if anvil_program is None:
         errors.print(f"note: {NO_ANVIL_NOTE}", markup=False, soft_wrap=True)

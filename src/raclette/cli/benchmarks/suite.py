@@ -52,7 +52,9 @@ def suite(
     nodes = _nodes(anvil, hardhat)
     chains = [*nodes, *(name for name, (_, module) in IN_PROCESS.items() if not module or find_spec(module))]
     if unknown := set(only or ()) - set(chains):
-        raise ConfigError(f"--only {min(unknown)}: not here; accepted: {', '.join(chains)}")
+        raise ConfigError(
+            f"--only {min(unknown)}: this chain is unknown or not installed; accepted: {', '.join(chains)}"
+        )
     chosen = [name for name in chains if only is None or name in only]
     if _lacks_bytecode():
         errors.print(NO_BYTECODE, markup=False)
@@ -91,11 +93,11 @@ def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
     if (program := shutil.which(anvil or "anvil")) is not None:
         nodes["anvil"] = [program, "--silent"]
     elif anvil is not None:
-        raise ConfigError(f"{anvil}: no program")
+        raise ConfigError(f"{anvil}: no program found there; give --anvil the path of Anvil's executable")
     if hardhat is not None:
         program = str(hardhat / "node_modules/.bin/hardhat")
         if not Path(program).exists():
-            raise ConfigError(f"{hardhat}: no Hardhat project: {program} is missing")
+            raise ConfigError(f"{hardhat} is not a Hardhat project: {program} is missing; install Hardhat there")
         # In a container, Hardhat would listen on every interface.
         nodes["hardhat"] = [program, "--config", str(hardhat / "hardhat.config.js"), "node", "--hostname", "127.0.0.1"]
     return nodes

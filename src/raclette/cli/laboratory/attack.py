@@ -45,14 +45,18 @@ def attack(
         float, typer.Option(help="Share of the honest miners that receive the attacker's block first in a tie.")
     ] = 0.0,
     depth: Annotated[
-        int | None, typer.Option(help="Blocks of a branch at which a race must end. Default: as many as fit.")
+        int | None,
+        typer.Option(help="Longest branch to search, in blocks. Default: the longest that the search can handle."),
     ] = None,
     chosen: Annotated[list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A rule's parameter.")] = None,
     save: Annotated[Path | None, typer.Option(help="Write the result to this file, for `raclette sim`.")] = None,
     seconds: Annotated[float, typer.Option(min=0, help="CPU seconds after which the search gives up.")] = 180,
     json: bool = Json,
 ) -> None:
-    """Find the policy of withholding blocks that earns most under a mining rule, and the share from which one pays."""
+    """Find the most profitable policy of withholding blocks under a mining rule.
+
+    Also finds the smallest share of hash power at which withholding is profitable.
+    """
     need("numpy")
     from raclette.lab.attack.search import Search, check_share
 

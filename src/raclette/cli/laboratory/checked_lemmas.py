@@ -27,7 +27,11 @@ def show_lemmas(protocol: str, without: Collection[str], ran: Collection[str]) -
     if checked := [name for name in names if name in ran]:
         remark("lemmas checked:", ", ".join(checked), "green")
     if skipped := [name for name in names if name not in ran]:
-        remark("lemmas that never ran:", f"{', '.join(skipped)}; no run checked their words or blocks", "yellow")
+        remark(
+            "lemmas that never ran:",
+            f"{', '.join(skipped)}; no run checked the messages or blocks they cover",
+            "yellow",
+        )
     # `own` is set only for a user's own protocol.
     if not names and definition.own is not None and definition.is_of_kit:
         remark(

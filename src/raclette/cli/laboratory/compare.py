@@ -115,7 +115,7 @@ def compare(
         return
     refuse_which_options(given(context))
     if "depth" in given(context) and not is_by_depth(comparison):
-        refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
+        refuse({"depth"}, "has no effect here: these protocols finalise blocks by votes, not by depth; remove it")
     rows, all_finished = _run(comparison, run_comparison, jobs or usable_cores())
     write_error = ""
     if folder is not None and rows:
@@ -171,7 +171,7 @@ def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
         path, equals, value = text.partition("=")
         protocol, dot, key = path.partition(".")
         if not equals or not dot or not key:
-            raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as simplex.delta_ms=500")
+            raise ConfigError(f"--set {text!r}: write PROTOCOL.KEY=VALUE, such as simplex.delta_ms=500")
         if key in by_protocol.get(protocol, {}):
             raise ConfigError(f"--set {path}: is given twice")
         by_protocol.setdefault(protocol, {})[key] = read_value(value)

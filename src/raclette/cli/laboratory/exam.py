@@ -156,7 +156,8 @@ def _parts(name: str, overrides: Mapping[str, Any], seed: int, without: Sequence
     """Yield the exams for this name. Raises ConfigError if it is unknown."""
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
     if (overrides or without) and not is_protocol:
-        raise ConfigError(f"{'--set' if overrides else '--without'}: accepted with a protocol, and {name} is none")
+        option = "--set" if overrides else "--without"
+        raise ConfigError(f"{option} works only with protocols, and {name} is not a protocol; remove {option}")
     if without:
         from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 

@@ -80,7 +80,7 @@ def hunt(
     ] = 0.0,
     seeds: Annotated[int, typer.Option(min=0, help="Number of seeds to try.")] = 0,
     first: Annotated[int, typer.Option(min=0, help="The first seed (default: 0).")] = 0,
-    ledger: Annotated[str, typer.Option(help="Use only this built-in ledger, in seeds of its own.")] = "",
+    ledger: Annotated[str, typer.Option(help="Use only this built-in ledger; each has its own range of seeds.")] = "",
     mutant: Mutant = "",
     tactic: Annotated[
         list[str] | None,
@@ -118,11 +118,12 @@ def hunt(
     else:
         refuse(
             given_options & {"explore", "page"},
-            "needs one run; accepted with it is --replay, of a seed or a replay file",
+            "shows a single run; add --replay with a seed or a replay file",
         )
     if not replay and mutant and out is None:
         refuse(
-            given_options & {"shrink"}, "has no effect with --mutant; accepted with it is --out, for what is made small"
+            given_options & {"shrink"},
+            "has no effect with --mutant alone; add --out to shrink and save the failing run",
         )
     out = folder_for(out)
 
@@ -315,12 +316,12 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     elif parse_path(replay).is_file():
         replayed = read_replay(parse_path(replay), config.protocol)
         if config.mutant and config.mutant != replayed.mutant:
-            raise ConfigError(f"mutant: the file is about {replayed.mutant or 'none'}; leave the option out")
+            raise ConfigError(f"mutant: the file was recorded with {replayed.mutant or 'no mutant'}; remove --mutant")
         if config.tactics and replayed.tactic.name not in config.tactics:
             raise ConfigError(f"--tactic: the file is a run of {replayed.tactic.name!r}; leave the option out")
         replayed = replace(replayed, without=distinct((*replayed.without, *config.without)))
     else:
-        raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
+        raise ConfigError(f"--replay {replay}: no such file; give a seed or the path of a replay file")
     entries: list[Entry] = []
     # The log is needed for the files in `out`, and for `outcome.story`, the account of the run in words.
     log_sink = entries.append if config.out is not None or replayed.tactic.name in NARRATED else None

@@ -159,7 +159,7 @@ def _parse_overrides(pairs: Sequence[str]) -> dict[str, str]:
     for pair in pairs:
         name, equals, value = pair.partition("=")
         if not equals or not name or not value:
-            raise ConfigError(f"--set {pair}: NAME=VALUE is accepted")
+            raise ConfigError(f"--set {pair}: write the parameter as NAME=VALUE")
         if name.strip() in overrides:
             raise ConfigError(f"--set {name.strip()}: is given twice")
         overrides[name.strip()] = value

@@ -87,7 +87,7 @@ def protocol(
 ) -> None:
     """Write a small working consensus protocol and its test into the current folder."""
     if like and mining:
-        raise ConfigError("--like names a protocol for a committee; omit it or --mining")
+        raise ConfigError("--like copies a voting protocol, so it cannot be used with --mining; remove one of them")
     if like and like not in EXAMPLES:
         raise ConfigError(f"--like: {like!r} is unknown; {accepted_are(like, EXAMPLES)}")
     _write(name, MINING_RULE if mining else EXAMPLES.get(like, PROTOCOL), json)
@@ -106,9 +106,7 @@ def _write(name: str, template: Template, json: bool) -> None:
     texts = {Path(f"{name}.py"): _read_source(template.module), Path(f"test_{name}.py"): _read_source(template.test)}
     existing = [str(path) for path in (*texts, Path(name)) if path.exists()]
     if existing:
-        raise ConfigError(
-            f"{existing[0]} exists, and nothing is overwritten; accepted is another name, or another folder"
-        )
+        raise ConfigError(f"{existing[0]} exists, and nothing is overwritten; choose another name or folder")
     for path, text in texts.items():
         with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(_renamed(text, template.name, name))
@@ -126,10 +124,13 @@ def _write(name: str, template: Template, json: bool) -> None:
 def _check_name(name: str) -> None:
     """Raise ConfigError for a name that is invalid or would shadow a module of Python or Raclette."""
     if not re.fullmatch(rf"[a-z][a-z0-9_]{{0,{NAME_MAX - 1}}}", name):
-        raise ConfigError(f"{name!r}: accepted is a module's name: 1 to {NAME_MAX} of a-z, 0-9 and _, a letter first")
+        raise ConfigError(
+            f"{name!r} is not a valid module name; use 1 to {NAME_MAX} characters from a-z, 0-9 and _, "
+            "starting with a letter"
+        )
     is_python_name = iskeyword(name) or name in sys.stdlib_module_names
     if is_python_name or name in PROTOCOLS or name in LEDGERS or name == "raclette":
-        raise ConfigError(f"{name!r} is taken, by Raclette or by Python; accepted is another name")
+        raise ConfigError(f"{name!r} is taken, by Raclette or by Python; choose another name")
 
 
 def _read_source(module: str) -> str:

@@ -55,7 +55,7 @@ def progress(
         need(*DRAWING)
     overrides = read_values(put or [])
     if overrides and len(protocols or ()) != 1:
-        raise ConfigError("--set: accepted with one protocol")
+        raise ConfigError("--set works only with one protocol; name exactly one, or remove --set")
     names = list(dict.fromkeys(protocols or PROTOCOLS))
     cases = list(
         cases_of(

@@ -84,7 +84,7 @@ def recommend(
     if write_error:
         fail(write_error, USAGE)
     if len(finished) < total:
-        interrupted(f"{len(finished)} of {total} pieces had ended")
+        interrupted(f"{len(finished)} of {total} measurements had ended")
 
 
 def network_settings(
@@ -98,7 +98,7 @@ def network_settings(
         "has no effect with --which; --nodes, --distance and --uplink describe a network",
     )
     if network_options := _NETWORK_OPTIONS & set(given_options):
-        refuse(network_options if full else (), "has no effect with --full, which looks at places of its own")
+        refuse(network_options if full else (), "has no effect with --full, which uses a fixed list of networks")
         return (Place("in your network", nodes, distance, uplink),)
     return MORE_PLACES if full else PLACES
 

@@ -68,7 +68,8 @@ Names = Annotated[
 def protocols(names: Names = None, json: bool = Json) -> None:
     """List the consensus protocols, with the parameters that genesis may set.
 
-    "new genesis" is the value in a genesis file made today, "if absent" what a file without the parameter means.
+    The column "new genesis" shows the value in a genesis file made today. The column "if absent" shows the value used
+    when the genesis file omits the parameter.
     """
     entries: list[dict[str, Any]] = [
         {

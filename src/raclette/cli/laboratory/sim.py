@@ -181,7 +181,7 @@ def sim(
         refuse(given_options & {"start", "stop", "messages"}, "has no effect without --diagram")
     if watch:
         need("textual")
-        refuse(given_options & {"out", "explore", "page"}, "has no effect with --watch; accepted is one of them")
+        refuse(given_options & {"out", "explore", "page"}, "has no effect with --watch; use only one of the two")
     window = (
         (int(start * SECOND), None if stop is None else int(stop * SECOND))
         if given_options & {"start", "stop"}
@@ -192,7 +192,7 @@ def sim(
     if trace is not None and trace.resolve() in [
         Path(other).resolve() for other in (file, log, diagram, page) if other
     ]:
-        raise ConfigError(f"--trace {trace}: is also the scenario or another output; accepted is a file of its own")
+        raise ConfigError(f"--trace {trace}: is also the scenario or another output; choose a different file")
     trace_file = TraceFile(file_for(trace, "--trace"))
     context.call_on_close(trace_file.close)
     if file is not None:
@@ -290,12 +290,12 @@ def _run_scenario_once(
     scenario = request.scenario
     if len(scenario.seeds) != 1:
         raise ConfigError(
-            f"seeds: {len(scenario.seeds)} runs; accepted with --log, --trace, --diagram, --explore and --watch is "
-            "one (--seed)"
+            f"seeds: {len(scenario.seeds)} runs, but --log, --trace, --diagram, --explore and --watch need a single "
+            "run; choose one with --seed"
         )
     if scenario.fidelity != "full" and (outputs.needs_entries or watch):
         raise ConfigError(
-            f'fidelity: "{scenario.fidelity}"; accepted with --log, --diagram and --watch is "full", whole nodes'
+            f'fidelity: "{scenario.fidelity}" does not support --log, --diagram or --watch; they need fidelity "full"'
         )
     outputs.trace.check(scenario)
     seed, title = scenario.seeds[0], f"{request.file.name}, seed {scenario.seeds[0]}"

@@ -72,7 +72,7 @@ def sweep(
     from raclette.lab.sweep.scenario import run_scenario_cell
 
     if scheduler is not None and workers is not None:
-        raise ConfigError("--workers: has no effect with --scheduler, which has its own")
+        raise ConfigError("--workers: has no effect with --scheduler, which has its own workers; remove --workers")
     need("pyarrow", *DRAWING, *(["distributed"] if scheduler is not None else []))
     grid = read_grid(
         file,

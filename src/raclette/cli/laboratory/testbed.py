@@ -268,7 +268,7 @@ def _check_fidelity(scenario: "Scenario") -> None:
         raise ConfigError(f"changes: a testbed cannot change validators; {instead}")
     if scenario.fidelity != "full":
         why = "has no nodes that could be processes" if scenario.fidelity == "instant" else "has no whole nodes"
-        raise ConfigError(f'fidelity: "{scenario.fidelity}" {why}; accepted on a testbed is "full"')
+        raise ConfigError(f'fidelity: "{scenario.fidelity}" {why}; a testbed needs fidelity "full"')
 
 
 async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: Progress) -> "Wires":

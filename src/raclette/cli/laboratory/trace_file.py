@@ -35,7 +35,7 @@ class TraceFile:
         if self._path and scenario.fidelity == "engine" and not find_protocol(scenario.protocol.name).seals:
             raise ConfigError(
                 'fidelity: "engine" keeps only totals of a voting protocol\'s messages, not the events of each node; '
-                "accepted with --trace is --set fidelity=full"
+                "to use --trace, add --set fidelity=full"
             )
 
     def follow(self, simulation: "Simulation") -> "Simulation":
