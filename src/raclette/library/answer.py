@@ -15,8 +15,7 @@ class Status(StrEnum):
     INVALID = "invalid"
 
 
-# Temporary refusals.
-_PASSING = frozenset({"pool-full", "account-limit", "node-stopping", "node-failed"})
+_TEMPORARY_REASONS = frozenset({"pool-full", "account-limit", "node-stopping", "node-failed"})
 
 
 # What programs may compare an answer with.
@@ -68,25 +67,28 @@ class Answer:
         """Return the answer for a refused transaction. One that is already pending counts as accepted."""
         if refusal.reason == "already-known":
             return cls(Status.ACCEPTED, refusal.reason, transaction_hash)
-        status = Status.RETRY if refusal.reason in _PASSING else Status.INVALID
+        status = Status.RETRY if refusal.reason in _TEMPORARY_REASONS else Status.INVALID
         return cls(status, f"{refusal.reason}: {refusal}", transaction_hash)
 
     @classmethod
     def fault(cls, fault: PeerFault, block_hash: bytes = b"") -> "Answer":
         """Return the answer for a rejected block: RETRY if it is early or its parent is unknown."""
-        passing = isinstance(fault, NotYet | UnknownParent)
-        return cls(Status.RETRY if passing else Status.INVALID, str(fault), block_hash)
+        is_temporary = isinstance(fault, NotYet | UnknownParent)
+        return cls(Status.RETRY if is_temporary else Status.INVALID, str(fault), block_hash)
 
 
 class Undecided(Answer):
-    """The RETRY of `outcome`: the value may still get into a block. The RETRY of a submission has not taken it."""
+    """The RETRY that `Peer.outcome` returns for a value that may still get into a block.
+
+    In contrast, a plain RETRY from a submission means that the node has not taken the value.
+    """
 
     __slots__ = ()
 
     @classmethod
-    def of(cls, item: bytes) -> "Undecided":
+    def of(cls, transaction_hash: bytes) -> "Undecided":
         """Return the answer for the transaction with this hash."""
-        return cls(Status.RETRY, "waits for a block", item)
+        return cls(Status.RETRY, "waits for a block", transaction_hash)
 
     def __repr__(self) -> str:
         return repr(Answer(self.status, self.reason, self.hash))

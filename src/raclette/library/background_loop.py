@@ -40,9 +40,10 @@ class Background:
         self._loop = new_loop()
         self._loop.set_exception_handler(_report_loop_error)
         self._closed = False
-        self._process = os.getpid()
-        # Held while work is handed over: the loop does not stop in between. A signal's handler may enter it again.
-        self._door = threading.RLock()
+        self._owner_pid = os.getpid()
+        # Held while work is submitted, so that the loop cannot be closed between the check and the submission. It is
+        # reentrant because a signal handler may submit work too.
+        self._submit_lock = threading.RLock()
         self._thread = threading.Thread(target=self._run, name=f"raclette-{name}", daemon=True)
         self._thread.start()
 
@@ -51,30 +52,31 @@ class Background:
 
         Raises NotRunning, TimeoutError, and what `work` raises.
         """
-        return self._result_of(self._hand_over(work), timeout)
+        return self._result_of(self._submit(work), timeout)
 
     @property
     def is_inherited(self) -> bool:
         """Whether the loop's thread runs in the process from which this one was forked."""
-        return not self._closed and os.getpid() != self._process
+        return not self._closed and os.getpid() != self._owner_pid
 
     def check_thread(self) -> None:
         """Raise Misuse on the loop's own thread, and in a forked process."""
         if self.is_inherited:
             raise Misuse(
-                f"this peer or tracker runs in process {self._process}, and a forked process cannot use it; "
+                f"this peer or tracker runs in process {self._owner_pid}, and a forked process cannot use it; "
                 "create it after the fork (with gunicorn, omit --preload)"
             )
         if threading.current_thread() is self._thread:
             raise Misuse("this is the peer's own thread (a rule, perhaps): it cannot wait for itself")
 
-    def _hand_over(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
+    def _submit(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
+        """Schedule `work` on the loop. With `is_last`, refuse all later work."""
         try:
             self.check_thread()
         except Misuse:
             work.close()
             raise
-        with self._door:
+        with self._submit_lock:
             if self._closed:
                 work.close()
                 raise NotRunning("this peer is closed")
@@ -101,11 +103,11 @@ class Background:
         return self.run(work())
 
     def close(self, last: Callable[[], Coroutine[Any, Any, None]] = _nothing) -> None:
-        """Do this `last` work, stop the loop and join the thread. Idempotent; nothing in a forked process."""
+        """Run the cleanup `last`, stop the loop and join the thread. Does nothing if closed or in a forked process."""
         if self.is_inherited:
             return
         try:
-            future = self._hand_over(last(), is_last=True)
+            future = self._submit(last(), is_last=True)
         except NotRunning:
             return
         try:

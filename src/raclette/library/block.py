@@ -1,4 +1,4 @@
-"""`Block`: a block of a program's chain, with the values that it holds."""
+"""`Block`: the library's view of a block, which adds the decoded values and the usual textbook attribute names."""
 
 from collections.abc import Callable
 from typing import Any
@@ -14,7 +14,7 @@ class Block(block.Block):
     """Header and transactions of a block, and what a program reads of them: `index`, `data`, `prev_hash`, `nonce`."""
 
     def __init__(self, *parts: Any, **named: Any) -> None:
-        """Take a header and its transactions. Raises TypeError with advice for the fields of design C's block."""
+        """Take a header and its transactions. Other arguments, such as index and data, raise TypeError with advice."""
         try:
             super().__init__(*parts, **named)
         except TypeError:
@@ -26,9 +26,10 @@ class Block(block.Block):
     @classmethod
     def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> "Block":
         """Wrap a chain's block; `decode` is the ledger's."""
-        made = cls(found.header, found.transactions)
-        vars(made)["_decode"] = decode
-        return made
+        wrapped = cls(found.header, found.transactions)
+        # The base class is frozen, so write to the instance's dictionary directly.
+        vars(wrapped)["_decode"] = decode
+        return wrapped
 
     @property
     def index(self) -> int:

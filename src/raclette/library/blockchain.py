@@ -1,4 +1,9 @@
-"""`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
+"""`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe.
+
+The node is a state machine that takes events and returns *effects*, such as "set a timer" or "search for a nonce"
+(`Seal`). This class is its host: it records the effects, and performs them only inside `mine_block`. The *engine* is
+the node's consensus protocol, and the *rule* is the program's validation function `valid`.
+"""
 
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -31,10 +36,11 @@ from raclette.primitives.signing import Ed25519Verifier
 from raclette.store.contract import Store, Table
 from raclette.store.memory import MemoryStore
 
-# Timers that `mine_block` lets run out before it gives up: an engine that has something to order needs two or three.
+# Timers and nonce searches after which `mine_block` gives up. An engine with pending data needs two or three.
 TURNS_MAX = 64
-_WAITING = object()
-_ENGINE = "engine/"
+# The default of `mine_block(data)`, since None is a valid value.
+_NO_DATA = object()
+_ENGINE_TIMER_PREFIX = "engine/"
 
 
 class Blockchain(WithoutDataCrit):
@@ -65,6 +71,7 @@ class Blockchain(WithoutDataCrit):
             members = (self.identity.node_id,)
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         if genesis is None and store is not None:
+            # The store may hold a chain that an earlier release began with other defaults.
             former = make_genesis(valid, protocol, parameters, members, written_out=False)
             stored = store.get(Table.CANONICAL, number_key(0))
             self.genesis = find_genesis(stored, self.genesis, former, make_ledger(self.genesis, valid))
@@ -75,11 +82,11 @@ class Blockchain(WithoutDataCrit):
             Ed25519Verifier(),
             has_peers=False,
             ledger=make_ledger(self.genesis, valid),
-            # The caller decides when a block is made, and is the one to see an error.
+            # Do not wait to batch transactions, and let an engine's error reach the caller.
             gather=0,
             restarts_engine=False,
         )
-        # One thread at a time may use the node; `mine_block` with data seals outside.
+        # Guards the node. `mine_block(data)` releases it during the nonce search.
         self._lock = RLock()
         # Blocks of `mine_block(data)` that were not added yet.
         self._mined: set[bytes] = set()
@@ -89,6 +96,7 @@ class Blockchain(WithoutDataCrit):
 
     def _open(self, config: NodeConfig, store: Store) -> None:
         self._seal: Seal | None = None
+        # Each timer's due time in nanoseconds, by name.
         self._timers: dict[str, int] = {}
         with explaining_edited_rule():
             self._node = open_library_node(config, store, Fates("this chain", self.identity.account.address, store))
@@ -165,6 +173,7 @@ class Blockchain(WithoutDataCrit):
             return miner.difficulty_after(self._node, self.genesis, self.head)
 
     def _known(self, block: chain_block.Block) -> Block:
+        """Wrap a node's block in the library's `Block`."""
         return Block.of(block, self._node.decode)
 
     def get_data(self, number: int | None = None) -> list[Record]:
@@ -207,7 +216,7 @@ class Blockchain(WithoutDataCrit):
     @overload
     def mine_block(self, data: Any, prev_hash: bytes | str = b"") -> Block: ...
 
-    def mine_block(self, data: Any = _WAITING, prev_hash: bytes | str = b"") -> Block | None:
+    def mine_block(self, data: Any = _NO_DATA, prev_hash: bytes | str = b"") -> Block | None:
         """Mine (or vote on) a block of the pending data and add it; None if none waits or votes are missing.
 
         With `data`, return a sealed block with this value on `prev_hash` (default: the head) for `add_block`, without
@@ -215,12 +224,13 @@ class Blockchain(WithoutDataCrit):
         if the chain has a rule and the value breaks it or is a duplicate, and Misuse for an unknown block or a protocol
         without proof of work.
         """
-        if data is not _WAITING:
+        if data is not _NO_DATA:
             return self._mine_on(data, read_hash(prev_hash or self.head.hash, "prev_hash"))
         with self._turn():
             return self._mine_waiting()
 
     def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
+        """Mine a block with one value on the given parent, without adding it to the chain."""
         if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: mine_block() after `submit`")
         encoded = encode_value(data)
@@ -231,6 +241,7 @@ class Blockchain(WithoutDataCrit):
                 parent = self._node.chain.header(parent_hash)
                 if refusal.reason != "duplicate" or parent is None or "rule" in self.genesis.ledger_parameters:
                     raise
+                # A chain without a rule allows repeats, so pad the value to make it a distinct transaction.
                 draft = self._draft(as_repeat(encoded, parent.number + 1), parent_hash)
         block = miner.seal(draft)
         while not self._claim(block.hash):
@@ -238,7 +249,10 @@ class Blockchain(WithoutDataCrit):
         return self._known(block)
 
     def _claim(self, block_hash: bytes) -> bool:
-        """Note a mined block, unless it exists. Two calls with equal data must not take one block for their own."""
+        """Reserve a mined block's hash; return False if it is taken.
+
+        Two calls with equal data can find the same block. The second must then search for another nonce.
+        """
         with self._lock:
             if block_hash in self._mined or self._node.chain.header(block_hash) is not None:
                 return False
@@ -250,6 +264,7 @@ class Blockchain(WithoutDataCrit):
         return miner.draft(self._node, self.genesis, parent_hash, entry, self._clock())
 
     def _mine_waiting(self) -> Block | None:
+        """Run the engine's nonce searches and timers until the head changes; return the new block, or None."""
         before = self.head.hash
         for _ in range(TURNS_MAX):
             if self.head.hash != before:
@@ -300,8 +315,8 @@ class Blockchain(WithoutDataCrit):
             text = self.to_json()
         try:
             self.load_json(text, valid=self.valid)
-        except (InvalidBlock, DecodeError) as wrong:
-            return Answer(Status.INVALID, str(wrong), head)
+        except (InvalidBlock, DecodeError) as error:
+            return Answer(Status.INVALID, str(error), head)
         return Answer(Status.ACCEPTED, "", head)
 
     # Files
@@ -324,9 +339,9 @@ class Blockchain(WithoutDataCrit):
 
         Raises DecodeError (malformed document), InvalidBlock (with the block's number), ConfigError.
         """
-        genesis, chapters, head = reading.read(text)
+        genesis, certified_blocks, head = reading.read(text)
         chain = cls(genesis, valid=valid, identity=identity, store=store)
-        if problem := validation.offer_chain(chain._node, chapters, chain._clock, chain._carry):
+        if problem := validation.offer_chain(chain._node, certified_blocks, chain._clock, chain._carry):
             raise InvalidBlock("document", problem)
         if chain.head.hash != head:
             raise InvalidBlock("document", f"its blocks lead to {chain.head.hash.hex()}, not to {head.hex()}")
@@ -335,6 +350,7 @@ class Blockchain(WithoutDataCrit):
     # The host
 
     def _clock(self) -> int:
+        """Return the Unix time in nanoseconds, strictly increasing."""
         self._now = max(self._now + 1, time.time_ns())
         return self._now
 
@@ -353,7 +369,7 @@ class Blockchain(WithoutDataCrit):
 
     def _fire_next(self) -> bool:
         """Fire the engine's next timer at once; return False if there is none."""
-        due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE)]
+        due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE_TIMER_PREFIX)]
         if not due:
             return False
         _, name = min(due)

@@ -1,4 +1,8 @@
-"""Which of a node's blocks other peers have confirmed, peer by peer."""
+"""Tracks how much of this node's chain each peer has, so that `Peer.close` can wait until its values are delivered.
+
+A peer *confirms* a height by reporting a head on this node's canonical chain. A *linked* peer is connected now. A
+*named* peer is one whose address the program has passed to `Peer.connect`.
+"""
 
 from raclette.node.node import Node
 
@@ -7,11 +11,11 @@ class Deliveries:
     """The heights up to which peers have had the head's branch. It outlasts a restart of the node."""
 
     def __init__(self) -> None:
-        # Of the linked peers and the `named` ones.
+        # The confirmed height of each linked or named peer, by node id.
         self._heights: dict[bytes, int] = {}
-        # The highest of any peer so far.
+        # The greatest height that any peer has confirmed, including peers that have left.
         self._highest = 0
-        # The peers that `connect` has named, by address: a peer without a folder has a new key after each start.
+        # Node ids of named peers, by "host:port". A peer without a data folder has a new id after each start.
         self.named: dict[str, bytes] = {}
         # The names of present and former named peers, for a warning or a `disconnect` after they have left.
         self.names: dict[bytes, str] = {}
@@ -21,7 +25,7 @@ class Deliveries:
         return self._heights.get(peer, 0)
 
     def of_any(self, node: Node) -> int:
-        """Return the highest confirmation of a linked peer. Those that have left count only while there is none."""
+        """Return the greatest height that a linked peer has confirmed; without links, that of any former peer."""
         return max(map(self.of, node.links), default=self._highest)
 
     def greeted(self, node: Node, peer: bytes) -> None:
@@ -38,5 +42,5 @@ class Deliveries:
 
     def withdraw_above(self, height: int) -> None:
         """Forget the confirmations of blocks that have left the head's branch."""
-        self._heights = {peer: min(own, height) for peer, own in self._heights.items()}
+        self._heights = {peer: min(confirmed, height) for peer, confirmed in self._heights.items()}
         self._highest = min(self._highest, height)

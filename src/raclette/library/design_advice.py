@@ -1,4 +1,8 @@
-"""Advice for an attribute of design C that the library has in another form."""
+"""Warns programs that set `data_crit` on a `Peer` or `Blockchain`.
+
+Design C (docs/project/five-designs.md) uses that attribute for the function that validates data. This library takes the
+function as the constructor's argument `valid`, so an assignment would otherwise be ignored silently.
+"""
 
 from typing import Any
 

@@ -1,7 +1,11 @@
-"""The mempool of a library's node with the ledger `data`: a sequence in which each entry obeys the rule.
+"""The mempool of a `Peer` or `Blockchain` with the ledger `data`: an ordered list of pending entries.
 
-An entry is checked after the head and the entries before it. Those verdicts are kept while blocks take the first
-entries in order. After any other change all entries are unchecked, until `check` has run the rule on them again.
+An *entry* is a transaction with one value. The program's *rule* validates it on the head's state plus the pending
+entries before it. These results are cached as long as new blocks take entries from the front, in order. After any other
+change all entries are unchecked, until `check` has run the rule on them again.
+
+The ledger limits the rule's *steps* (executed lines) per *turn* (one event of the node). Checks of peers' entries stop
+when that budget is spent. For the program's own entries the budget is renewed, so they get an answer at once.
 """
 
 from collections import OrderedDict
@@ -21,11 +25,13 @@ from raclette.primitives.randomness import Random
 
 _log = Logger("peer")
 
-# Entries that one sweep announces again, and that it sends again. A peer up to release 0.21 refuses those that need a
-# pending one, and penalises over 1,000 refusals between two sweeps.
+# Maximum entries that one sweep (the periodic maintenance) announces or sends again. Peers up to release 0.21 refuse
+# entries that depend on a pending one, and penalise more than 1,000 refusals between two sweeps.
 REPEATED_MAX = 400
 
-_UNSTABLE = "the rule has given it two verdicts on the same records; a rule must change no variable and read no clock"
+_UNSTABLE_RULE_MESSAGE = (
+    "the rule has given it two verdicts on the same records; a rule must change no variable and read no clock"
+)
 
 
 class _PendingState:
@@ -51,7 +57,8 @@ class EntryPool(Mempool):
     def __init__(self, node: Node, random: Random, on_dropped: Callable[[Transaction, Refused], None]) -> None:
         super().__init__(node.ledger, node.config.mempool, random)
         self._node, self._on_dropped = node, on_dropped
-        # The first entries with what each changes, and the remaining ones; both by hash, in the pool's order.
+        # The pool is a checked prefix, with each entry's state changes, followed by the unchecked entries. Both
+        # dictionaries are keyed by hash, in the pool's order.
         self._checked: dict[bytes, Changes] = {}
         self._unchecked: OrderedDict[bytes, Transaction] = OrderedDict()
         self._merge_changes()
@@ -65,13 +72,14 @@ class EntryPool(Mempool):
     # Adding
 
     def add(self, transaction: Transaction, state: StateReader, now: int = 0, *, relayed: bool = False) -> None:
-        """Append an entry if it is valid after the pending ones. Raises Refused."""
+        """Append an entry if it is valid after the pending ones. `relayed`: it comes from a peer. Raises Refused."""
         if self.needs_check or not relayed:
             self.check(completely=not relayed)
         if not relayed:
             self._renew_budget()
         super().add(transaction, self._pending_state(), now, relayed=relayed)
         if relayed:
+            # If entries are still unchecked here, the budget is spent, and another check would not advance.
             self.needs_check = not self._unchecked
             self._unchecked[transaction.hash] = transaction
             return
@@ -79,7 +87,7 @@ class EntryPool(Mempool):
         if not self._execute(transaction):
             super().discard(transaction.hash)
             _log.warning("rule-unstable")
-            raise Refused("rule", _UNSTABLE)
+            raise Refused("rule", _UNSTABLE_RULE_MESSAGE)
 
     def restore(self, transaction: Transaction, now: int) -> None:
         """Append an entry that was accepted before, unchecked. No limit applies, since later ones may depend on it."""
@@ -98,24 +106,28 @@ class EntryPool(Mempool):
         included: Sequence[Transaction],
         now: int = 0,
     ) -> list[Transaction]:
-        """Remove the `included` entries, and put the `returned` ones before all others. Return those put back."""
+        """Remove the entries `included` in new blocks, and put those `returned` by reverted blocks at the front.
+
+        Return the entries that were put back.
+        """
         returned, mined = list(returned), dict.fromkeys(transaction.hash for transaction in included)
-        left = len(self) - len(mined)
+        expected_size = len(self) - len(mined)
         self.included(included, state)
-        if not returned and len(self) == left and list(islice(self._checked, len(mined))) == list(mined):
-            for item in mined:
-                del self._checked[item]
+        # If the new blocks took exactly the first checked entries, the other results remain valid.
+        if not returned and len(self) == expected_size and list(islice(self._checked, len(mined))) == list(mined):
+            for entry_hash in mined:
+                del self._checked[entry_hash]
             self._merge_changes()
             self.needs_check = bool(self._unchecked)
             return []
-        if back := [transaction for transaction in returned if transaction.hash not in mined]:
+        if restored := [transaction for transaction in returned if transaction.hash not in mined]:
             later = [transaction for transaction, _ in self.waiting()]
             for transaction in later:
                 super().discard(transaction.hash)
-            for transaction in (*back, *later):
+            for transaction in (*restored, *later):
                 self.restore(transaction, now)
-        self._forget_verdicts()
-        return back
+        self._mark_all_unchecked()
+        return restored
 
     def discard(self, transaction_hash: bytes) -> Transaction | None:
         """Remove an entry; those after it need a new check."""
@@ -133,7 +145,7 @@ class EntryPool(Mempool):
     def _note_removal(self, transaction_hash: bytes) -> None:
         self._unchecked.pop(transaction_hash, None)
         if transaction_hash in self._checked:
-            self._forget_verdicts()
+            self._mark_all_unchecked()
 
     # Verdicts
 
@@ -148,17 +160,18 @@ class EntryPool(Mempool):
                 del self._unchecked[transaction.hash]
                 continue
             refusal = self._refusal_of(transaction)
+            # A failure without a refusal means that the budget is spent.
             if refusal is None and not completely:
                 return
             self.discard(transaction.hash)
-            self._on_dropped(transaction, refusal or Refused("rule", _UNSTABLE))
+            self._on_dropped(transaction, refusal or Refused("rule", _UNSTABLE_RULE_MESSAGE))
 
     def check_again(self) -> None:
         """Repeat the checks after a proposer has refused an entry. Warn if a verdict has changed."""
         valid = list(self._checked)
-        self._forget_verdicts()
+        self._mark_all_unchecked()
         self.check()
-        if not all(item in self for item in valid):
+        if not all(entry_hash in self for entry_hash in valid):
             _log.warning("rule-unstable")
 
     def _execute(self, transaction: Transaction) -> bool:
@@ -186,12 +199,13 @@ class EntryPool(Mempool):
         chain = self._node.chain
         return _PendingState(chain.state(chain.head.hash), self._changes, self._indexes)
 
-    def _forget_verdicts(self) -> None:
+    def _mark_all_unchecked(self) -> None:
         self._checked = {}
         self._unchecked = OrderedDict((transaction.hash, transaction) for transaction, _ in self.waiting())
         self._merge_changes()
         self.needs_check = True
 
     def _merge_changes(self) -> None:
+        """Rebuild the combined changes of the checked entries, and reset the search indexes over them."""
         self._changes = {key: value for changes in self._checked.values() for key, value in changes.items()}
         self._indexes = Indexes()

@@ -1,9 +1,16 @@
-"""What has become of a program's values. All of the library's answers about an accepted value come from here.
+"""Tracks what becomes of each value that a program has added, for `Peer.outcome`, `wait` and `close`.
 
-A value that the node drops is contested, since a linked peer may hold it behind other entries. It is lost once all
-linked peers report a head that forbids it, unless a link is new: a new peer's head and blocks come before its pending
-entries. Otherwise the node appends it again after `CONTEST_MAX`, if the rule allows that. If not, the value is lost,
-unless older entries are pending: then the contest begins anew after their blocks.
+A value travels in a transaction (an *entry*). The program's *rule* validates it against the earlier entries, so a new
+block can make the node drop a pending value. A connected (*linked*) peer may hold the entries in another order and
+still mine it. The dropped value is therefore *contested* until one of these things happens:
+
+1. It returns to the mempool, or appears in a block.
+2. All linked peers report this node's head, and the rule refuses the value there: it is *lost*. This does not apply
+   after a new link, because a new peer's head and blocks arrive before its pending entries.
+3. `CONTEST_MAX` passes, and the node submits the value again. If the rule refuses it, it is lost, unless older entries
+   are pending: then the contest starts again once they are mined.
+
+A *named* peer is one whose address the program has passed to `connect`.
 """
 
 from collections.abc import Iterable, Iterator
@@ -30,7 +37,8 @@ from raclette.store.contract import Store
 
 _log = Logger("peer")
 
-# Longer than linked peers need to end a tie (NAK-53), and all that a peer gains by withholding its status.
+# This is longer than peers need to resolve a tie between branches (NAK-53). It also bounds the delay that a peer can
+# cause by withholding its status.
 CONTEST_MAX = 5 * SECOND
 # The note by which a program's waits learn that a contest has ended, or now waits for a block.
 # The calls of `note` spell the name out, since the reference of log events is made from their literals.
@@ -39,7 +47,7 @@ CONTESTS_CHANGED = "contests-ended"
 OTHERS_BLOCKS_MAX = 1_000
 # An entry that arrives this soon after a value was dropped may stand before it at another peer.
 _IN_FLIGHT = 1 * SECOND
-_SHOWN_LETTERS = 80
+_PREVIEW_LENGTH = 80
 _AT_LINKED_PEER = "A linked peer has them."
 _AT_FORMER_PEER = (
     "A peer that is no longer linked had them, so they may be lost. Connect again to deliver them; after `close`, "
@@ -88,66 +96,68 @@ class Fates:
     def __init__(self, name: str, author: bytes, store: Store, deliveries: Deliveries | None = None) -> None:
         self._name, self._author = name, author
         self._lost = LostValues(store)
-        # The contested values stay promised, so that a restart tries them again.
+        # By transaction hash. These values stay in the store (the node's `promises`), so a restart tries them again.
         self._contested: dict[bytes, _Contest] = {}
-        # Those that were appended again on the present head.
-        self._appended: set[bytes] = set()
+        # Hashes of the contested values that were submitted again on the present head.
+        self._resubmitted: set[bytes] = set()
         # The head against which the contested values were last checked.
-        self._judged_at = b""
+        self._checked_head = b""
         # Recent raw transactions from `submit`, by hash, except the author's entries.
         self._submitted: dict[bytes, bytes] = {}
         self.deliveries = deliveries or Deliveries()
         self.has_linked = False
 
     def follow(self, node: Node) -> None:
-        """Follow the node of the next run, which restores the contested values."""
+        """Attach to a newly opened node. Open contests are forgotten, since the node restores their values."""
         self.node = node
         self._contested.clear()
-        self._appended.clear()
+        self._resubmitted.clear()
+        # False during the node's start, until contests are first resolved.
         self._has_run = False
-        # From a peer's first status until all linked peers have this node's head.
+        # True from a peer's first status until all linked peers have this node's head.
         self._has_new_link = False
 
     # Answers
 
-    def fate(self, item: bytes) -> Fate:
+    def fate(self, tx_hash: bytes) -> Fate:
         """Return what has become of the transaction with this hash."""
-        if (place := self.node.chain.locate(item) if item else None) is not None:
-            return Fate.DELIVERED if place[0].number <= self.deliveries.of_any(self.node) else Fate.MINED
-        if item in self.node.mempool:
+        if (location := self.node.chain.locate(tx_hash) if tx_hash else None) is not None:
+            header, _ = location
+            return Fate.DELIVERED if header.number <= self.deliveries.of_any(self.node) else Fate.MINED
+        if tx_hash in self.node.mempool:
             return Fate.PENDING
-        if item in self._contested:
+        if tx_hash in self._contested:
             return Fate.CONTESTED
-        return Fate.LOST if item in self._lost.reasons else Fate.UNKNOWN
+        return Fate.LOST if tx_hash in self._lost.reasons else Fate.UNKNOWN
 
     def outcome(self, answer: Answer) -> Answer:
         """Return the present answer for the transaction or block of an earlier one."""
-        node, item = self.node, bytes(answer.hash)
-        fate, is_refusal = self.fate(item), not answer and not isinstance(answer, Undecided)
-        if fate in (Fate.MINED, Fate.DELIVERED) or (item and answer and node.chain.header(item) is not None):
-            return Answer(Status.ACCEPTED, "", item)
+        node, tx_hash = self.node, bytes(answer.hash)
+        fate, is_refusal = self.fate(tx_hash), not answer and not isinstance(answer, Undecided)
+        if fate in (Fate.MINED, Fate.DELIVERED) or (tx_hash and answer and node.chain.header(tx_hash) is not None):
+            return Answer(Status.ACCEPTED, "", tx_hash)
         if fate in (Fate.LOST, Fate.UNKNOWN) and is_refusal:
             return answer
         if fate is Fate.LOST:
-            return Answer(Status.INVALID, self._lost.reasons[item], item)
-        if node.ledger.name != Data.name and item in self._submitted:
+            return Answer(Status.INVALID, self._lost.reasons[tx_hash], tx_hash)
+        if node.ledger.name != Data.name and tx_hash in self._submitted:
             # The node retries a payment for hours (REP-5), so only the head tells that it is impossible now.
-            objection = validation.objection_after_head(node, self._submitted[item])
+            objection = validation.objection_after_head(node, self._submitted[tx_hash])
             if objection is not None and objection.status is Status.INVALID:
                 return objection
-        return Undecided.of(item)
+        return Undecided.of(tx_hash)
 
-    def is_lost(self, item: bytes) -> bool:
+    def is_lost(self, tx_hash: bytes) -> bool:
         """Return whether the program may have been told that the value is lost."""
-        return item in self._lost.reasons and self.fate(item) is Fate.LOST
+        return tx_hash in self._lost.reasons and self.fate(tx_hash) is Fate.LOST
 
-    def is_contested(self, item: bytes) -> bool:
+    def is_contested(self, tx_hash: bytes) -> bool:
         """Return whether the value's contest is open, even if the node has just taken the value in again."""
-        return item in self._contested
+        return tx_hash in self._contested
 
-    def awaits_peers(self, item: bytes) -> bool:
+    def awaits_peers(self, tx_hash: bytes) -> bool:
         """Return whether a contested value's verdict is due within `CONTEST_MAX`, without a further block."""
-        return self.fate(item) is Fate.CONTESTED and self._contested[item].end is not None
+        return self.fate(tx_hash) is Fate.CONTESTED and self._contested[tx_hash].end is not None
 
     def has_work(self) -> bool:
         """Return whether a value needs a running node for its outcome."""
@@ -157,32 +167,32 @@ class Fates:
 
     def is_settled(self) -> bool:
         """Return whether each of the program's values is lost, or has reached a peer and all named ones."""
-        heights = (self._delivered(), *map(self.deliveries.of, self.deliveries.named.values()))
-        return next(self._own_above(min(heights)), None) is None
+        heights = (self._delivered_height(), *map(self.deliveries.of, self.deliveries.named.values()))
+        return next(self._own_values_above(min(heights)), None) is None
 
     def warn_of_undelivered(self) -> None:
         """Log a warning if no other peer, or a named one, is not known to have some of the program's values."""
-        if left := list(self._own_above(self._delivered())):
-            _log.warning("values-undelivered", name=self._name, count=len(left), value=_shown(left[0]))
+        if undelivered := list(self._own_values_above(self._delivered_height())):
+            _log.warning("values-undelivered", name=self._name, count=len(undelivered), value=_preview(undelivered[0]))
             return
-        # `_delivered` counts peers that have left only while there is no link.
+        # `_delivered_height` counts peers that have left only while there is no link.
         whereabouts = _AT_LINKED_PEER if len(self.node.links) else _AT_FORMER_PEER
         for address, peer in self.deliveries.named.items():
-            if left := list(self._own_above(self.deliveries.of(peer))):
+            if undelivered := list(self._own_values_above(self.deliveries.of(peer))):
                 _log.warning(
                     "peer-lacks-values",
                     name=self._name,
                     peer=address,
                     peer_name=self.deliveries.names[peer],
-                    count=len(left),
-                    value=_shown(left[0]),
+                    count=len(undelivered),
+                    value=_preview(undelivered[0]),
                     whereabouts=whereabouts,
                 )
 
-    def _delivered(self) -> int:
+    def _delivered_height(self) -> int:
         """Return the height up to which another peer has the head's branch, as far as is known."""
         node, height = self.node, self.deliveries.of_any(self.node)
-        # Without a link, the maker of a block counts too: it has had all blocks before it.
+        # Without links, also use the newest block that another peer has made: that peer had all blocks before it.
         header: Header | None = None if len(node.links) else node.chain.head
         while header is not None and header.number > height:
             if not self._is_made_here(header):
@@ -190,7 +200,7 @@ class Fates:
             header = node.chain.header(header.parent_hash)
         return height
 
-    def _own_above(self, height: int) -> Iterator[Transaction]:
+    def _own_values_above(self, height: int) -> Iterator[Transaction]:
         """Yield the program's values that are undecided, or in a block above this height."""
         node = self.node
         yield from filter(self._is_own, (transaction for transaction, _ in node.mempool.waiting()))
@@ -225,9 +235,9 @@ class Fates:
         self._contested[transaction.hash] = _Contest(
             transaction, why, began, now + CONTEST_MAX, is_restored=not self._has_run, has_new_link=self._has_new_link
         )
-        self._judged_at = b""
+        self._checked_head = b""
         if refusal.reason == TOO_OLD:
-            self._lose(transaction.hash)
+            self._mark_lost(transaction.hash)
 
     def revive(self, transactions: Iterable[Transaction]) -> None:
         """Note that these transactions are pending or mined, even if they were dropped before."""
@@ -238,12 +248,12 @@ class Fates:
     def head_moved(self, moved: Reorganisation) -> None:
         """Follow the node's head."""
         self.revive(moved.included)
-        self._appended.clear()
+        self._resubmitted.clear()
         if moved.removed:
             self.deliveries.withdraw_above(min(block.header.number for block in moved.removed) - 1)
-        for peer, said in self.node.links.statuses.items():
-            if said is not None:
-                self.deliveries.confirm(self.node, peer, said.head_hash)
+        for peer, status in self.node.links.statuses.items():
+            if status is not None:
+                self.deliveries.confirm(self.node, peer, status.head_hash)
 
     def peer_has(self, peer: bytes, head: bytes, *, is_first: bool) -> None:
         """Note the head that a peer has reported."""
@@ -260,64 +270,67 @@ class Fates:
     def judge(self) -> bool:
         """End the contests that are decided by now. Return whether a value is pending again."""
         self._has_run = True
-        self._has_new_link = self._has_new_link and not self._is_agreed()
+        self._has_new_link = self._has_new_link and not self._peers_share_head()
         if not self._contested:
             return False
-        node, head, appended = self.node, self.node.chain.head.hash, len(self._appended)
-        # A pending entry could make a value valid again in another peer's mempool.
-        if len(node.links) and self._is_agreed() and not len(node.mempool) and head != self._judged_at:
-            self._judged_at = head
+        node, head, count_before = self.node, self.node.chain.head.hash, len(self._resubmitted)
+        # Case 2 of the module's docstring. It needs an empty mempool, since a pending entry could make the value valid
+        # again at another peer.
+        if len(node.links) and self._peers_share_head() and not len(node.mempool) and head != self._checked_head:
+            self._checked_head = head
             for contest in [one for one in self._contested.values() if not one.has_new_link]:
                 if self._head_forbids(contest.transaction):
-                    self._lose(contest.transaction.hash)
+                    self._mark_lost(contest.transaction.hash)
         for contest in list(self._contested.values()):
             if contest.transaction.hash in self._contested:
-                self._follow_contest(contest)
+                self._check_timeout(contest)
         if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
             node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
-        return len(self._appended) > appended
+        return len(self._resubmitted) > count_before
 
-    def _is_agreed(self) -> bool:
+    def _peers_share_head(self) -> bool:
         """Return whether each linked peer has reported this node's head."""
         head = self.node.chain.head.hash
         return all(status is not None and status.head_hash == head for status in self.node.links.statuses.values())
 
-    def _follow_contest(self, contest: _Contest) -> None:
+    def _check_timeout(self, contest: _Contest) -> None:
+        """Restart a contest's timeout, or act on its expiry (case 3 of the module's docstring)."""
         node = self.node
-        is_linked, oldest = len(node.links) > 0, node.mempool.oldest()
-        awaits_block = is_linked and oldest is not None and oldest <= contest.began + _IN_FLIGHT
+        is_linked, oldest_arrival = len(node.links) > 0, node.mempool.oldest()
+        awaits_block = is_linked and oldest_arrival is not None and oldest_arrival <= contest.began + _IN_FLIGHT
         if contest.end is None and not awaits_block:
             contest.end = node.out.now + CONTEST_MAX
+        # A node without links decides at once, unless the value was dropped during its start.
         if contest.end is None or (node.out.now < contest.end and (is_linked or contest.is_restored)):
             return
-        if not self._append(contest.transaction):
+        if not self._resubmit(contest.transaction):
             if awaits_block:
                 contest.end = None
             else:
-                self._lose(contest.transaction.hash)
+                self._mark_lost(contest.transaction.hash)
         node.out.note("contests-ended", count=1)
 
-    def _append(self, transaction: Transaction) -> bool:
+    def _resubmit(self, transaction: Transaction) -> bool:
         """Submit a contested value again, at most once on each head; return whether the rule has allowed it."""
-        if transaction.hash in self._appended or self.node.transactions.submit_many((transaction,))[0] is not None:
+        if transaction.hash in self._resubmitted or self.node.transactions.submit_many((transaction,))[0] is not None:
             return False
-        self._appended.add(transaction.hash)
+        self._resubmitted.add(transaction.hash)
         return True
 
     def _head_forbids(self, transaction: Transaction) -> bool:
         return validation.objection_after_head(self.node, transaction.raw) is not None
 
-    def _lose(self, item: bytes) -> None:
-        contest = self._contested.pop(item)
-        self._lost.add(item, contest.why)
-        self.node.transactions.promises.settle([item])
-        _log.warning("value-lost", name=self._name, value=_shown(contest.transaction), why=contest.why)
+    def _mark_lost(self, tx_hash: bytes) -> None:
+        contest = self._contested.pop(tx_hash)
+        self._lost.add(tx_hash, contest.why)
+        self.node.transactions.promises.settle([tx_hash])
+        _log.warning("value-lost", name=self._name, value=_preview(contest.transaction), why=contest.why)
         self.node.out.note("contests-ended", count=1)
 
 
-def _shown(transaction: Transaction) -> str:
+def _preview(transaction: Transaction) -> str:
     """Return the start of an entry's value, or the hash of another transaction."""
     if not isinstance(transaction.detail, Entry):
         return f"0x{transaction.hash.hex()}"
     text = repr(read_record(transaction.detail).value)
-    return text if len(text) <= _SHOWN_LETTERS else f"{text[:_SHOWN_LETTERS]}..."
+    return text if len(text) <= _PREVIEW_LENGTH else f"{text[:_PREVIEW_LENGTH]}..."

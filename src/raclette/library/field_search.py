@@ -1,4 +1,8 @@
-"""The search behind `past.has`: entries by the top-level fields of their JSON values, compared with `==`."""
+"""Implements `History.has`: finds stored JSON values by a top-level field, compared with `==`.
+
+An index maps a *term*, the hash of a (field, value) pair, to candidate state keys. Each candidate is then read and
+compared, so a hash collision cannot change the answer.
+"""
 
 from collections.abc import Iterator
 from itertools import starmap
@@ -40,18 +44,18 @@ def _term(field: str, value: Any) -> int:
     if isinstance(value, str):
         return hash((field, value))
     tokens: list[object] = []
-    parts = [value]
-    while parts:
-        part = parts.pop()
+    stack = [value]
+    while stack:
+        part = stack.pop()
         if isinstance(part, dict):
             names = sorted(part)
             tokens.append(names)
-            parts += map(part.get, names)
+            stack += map(part.get, names)
         elif isinstance(part, list):
             tokens.append([len(part)])
-            parts += part
+            stack += part
         elif isinstance(part, (bool, float)) and part == int(part):
-            tokens.append(int(part))
+            tokens.append(int(part))  # 1, 1.0 and True are equal
         else:
             tokens.append(part)
     return hash(repr((field, tokens)))

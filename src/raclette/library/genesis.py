@@ -1,4 +1,8 @@
-"""Genesis and ledger of the library's `Blockchain` and `Peer`, derived from the program's rule and parameters."""
+"""Genesis and ledger of the library's `Blockchain` and `Peer`, derived from the program's rule and parameters.
+
+The *rule* is the program's validation function `valid`. Peers exchange no genesis file: each computes the genesis, and
+they connect only if the hashes match. So the result must stay the same across releases.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -21,15 +25,15 @@ from raclette.store.database import open_existing
 
 # 2**16 expected hashes, a hundredth of a second: enough to order blocks, no defence against an attacker.
 DIFFICULTY = 1 << 16
-# In `nakamoto` blocks come with data, so most take longer than an interval, and the difficulty stays at its minimum.
-# Under a steady load it follows the hash power: it doubles with 600 blocks that come at once, until there is one a
-# second.
+# In `nakamoto` a block is mined only when there is data, so blocks are usually slower than the target, and the
+# difficulty stays at its minimum. Under load it doubles for every 600 blocks ahead of schedule, until there is one
+# block a second.
 PACE = {"difficulty_rule": "ema", "block_interval_s": 1, "half_life_s": 600}
-# Blocks of small programs come as fast as data does, and each has to be later than the median of eleven before it, in
-# whole seconds: a burst of a thousand runs three minutes ahead of the clock. Two hours is the protocol's most.
+# How far a block's timestamp may be ahead of the clock; this is the protocol's maximum. Each timestamp must exceed the
+# median of the previous eleven, in whole seconds, so a burst of 1,000 blocks runs three minutes ahead.
 FUTURE_LIMIT_S = 7_200
-# Levels of lists and dictionaries in what a program adds, where it has a rule. A rule that walks a value may use two
-# dozen calls for each, and still has room on the stack (`ledgers.user_code`).
+# Maximum nesting of lists and dictionaries in a value, on a chain with a rule. A recursive rule can then use two dozen
+# calls per level without exhausting its stack (`ledgers.user_code`).
 DEPTH_MAX = 32
 
 
@@ -44,12 +48,13 @@ def make_genesis(
     """Return a program's genesis, the same on every machine. Raises ConfigError.
 
     Proof of work defaults to a low adaptive difficulty, no reward and no empty blocks. `members` are the validators'
-    node ids. Without `written_out`, the genesis is that of versions before protocols had `fresh` values.
+    node ids. With `written_out`, the genesis lists the protocol's recommended parameter values. Without it, the result
+    is the genesis of early releases, which left them out.
     """
-    known = find_protocol(protocol)
+    declaration = find_protocol(protocol)
     settings: dict[str, Any] = dict(parameters or {})
     alloc: dict[str, Any] = {}
-    if known.seals:
+    if declaration.seals:  # proof of work
         defaults = {
             "difficulty_rule": "fixed",
             "initial_difficulty": DIFFICULTY,
@@ -58,15 +63,15 @@ def make_genesis(
             "reward": 0,
             "future_limit_s": FUTURE_LIMIT_S,
         }
-        taken = known.parameters.model_fields
+        supported = declaration.parameters.model_fields
         if written_out:
             del defaults["difficulty_rule"]
-            if "mine_empty" in taken and "difficulty_rule" not in settings:
+            if "mine_empty" in supported and "difficulty_rule" not in settings:
                 defaults |= PACE | {"minimum_difficulty": settings.get("initial_difficulty", DIFFICULTY)}
-        settings = {key: value for key, value in defaults.items() if key in taken} | settings
-    if "validators" in known.parameters.model_fields and members:
+        settings = {key: value for key, value in defaults.items() if key in supported} | settings
+    if "validators" in declaration.parameters.model_fields and members:
         settings["validators"] = ["0x" + node_id.hex() for node_id in members]
-    if known.enrolls:
+    if declaration.enrolls:  # validators are registered through accounts with stake
         alloc = {
             checksum_address(sha256(b"raclette door member" + node_id)[:20]): {
                 "balance": 1,
@@ -75,18 +80,25 @@ def make_genesis(
             for node_id in members
         }
     if written_out:
-        # Each peer computes the genesis, and must get the one that peers of earlier releases get.
-        omitted = {*known.parameters.deployed, "alternate"} - settings.keys()
-        settings = {key: value for key, value in known.parameters.written_out(settings).items() if key not in omitted}
-    ledger: dict[str, Any] = {} if valid is None else {"rule": rule_name(valid)}
+        # Leave out the timeouts for real networks (`deployed`) and "alternate", unless the program has set them. Peers
+        # of earlier releases compute their genesis without them.
+        omitted = {*declaration.parameters.deployed, "alternate"} - settings.keys()
+        settings = {
+            key: value for key, value in declaration.parameters.written_out(settings).items() if key not in omitted
+        }
+    ledger_parameters: dict[str, Any] = {} if valid is None else {"rule": rule_name(valid)}
     # A program with a fixed difficulty links with peers of versions that know no `maxDepth` (python-library.md).
     if valid is not None and written_out and settings.get("difficulty_rule") != "fixed":
-        ledger["maxDepth"] = DEPTH_MAX
+        ledger_parameters["maxDepth"] = DEPTH_MAX
     # Only on request, since peers of versions without this parameter would not link.
     if written_out and hasattr(valid, "steps_max"):
-        ledger[STEP_LIMIT] = True
+        ledger_parameters[STEP_LIMIT] = True
     return Genesis(
-        protocol=protocol, ledger=Data.name, protocol_parameters=settings, ledger_parameters=ledger, alloc=alloc
+        protocol=protocol,
+        ledger=Data.name,
+        protocol_parameters=settings,
+        ledger_parameters=ledger_parameters,
+        alloc=alloc,
     )
 
 
@@ -94,9 +106,9 @@ def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -
     """Return the genesis of the chain in `database` by `find_genesis`. Raises StoreRefused, StoreDamaged."""
     if new == former or not (database / "CURRENT").exists():
         return new
-    store, kept = open_existing(database)
+    store, stored = open_existing(database)
     store.close()
-    return find_genesis(kept.genesis_hash, new, former, ledger)
+    return find_genesis(stored.genesis_hash, new, former, ledger)
 
 
 def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
@@ -106,14 +118,14 @@ def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledg
     """
     if genesis_hash is None or new == former:
         return new
-    before, now = former.protocol_parameters, new.protocol_parameters
-    added = [name for name in now if before.get(name) != now[name]]
+    former_settings, new_settings = former.protocol_parameters, new.protocol_parameters
+    added = [name for name in new_settings if former_settings.get(name) != new_settings[name]]
     # The rule may have gained or lost its attribute `steps_max` since the chain began.
-    plain = {name: value for name, value in new.ledger_parameters.items() if name != STEP_LIMIT}
+    without_limit = {name: value for name, value in new.ledger_parameters.items() if name != STEP_LIMIT}
     for count in range(len(added) + 1):
         for names in combinations(added, count):
-            settings = {**before, **{name: now[name] for name in names}}
-            for rules in (plain, {**plain, STEP_LIMIT: True}, former.ledger_parameters):
+            settings = {**former_settings, **{name: new_settings[name] for name in names}}
+            for rules in (without_limit, {**without_limit, STEP_LIMIT: True}, former.ledger_parameters):
                 genesis = replace(former, protocol_parameters=settings, ledger_parameters=rules)
                 if genesis_hash == identity_of(genesis, ledger).genesis_hash:
                     return genesis
@@ -134,9 +146,9 @@ def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
         if valid is not None:
             raise ConfigError(f"valid: the ledger {genesis.ledger!r} has rules of its own; accepted: the ledger data")
         return ledger_of(genesis)
-    named = genesis.ledger_parameters.get("rule")
-    if valid is not None and named != rule_name(valid):
-        raise ConfigError(f"the rule of this genesis is {named!r}, the program's is {rule_name(valid)!r}")
+    genesis_rule = genesis.ledger_parameters.get("rule")
+    if valid is not None and genesis_rule != rule_name(valid):
+        raise ConfigError(f"the rule of this genesis is {genesis_rule!r}, the program's is {rule_name(valid)!r}")
     return Data(
         genesis.chain_id,
         base_fee=genesis.base_fee,

@@ -16,10 +16,10 @@ class Hash(bytes):
     __str__ = __repr__
 
 
-def read_hash(given: bytes | str, name: str) -> bytes:
-    """Return the 32 bytes of a hash or node id, which may be in its printed form. Raises Misuse that has `name`."""
+def read_hash(value: bytes | str, name: str) -> bytes:
+    """Return the 32 bytes of a hash or node id, from bytes or hex. Raises Misuse, which calls the value `name`."""
     with suppress(ValueError):
-        found = parse_hex(given) if isinstance(given, str) else given
-        if isinstance(found, bytes) and len(found) == HASH_BYTES:
-            return bytes(found)
-    raise Misuse(f"{name} is {given!r:.80}; accepted: {HASH_BYTES} bytes, or a text of their hexadecimal digits")
+        raw = parse_hex(value) if isinstance(value, str) else value
+        if isinstance(raw, bytes) and len(raw) == HASH_BYTES:
+            return bytes(raw)
+    raise Misuse(f"{name} is {value!r:.80}; accepted: {HASH_BYTES} bytes, or a text of their hexadecimal digits")

@@ -1,4 +1,9 @@
-"""The node of `Peer` and `Blockchain`: the ordinary one, with an extension that keeps the program's `Fates`."""
+"""Opens the node of a `Peer` or `Blockchain`: the ordinary node, with hooks (an `Extension`) that update `Fates`.
+
+`Fates` tracks whether each of the program's values is pending, mined or lost. A *contest* is its wait to see whether a
+peer still mines a value that was dropped here. An *entry* is a transaction of the ledger `data`, the *rule* is the
+program's validation function, and a *turn* is the node's handling of one event.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,11 +23,11 @@ from raclette.primitives.errors import InvalidBlock, StoreDamaged, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Store
 
-_CHECK = "check"
+_RECHECK_TIMER = "check"
 
 
 class FollowsFates(Extension[Node]):
-    """The extension for any ledger."""
+    """The extension for any ledger: it reports this node's and the peers' heads to `Fates`."""
 
     def __init__(self, fates: Fates) -> None:
         self.fates = fates
@@ -36,7 +41,7 @@ class FollowsFates(Extension[Node]):
         self.fates.peer_has(peer, said.head_hash, is_first=is_first)
         node = self.fates.node
         if is_first and optional_members(node.engine).breaks_ties:
-            node.sync.fetch_rivals()  # `connect` waits for the end of a tie
+            node.sync.fetch_rivals()  # fetch branches of equal weight, since `connect` waits for the tie to end
 
 
 class KeepsEntries(FollowsFates):
@@ -54,12 +59,12 @@ class KeepsEntries(FollowsFates):
 
     def fired(self, name: str) -> None:
         """Run the rule on the pending entries again, if asked to. A contest's timer only causes a turn."""
-        if name == _CHECK:
+        if name == _RECHECK_TIMER:
             self._pool.check_again()
 
     def end_turn(self) -> bool:
-        """Drop the invalid entries, and judge the contests."""
-        if self.fates.node.sync.wants_blocks():  # they may hold an entry, or what it needs
+        """Drop the invalid entries and resolve contests. Return whether a dropped value is pending again."""
+        if self.fates.node.sync.wants_blocks():  # the missing blocks may contain an entry, or make it valid
             return False
         self._handler.end_turn()
         return self.fates.judge()
@@ -69,7 +74,7 @@ def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
     """Open a node, and replay its newest blocks. Raises ConfigError, StoreRefused, StoreDamaged."""
     node = Node(config, store, (KeepsEntries if config.genesis.ledger == Data.name else FollowsFates)(fates))
     fates.follow(node)
-    node.chain.state(node.chain.head.hash)
+    node.chain.state(node.chain.head.hash)  # reading the state causes the replay
     return node
 
 
@@ -82,7 +87,7 @@ def report_head(node: Node, now: int) -> tuple[HostEffect, ...]:
 
 def check_again(node: Node, now: int) -> tuple[HostEffect, ...]:
     """Run the rule on the pending entries again; nothing on other ledgers."""
-    return node.handle(Fired(now, f"{OWNER}/{_CHECK}"))
+    return node.handle(Fired(now, f"{OWNER}/{_RECHECK_TIMER}"))
 
 
 @contextmanager

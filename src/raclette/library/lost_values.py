@@ -23,21 +23,21 @@ class LostValues:
         self.reasons = {key.removeprefix(PREFIX): row[_SEQUENCE_BYTES:].decode(errors="replace") for row, key in rows}
         self._sequence = int.from_bytes(rows[-1][0][:_SEQUENCE_BYTES]) if rows else 0
 
-    def add(self, item: bytes, reason: str) -> None:
+    def add(self, tx_hash: bytes, reason: str) -> None:
         """Record a loss."""
         self._sequence += 1
-        self.reasons[item] = reason
+        self.reasons[tx_hash] = reason
         batch = Batch()
         batch.put(
-            Table.OUTBOX, PREFIX + item, self._sequence.to_bytes(_SEQUENCE_BYTES) + reason.encode(errors="replace")
+            Table.OUTBOX, PREFIX + tx_hash, self._sequence.to_bytes(_SEQUENCE_BYTES) + reason.encode(errors="replace")
         )
         self._store.write(batch)
         if len(self.reasons) > COUNT_MAX:
             self.forget(next(iter(self.reasons)))
 
-    def forget(self, item: bytes) -> None:
+    def forget(self, tx_hash: bytes) -> None:
         """Remove a value from the list, if it is there."""
-        if self.reasons.pop(item, None) is not None:
+        if self.reasons.pop(tx_hash, None) is not None:
             batch = Batch()
-            batch.delete(Table.OUTBOX, PREFIX + item)
+            batch.delete(Table.OUTBOX, PREFIX + tx_hash)
             self._store.write(batch)

@@ -1,4 +1,8 @@
-"""Proof of work for a program's chain: blocks with a given value on a given block, and the search for their nonces."""
+"""Proof of work for `Blockchain.mine_block`: builds a block with one transaction, and searches for its nonce.
+
+A *draft* is a block without its nonce; *sealing* finds the nonce. The *kernel* is the hashing loop. A protocol's
+declaration has a `draft` function, which plans the next header, only if a nonce is all that its blocks need.
+"""
 
 from functools import cache
 
@@ -13,25 +17,27 @@ from raclette.protocols import declaration_of, has_mining_rule
 from raclette.protocols.nakamoto.seal import target_of
 
 # Hashes per kernel call: it must return regularly so that Ctrl-C is handled.
-CHUNK = 1 << 20
+HASHES_PER_CALL = 1 << 20
 _kernel = cache(make_kernel)
 
 
 def difficulty_after(node: Node, genesis: Genesis, parent: Header) -> int:
     """Return the expected hashes of the block after `parent`; the parent's if the protocol declares no `draft`."""
-    plan = declaration_of(genesis.protocol).draft
-    return (plan(genesis.protocol_parameters, node.chain, parent, node.node_id, 0) if plan else parent).difficulty
+    plan_block = declaration_of(genesis.protocol).draft
+    return (
+        plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, 0) if plan_block else parent
+    ).difficulty
 
 
 def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int) -> Block:
     """Return a block on `parent_hash` with this one transaction, without its nonce. Raises Refused, Misuse."""
-    plan = declaration_of(genesis.protocol).draft
-    if plan is None:
+    plan_block = declaration_of(genesis.protocol).draft
+    if plan_block is None:
         raise Misuse(f"{genesis.protocol} blocks need more than a nonce; accepted: mine_block()")
     parent = node.chain.header(parent_hash)
     if parent is None:
         raise Misuse(f"there is no block {parent_hash.hex()} here")
-    planned = plan(genesis.protocol_parameters, node.chain, parent, node.node_id, now // SECOND)
+    planned = plan_block(genesis.protocol_parameters, node.chain, parent, node.node_id, now // SECOND)
     block = node.chain.build(parent, planned._replace(transactions=(raw,)))
     if not block.transactions:
         if (state := node.chain.state(parent_hash)) is not None:
@@ -41,13 +47,17 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
 
 
 def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
-    """Return whether a new, valid block is sure to become the head. Only the rule of most work is foreseen."""
+    """Return whether a new, valid block is sure to become the head.
+
+    For a block on a side branch, this can be predicted only if the fork choice is by most work.
+    """
     if header.parent_hash == node.chain.head.hash:
         return True
     if has_mining_rule(genesis.protocol) or genesis.protocol_parameters.get("fork_choice") == "ghost":
         return False
     old: Header | None = node.chain.head
     new: Header | None = header
+    # Walk both branches back to their common ancestor, summing the new branch's work minus the old one's.
     lead = 0
     while old is not None and new is not None:
         if old.hash == new.hash:
@@ -60,7 +70,7 @@ def would_lead(node: Node, genesis: Genesis, header: Header) -> bool:
 
 
 def seal(block: Block) -> Block:
-    """Return the block with a higher nonce that its difficulty asks for."""
+    """Return the block with a nonce that meets its difficulty, searching upwards from its present nonce."""
     return Block(search(block.header, target_of(block.header.difficulty)), block.transactions)
 
 
@@ -68,8 +78,8 @@ def search(header: Header, target: int) -> Header:
     """Return the header with a higher nonce that gives it a hash up to `target`. Raises Misuse if there is none."""
     kernel: Kernel = _kernel()
     # With nonce 0 the block would be its own draft, which the chain knows already, so `add_block` would skip it.
-    for start in range(int.from_bytes(header.nonce) + 1, NONCE_SPAN, CHUNK):
-        nonce = kernel.search(header.prehash, target, start, CHUNK)
+    for start in range(int.from_bytes(header.nonce) + 1, NONCE_SPAN, HASHES_PER_CALL):
+        nonce = kernel.search(header.prehash, target, start, HASHES_PER_CALL)
         if nonce is not None:
             return header.sealed_with(nonce.to_bytes(NONCE_BYTES, "big"))
     raise Misuse("no nonce seals this block")

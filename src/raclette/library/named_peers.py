@@ -1,7 +1,10 @@
-"""The named peers of a `Peer`: those whose address the program has given to `connect`.
+"""Keeps a `Peer` connected to its *named* peers: those whose address the program has passed to `connect`.
 
-A peer without a folder has a new key after each start. An address is therefore followed to its new key, unless the
-old key is pinned: the program has given it as `node_id`.
+A node id is a public key, and a peer without a data folder has a new one after each start. So a task watches each
+address and connects to the new key, unless the old key is *pinned*: the program has passed it as `node_id`.
+
+The transport dials a peer repeatedly from `want` until `unwant`. Its `obstacles` give the last failure for each peer
+that it cannot reach. `Deliveries.named` maps each named address to its current node id.
 """
 
 import asyncio
@@ -41,24 +44,24 @@ class NamedPeers:
 
     async def link(self, address: PeerAddress, deadline: float, *, is_pinned: bool) -> str:
         """Link with a peer by `deadline` (monotonic), keep the link, and return the name. Raises as `_dial`."""
-        where = host_and_port(address.host, address.port)
+        endpoint = host_and_port(address.host, address.port)
         if is_pinned:
             self._pinned.add(address.node_id)
-            if (watch := self._watches.pop(where, None)) is not None:
+            if (watch := self._watches.pop(endpoint, None)) is not None:
                 watch.cancel()
-                await asyncio.wait([watch])  # it withdraws its own dial, which may be of the same key
+                await asyncio.wait([watch])  # its cleanup calls `unwant`, perhaps for the key dialled below
         hello = await self._dial(address, deadline)
-        if hello.role is Role.NODE and not is_pinned and where not in self._watches:
-            self._watches[where] = asyncio.create_task(self._follow(address.host, address.port))
+        if hello.role is Role.NODE and not is_pinned and endpoint not in self._watches:
+            self._watches[endpoint] = asyncio.create_task(self._watch_for_new_key(address.host, address.port))
         return hello.name
 
     def forget_disconnected(self) -> None:
         """Stop following, and delivering to, the peers that the program has disconnected."""
-        for where, peer in list(self._deliveries.named.items()):
+        for endpoint, peer in list(self._deliveries.named.items()):
             if peer in self._disconnected:
-                del self._deliveries.named[where]
-                if where in self._watches:
-                    self._watches.pop(where).cancel()
+                del self._deliveries.named[endpoint]
+                if endpoint in self._watches:
+                    self._watches.pop(endpoint).cancel()
 
     def stop(self) -> None:
         """Stop looking for new keys."""
@@ -68,10 +71,10 @@ class NamedPeers:
     def explain_refused_key(self) -> str:
         """Return cause and remedy if another key answers in the place of a pinned one; else ""."""
         obstacles = self._transport.obstacles()
-        for where, peer in self._deliveries.named.items():
+        for endpoint, peer in self._deliveries.named.items():
             if peer in self._pinned and obstacles.get(peer, "").startswith("wrong-peer"):
                 return (
-                    f"The peer at {where} has another key than the given `node_id`, as after a restart without a "
+                    f"The peer at {endpoint} has another key than the given `node_id`, as after a restart without a "
                     "folder. If you trust that peer, call `connect` with its new node id."
                 )
         return ""
@@ -81,16 +84,16 @@ class NamedPeers:
 
         The text of the TimeoutError is the last obstacle. After a failure the peer is no longer dialled.
         """
-        transport, peer, where = self._transport, address.node_id, f"{address.host}:{address.port}"
-        before = transport.counters.refusals.copy()
+        transport, peer, endpoint = self._transport, address.node_id, f"{address.host}:{address.port}"
+        refusals_before = transport.counters.refusals.copy()
         transport.want(address)
         try:
-            # The link is asked before the clock: it may have brought blocks that kept the thread past the deadline.
+            # Check the link before the deadline: a new link's blocks may have kept this thread busy past it.
             while (link := transport.live_link(peer)) is None or link.hello is None:
                 if peer == transport.dialled_tracker and peer != self._tracker_id():
-                    raise NotConnected(f"{where} {_IS_TRACKER}")
-                if why := transport.permanent_refusal(before, peer):
-                    raise NotConnected(f"{where}: {why}")
+                    raise NotConnected(f"{endpoint} {_IS_TRACKER}")
+                if why := transport.permanent_refusal(refusals_before, peer):
+                    raise NotConnected(f"{endpoint}: {why}")
                 if time.monotonic() >= deadline:
                     raise TimeoutError(transport.obstacles().get(peer, ""))
                 await asyncio.sleep(POLL_SECONDS)
@@ -103,32 +106,32 @@ class NamedPeers:
 
     def _record(self, address: PeerAddress, name: str) -> None:
         """Make this the named peer at its address, and stop dialling the former key there."""
-        where = host_and_port(address.host, address.port)
-        former = self._deliveries.named.get(where, address.node_id)
+        endpoint = host_and_port(address.host, address.port)
+        former = self._deliveries.named.get(endpoint, address.node_id)
         if former != address.node_id and PeerAddress(former, address.host, address.port) in self._transport.wanted:
             self._transport.unwant(former)
-        self._deliveries.named[where] = address.node_id
+        self._deliveries.named[endpoint] = address.node_id
         self._deliveries.names[address.node_id] = name
 
-    async def _follow(self, host: str, port: int) -> None:
+    async def _watch_for_new_key(self, host: str, port: int) -> None:
         """Link with each new key at the address. A key that has refused the link permanently is not dialled again."""
-        where, refusing = host_and_port(host, port), b""
+        endpoint, refusing_key = host_and_port(host, port), b""
         while True:
             await asyncio.sleep(KEY_CHECK_SECONDS)
-            if not self._may_change_key(where):
+            if not self._may_change_key(endpoint):
                 continue
             with suppress(OSError, PeerFault):  # TimeoutError is an OSError
                 async with asyncio.timeout(CONNECT_SECONDS):
                     key = await identify(self._identity.seed, host, port)
-                is_new = key not in (self._deliveries.named[where], self._identity.node_id, refusing)
-                if is_new and key not in self._disconnected and self._may_change_key(where):
+                is_new = key not in (self._deliveries.named[endpoint], self._identity.node_id, refusing_key)
+                if is_new and key not in self._disconnected and self._may_change_key(endpoint):
                     try:
                         await self._dial(PeerAddress(key, host, port), time.monotonic() + CONNECT_SECONDS)
                     except NotConnected:
-                        refusing = key
+                        refusing_key = key
 
-    def _may_change_key(self, where: str) -> bool:
-        peer = self._deliveries.named[where]
+    def _may_change_key(self, endpoint: str) -> bool:
+        peer = self._deliveries.named[endpoint]
         # A refusal shows that the known key still answers.
         is_refusing = self._transport.obstacles().get(peer, "").startswith("refused-")
         return peer not in self._pinned and self._transport.live_link(peer) is None and not is_refusing

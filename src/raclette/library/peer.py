@@ -2,6 +2,10 @@
 
 It is the node of `raclette node` with the ledger `data` and the program's rule. All methods are thread-safe. `close`,
 the end of a `with` block or the program's exit delivers its values, disconnects it and stops the thread.
+
+The *rule* is the program's validation function `valid`. `Peer` is a facade: `PeerNode` (`_live`) runs the node and
+passes calls to its thread, and `PeerLinks` (`_links`) manages the connections. `Fates` tracks whether each value is
+mined, or has *lost* to a conflicting one. *Delivering* means waiting until other peers have the values in a block.
 """
 
 import atexit
@@ -57,13 +61,13 @@ _log = Logger("peer")
 # True while the caller is inside `wait_until`, whose timeout a read must not exceed.
 _is_polling = ContextVar("is_polling", default=False)
 
-# Longest wait of a peer that leaves, for its values to reach another.
+# How long `close` and `disconnect` wait by default for this peer's values to reach another peer.
 DELIVERY_SECONDS = 10.0
 
 
 @contextmanager
 def _explaining_folder() -> Iterator[None]:
-    """Add a program's remedies to the refusal of its folder."""
+    """Add advice for the library's users to a permanent error from opening the data folder."""
     try:
         yield
     except StoreRefused as refusal:
@@ -124,6 +128,7 @@ class Peer(WithoutDataCrit):
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._ledger = make_ledger(self.genesis, valid)
         if genesis is None and self._folder is not None:
+            # The folder may hold a chain that an earlier release began with other defaults.
             former = make_genesis(valid, protocol, parameters, members, written_out=False)
             with _explaining_folder():
                 self.genesis = recall_genesis(self._folder / "db", self.genesis, former, self._ledger)
@@ -132,8 +137,8 @@ class Peer(WithoutDataCrit):
             for caution in find_protocol(self.genesis.protocol).cautions(self.genesis.protocol_parameters):
                 _log.warning("unsafe-genesis", what=caution)
         self._waits = wait
-        known = identity_of(self.genesis, self._ledger)
-        self._links = PeerLinks(self.name, self.identity, known, tracker, has_host=host is not None)
+        chain_identity = identity_of(self.genesis, self._ledger)
+        self._links = PeerLinks(self.name, self.identity, chain_identity, tracker, has_host=host is not None)
         config = node_config(
             self.genesis,
             self.identity.signer,
@@ -143,14 +148,15 @@ class Peer(WithoutDataCrit):
             has_peers=False,
             active=active,
             ledger=self._ledger,
-            # A peer may keep its key without a database, and has no command that would give it its vote back.
+            # Do not stop voting on finding own votes that the store lacks. A peer may keep its key without a database,
+            # and the library has no command that would let it vote again.
             seeks_unknown_votes=False,
         )
         with _explaining_folder():
             store: Store = (
                 MemoryStore()
                 if self._folder is None
-                else open_store(self._folder / "db", known.chain_id, known.genesis_hash)
+                else open_store(self._folder / "db", chain_identity.chain_id, chain_identity.genesis_hash)
             )
         listen = LOOPBACK if host is None else host, port
         try:
@@ -227,13 +233,13 @@ class Peer(WithoutDataCrit):
         """
         if who is None:
             return self._live.go_offline(math.inf if timeout is None else timeout)
-        self._live.call(self._live.report_head, lambda: None)
-        return self._live.call(lambda: self._links.disconnect(who), lambda: 0)
+        self._live.call(self._live.report_head, if_stopped=lambda: None)
+        return self._live.call(lambda: self._links.disconnect(who), if_stopped=lambda: 0)
 
     @property
     def peers(self) -> list[Neighbour]:
         """The peers that this one is linked with."""
-        return self._live.call(self._links.neighbours, list)
+        return self._live.call(self._links.neighbours, if_stopped=list)
 
     @property
     def peer_list(self) -> list[Neighbour]:
@@ -243,13 +249,15 @@ class Peer(WithoutDataCrit):
     @property
     def isolation(self) -> str:
         """The cause and the remedy while the peer has no link, although it knows that others run; else empty."""
-        return self._live.call(self._links.isolation, str)
+        return self._live.call(self._links.isolation, if_stopped=str)
 
     @property
     def lag(self) -> Lag | None:
         """How far this peer is behind: `height`, `highest`, `is_fetching`. None if it knows of no missing block."""
         monitor = self._links.monitor
-        return self._live.call(lambda: monitor.lag(self._live.node), lambda: monitor.unfinished(self._live.node))
+        return self._live.call(
+            lambda: monitor.lag(self._live.node), if_stopped=lambda: monitor.unfinished(self._live.node)
+        )
 
     # Data
 
@@ -359,6 +367,7 @@ class Peer(WithoutDataCrit):
         return self._live.call(offer)
 
     def _take_over(self, chain: Blockchain | None) -> None:
+        """Copy the blocks of the constructor's `chain` into the new node."""
         if chain is None:
             return
         node, host = self._live.node, self._live.host
@@ -396,9 +405,9 @@ class Peer(WithoutDataCrit):
         """
         fates, read = self._live.fates, self._live.read
         if not _is_polling.get():
-            # Twice the contest's length, so that its timer fires first.
-            while_contested = 2 * CONTEST_MAX / SECOND
-            self.wait_until(lambda: not read(lambda: fates.awaits_peers(answer.hash)), timeout=while_contested)
+            # `Fates` waits up to `CONTEST_MAX` for peers to agree. Wait twice as long, so that its timer fires first.
+            timeout_seconds = 2 * CONTEST_MAX / SECOND
+            self.wait_until(lambda: not read(lambda: fates.awaits_peers(answer.hash)), timeout=timeout_seconds)
         return read(lambda: fates.outcome(answer))
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:

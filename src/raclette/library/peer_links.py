@@ -1,4 +1,10 @@
-"""The links of a `Peer`: dialling, disconnecting, and the tracker. Its choices outlast a restart of the node."""
+"""The connections (*links*) of a `Peer`: connecting, disconnecting, and waiting for the other peers' chain.
+
+One `PeerLinks` outlives restarts of the node; `new_transport` and `start` set it up for each run. A *tracker* is a
+server that introduces peers to each other. A *named* peer is one whose address the program has passed to `connect`.
+After the handshake (`hello`), each peer sends a *status* with its head. The transport's `obstacles` map each peer that
+it is still dialling to the last failure, or to "" if there has been none.
+"""
 
 import asyncio
 import time
@@ -32,9 +38,9 @@ _log = Logger("peer")
 DISCONNECT_BAN = 1_000_000 * HOUR
 # Longest wait for further peers that are being dialled, or have not told their height.
 GREETING_SECONDS = 3.0
-# Longest wait for a first peer at a tracker that may have lost its members, which look for it every second.
+# Longest wait for a first peer at a tracker that may just have restarted. Its former members retry every second.
 REJOIN_SECONDS = 3.0
-_SHARES_KEY = (
+_DUPLICATE_KEY_ADVICE = (
     "The tracker has reported another process with this peer's key, such as one from a copy of its folder. Peers with "
     "one key cannot link: start one of them with a new folder or identity."
 )
@@ -51,8 +57,8 @@ class Neighbour(NamedTuple):
     address: str
 
 
-def _designations(peer: bytes, name: str) -> tuple[str | bytes, ...]:
-    """Return what a program may call a peer: its name, its name at a tracker where that is taken, and its id."""
+def _aliases(peer: bytes, name: str) -> tuple[str | bytes, ...]:
+    """Return the values by which `disconnect` can name a peer: name, name with an id suffix, id, and id in hex."""
     return name, with_id(name, bytes(peer)), peer, str(Hash(peer))
 
 
@@ -72,7 +78,7 @@ class PeerLinks:
         self._has_host = has_host
         self._name, self._identity, self._chain = name, identity, chain
         self.tracker_at = tracker_address(tracker)
-        # From `disconnect()` until `connect`.
+        # True from `disconnect()` until `connect`.
         self.is_offline = False
         # The only key that is accepted of the tracker, if `connect` has named one.
         self._tracker_key: bytes | None = None
@@ -91,15 +97,15 @@ class PeerLinks:
     def new_transport(self, node: Node, listen: tuple[str, int]) -> PeerTransport:
         """Create the transport for the node's next run."""
         self._node, self._has_caught_up = node, False
-        # From `connect` until a peer reports a head on the node's branch.
+        # True from `connect` until a peer reports a head on the node's branch.
         self._awaits_branch = False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
         self.transport.is_offline, self.transport.follows_tracker = self.is_offline, not self._has_host
         self.transport.admission = node_admission(node, self._configured, lambda: self._membership.tracker_id)
         return self.transport
 
-    async def start(self, host: LiveHost, store: Store, ending: AsyncExitStack) -> None:
-        """Start `host` with the bans of earlier runs, then the exchange of addresses; `ending` stops the latter."""
+    async def start(self, host: LiveHost, store: Store, cleanup: AsyncExitStack) -> None:
+        """Start `host` with the bans of earlier runs, then the exchange of addresses; `cleanup` stops the latter."""
         self._host = host
         host.finder = self._exchange = PeerExchange(self._chain.chain_id, self.transport, self._identity.signer)
         self._membership = TrackerMembership(self._identity, self._chain.chain_id, self.transport, host, store)
@@ -110,9 +116,9 @@ class PeerLinks:
             self._ban(peer)
         await host.start()
         self._exchange.start()
-        ending.callback(self._exchange.stop)
-        ending.callback(self._membership.leave)
-        ending.callback(self._named.stop)
+        cleanup.callback(self._exchange.stop)
+        cleanup.callback(self._membership.leave)
+        cleanup.callback(self._named.stop)
 
     def address(self, listen: tuple[str, int]) -> tuple[str, int]:
         """Return the address for others: `listen`, unless the peer has found its own. Any thread may call this."""
@@ -127,23 +133,29 @@ class PeerLinks:
         """Return the address to dial, or "". A peer that has dialled in uses another port for that link."""
         if link.dialled:
             return link.address
-        said = self._exchange.record_of(link.hello.node_id) or link.hello
-        if not said.host:
+        announced = self._exchange.record_of(link.hello.node_id) or link.hello
+        if not announced.host:
             return ""
-        return host_and_port(hosts_to_dial(said.host, "", self.transport.source(link.hello.node_id))[0], said.port)
+        return host_and_port(
+            hosts_to_dial(announced.host, "", self.transport.source(link.hello.node_id))[0], announced.port
+        )
 
     async def connect(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
-        """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected."""
+        """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected.
+
+        After linking, wait within `timeout` seconds for a restarted tracker's members, then for a first peer's status,
+        and then for the missing blocks.
+        """
         deadline = time.monotonic() + timeout
         name = await self._link(host, port, node_id, timeout)
         self.has_connected |= bool(host or self.tracker_at)
         self._has_caught_up = self._has_warned = False
         self._awaits_branch = True
         awaits_members = not host and self._membership.may_lack_members
-        rejoined = min(deadline, time.monotonic() + REJOIN_SECONDS) if awaits_members else 0
-        while not any(self._node.links.statuses.values()) and time.monotonic() < rejoined:
+        rejoin_deadline = min(deadline, time.monotonic() + REJOIN_SECONDS) if awaits_members else 0
+        while not any(self._node.links.statuses.values()) and time.monotonic() < rejoin_deadline:
             await asyncio.sleep(POLL_SECONDS)
-        while self._is_alone() and time.monotonic() < deadline:
+        while self._lacks_expected_peer() and time.monotonic() < deadline:
             await asyncio.sleep(POLL_SECONDS)
         self._has_caught_up = False  # another thread's read may have stopped waiting meanwhile
         self.monitor.renew_wait()
@@ -151,7 +163,7 @@ class PeerLinks:
         return name
 
     def may_reach_peer(self) -> bool:
-        """Return whether this peer has a link or dials one, not counting a tracker that knows no other peer."""
+        """Return whether another peer is linked, is being dialled, or is known to run."""
         return bool(self.neighbours() or self.transport.obstacles() or self._host.watch.isolation())
 
     def isolation(self) -> str:
@@ -159,14 +171,14 @@ class PeerLinks:
         if self.neighbours():
             return ""
         if self._membership.tracker_id in self.transport.clones.witnesses():
-            return _SHARES_KEY
+            return _DUPLICATE_KEY_ADVICE
         return self._named.explain_refused_key() or self._host.watch.isolation()
 
     def warn_if_stale(self, *, is_read: bool) -> None:
-        """Warn if a read lacks blocks; otherwise once for each period in which the node does not share a chain."""
+        """Warn on each read that lacks blocks. Otherwise warn once per period of being isolated or on a lone fork."""
         if is_read and (lag := self.monitor.lag(self._node)) is not None:
             self.warn_of_lag(lag)
-        elif not self._is_alone() and not self._is_still_forked() and not self.isolation():
+        elif not self._lacks_expected_peer() and not self._is_still_forked() and not self.isolation():
             self._has_warned = False
         elif not self._has_warned:
             self._has_warned = True
@@ -178,7 +190,7 @@ class PeerLinks:
         if lag is not None:
             _log.warning("read-while-behind", name=self._name, height=lag.height, highest=lag.highest)
 
-    def _is_alone(self) -> bool:
+    def _lacks_expected_peer(self) -> bool:
         """Return whether no linked peer has told its height, although the program expects one."""
         if self.is_offline or not self.has_connected or any(self._node.links.statuses.values()):
             return False
@@ -204,27 +216,28 @@ class PeerLinks:
         node, began = self._node, time.monotonic()
         while True:
             now, lag = time.monotonic(), self.monitor.lag(node)
-            waited = now - began
+            waited_seconds = now - began
             is_fetching = lag is not None and lag.is_fetching
-            if not is_fetching and not self._expects_headers(waited):
+            if not is_fetching and not self._expects_headers(waited_seconds):
                 # A peer that is alone may still be dialled by one with a longer chain.
-                self._has_caught_up |= bool(node.links.reports()) or waited >= GREETING_SECONDS
+                self._has_caught_up |= bool(node.links.reports()) or waited_seconds >= GREETING_SECONDS
                 return True
-            if waited >= timeout:
+            if waited_seconds >= timeout:
                 return False
             await asyncio.sleep(POLL_SECONDS)
             if not is_fetching:
                 self.monitor.count_wait(now, time.monotonic())
 
-    def _expects_headers(self, waited: float) -> bool:
+    def _expects_headers(self, waited_seconds: float) -> bool:
+        """Return whether peers may soon send new headers, so that waiting is worthwhile."""
         if not self.monitor.may_wait_for_claims(self._node):
             return False
         if self._is_still_forked():
             return True
-        is_joining = not self._has_caught_up and waited < GREETING_SECONDS
-        return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_greeting())
+        is_joining = not self._has_caught_up and waited_seconds < GREETING_SECONDS
+        return self._node.sync.may_be_shown_more() or (is_joining and self._awaits_status())
 
-    def _awaits_greeting(self) -> bool:
+    def _awaits_status(self) -> bool:
         is_dialling = "" in self.transport.obstacles().values()
         return is_dialling or any(self._node.links.status(peer.node_id) is None for peer in self.neighbours())
 
@@ -272,16 +285,16 @@ class PeerLinks:
     def disconnect(self, who: str | bytes) -> int:
         """Ban the peers with this name or node id; return the number of links closed."""
         linked = self.neighbours()
-        cut = [bytes(one.node_id) for one in linked if who in _designations(one.node_id, one.name)]
-        named = [peer for peer, name in self.deliveries.names.items() if who in _designations(peer, name)]
+        to_close = [bytes(one.node_id) for one in linked if who in _aliases(one.node_id, one.name)]
+        named = [peer for peer, name in self.deliveries.names.items() if who in _aliases(peer, name)]
         # A peer that is discovered but not linked yet would be dialled within a second. A linked peer answers only to
         # the name on its link, since it may have had another one before.
         absent = {*named, *self._exchange.named(who)} - {bytes(one.node_id) for one in linked}
-        for peer in {*cut, *absent, *([who] if isinstance(who, bytes) else [])}:
+        for peer in {*to_close, *absent, *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)
             self._disconnected.add(peer)
         self._named.forget_disconnected()
-        return len(cut)
+        return len(to_close)
 
     def _ban(self, peer: bytes) -> None:
         self._exchange.avoid(peer)

@@ -1,6 +1,9 @@
 """The node of a `Peer` and its thread: start, stop, restart, and calls from other threads.
 
 A stopped node keeps its store. Reads then run in the caller's thread; writes start a new node.
+
+`node` is the state machine, `host` performs its I/O, and `background` is the event loop's thread. `fates` tracks what
+becomes of the program's values. To *deliver* is to wait until other peers have those values in a block.
 """
 
 import asyncio
@@ -47,11 +50,11 @@ class PeerNode:
         """Prepare to listen at `address` (port 0: any); `launch` starts the node, and `close` closes `store`."""
         self._name, self._config, self._store, self._folder, self._links = name, config, store, folder, links
         self.address, self._takes_any_port = address, address[1] == 0
-        self._news = threading.Condition()
-        self._seen = 0  # heads and verdicts that have come
+        self._changed = threading.Condition()
+        self._change_count = 0  # counts the events after which `wait_until` checks its condition again
         self.fates = Fates(name, config.beneficiary, store, links.deliveries)
         # Held to start or stop the node, and to read from a stopped one.
-        self._switch = threading.RLock()
+        self._lifecycle_lock = threading.RLock()
         self._is_stopped, self._is_closed = True, False
 
     @explaining_edited_rule()
@@ -86,7 +89,7 @@ class PeerNode:
             self.launch()
 
     async def _start(self, prepare: Callable[[], None]) -> None:
-        async with AsyncExitStack() as ending:
+        async with AsyncExitStack() as cleanup:
             self.host = LiveHost(
                 self.node,
                 self._links.new_transport(self.node, self.address),
@@ -96,25 +99,25 @@ class PeerNode:
                 settings=HostSettings(self._name, gate_threads=0, data_dir=self._folder),
                 make_searcher=Miner if find_protocol(self._config.genesis.protocol).seals else None,
             )
-            ending.push_async_callback(stop_and_flush, self.host, self.node.chain)
-            await self._links.start(self.host, self._store, ending)
-            ending.callback(asyncio.get_running_loop().create_task(self._tell_news()).cancel)
+            cleanup.push_async_callback(stop_and_flush, self.host, self.node.chain)
+            await self._links.start(self.host, self._store, cleanup)
+            cleanup.callback(asyncio.get_running_loop().create_task(self._watch_changes()).cancel)
             prepare()
-            ending.callback(self.report_head)
-            self._ending = ending.pop_all()
+            cleanup.callback(self.report_head)
+            self._cleanup = cleanup.pop_all()
 
-    async def _end(self) -> None:
+    async def _shut_down(self) -> None:
         """Warn of values that peers lack, while the links still show who is there, and stop the node."""
-        async with self._ending:
+        async with self._cleanup:
             self._links.has_connected |= self.fates.has_linked
             if self._links.has_connected:
                 self.fates.warn_of_undelivered()
 
     def _stop(self) -> None:
-        """Stop the node and its threads. Call it with `_switch`."""
+        """Stop the node and its threads. The caller must hold `_lifecycle_lock`."""
         if not self._is_stopped:
             self._is_stopped = True
-            self.background.close(self._end)
+            self.background.close(self._shut_down)
 
     def report_head(self) -> None:
         """Tell the linked peers which blocks this one has. Call it on the node's thread, before links are closed."""
@@ -129,7 +132,7 @@ class PeerNode:
 
         deadline = time.monotonic() + timeout
         with suppress(NotRunning):
-            while time.monotonic() < deadline and self.call(is_worth_waiting, bool):
+            while time.monotonic() < deadline and self.call(is_worth_waiting, if_stopped=lambda: False):
                 time.sleep(DELIVERY_POLL_SECONDS)
 
     def run(self, work: Callable[[Background], T], if_stopped: Callable[[], T] | None = None) -> T:
@@ -139,7 +142,7 @@ class PeerNode:
         """
         self.background.check_thread()
         while True:
-            with self._switch:
+            with self._lifecycle_lock:
                 if self._is_closed:
                     raise NotRunning("this peer is closed")
                 if self._is_stopped:
@@ -150,6 +153,7 @@ class PeerNode:
             try:
                 return work(background)
             except NotRunning:
+                # Retry if another thread has stopped or restarted the node meanwhile.
                 if background is self.background and not self._is_stopped:
                     raise
 
@@ -159,7 +163,7 @@ class PeerNode:
 
     def read(self, function: Callable[[], T]) -> T:
         """Return `function()` without starting a stopped node. Raises NotRunning."""
-        return self.call(function, function)
+        return self.call(function, if_stopped=function)
 
     def close(self, timeout: float) -> None:
         """Deliver for up to `timeout` seconds, then stop the node and close the store. Idempotent."""
@@ -170,23 +174,23 @@ class PeerNode:
             self._close()
 
     def _close(self) -> None:
-        with self._switch:
+        with self._lifecycle_lock:
             if self._is_closed:
                 return
             self._is_closed = True
             try:
                 self._stop()
             finally:
-                self._tell()
+                self._wake_waiters()
                 self._store.close()
 
     def go_offline(self, timeout: float) -> int:
         """Deliver as `close` does, stop the node, and refuse links until `connect`; return the number of its links."""
-        count = self.call(lambda: len(self._links.neighbours()), lambda: 0)
+        count = self.call(lambda: len(self._links.neighbours()), if_stopped=lambda: 0)
         try:
             self._deliver(timeout)
         finally:
-            with self._switch:
+            with self._lifecycle_lock:
                 self._stop()
                 self._links.is_offline = True
                 self._links.deliveries.named.clear()  # the next run does not dial them
@@ -196,7 +200,7 @@ class PeerNode:
         """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""
         deadline = time.monotonic() + timeout
         while True:
-            seen = self._seen
+            last_count = self._change_count
             try:
                 if condition():
                     return True
@@ -204,25 +208,27 @@ class PeerNode:
                     self.run(lambda _: None)  # after `disconnect()`, resume mining
             except NotRunning:
                 return False
-            # The condition was asked without the lock: it may itself wait for the peer's thread, which needs the lock.
-            if not self._wait_for_news(seen, deadline - time.monotonic()):
+            # `condition` ran without the lock of `_changed`, since it may wait for the node's thread, which takes that
+            # lock. The counter reveals any change that happened meanwhile.
+            if not self._wait_for_change(last_count, deadline - time.monotonic()):
                 return False
 
-    def _wait_for_news(self, seen: int, seconds: float) -> bool:
+    def _wait_for_change(self, last_count: int, seconds: float) -> bool:
         deadline = time.monotonic() + seconds
-        with self._news:
-            while self._seen == seen and (left := deadline - time.monotonic()) > 0:
-                self._news.wait(min(left, _WAIT_SECONDS_MAX))
-            return self._seen != seen
+        with self._changed:
+            while self._change_count == last_count and (seconds_left := deadline - time.monotonic()) > 0:
+                self._changed.wait(min(seconds_left, _WAIT_SECONDS_MAX))
+            return self._change_count != last_count
 
-    async def _tell_news(self) -> None:
+    async def _watch_changes(self) -> None:
+        """Wake the waiting threads after each new head, and when the outcome of a dropped value changes."""
         notices = self.host.subscribe(NewHead, Noted)
-        self._tell()  # the node has started earlier, and may have mined meanwhile
+        self._wake_waiters()  # the node has started earlier, and may have mined meanwhile
         async for notice in notices:
             if not isinstance(notice, Noted) or notice.what == CONTESTS_CHANGED:
-                self._tell()
+                self._wake_waiters()
 
-    def _tell(self) -> None:
-        with self._news:
-            self._seen += 1
-            self._news.notify_all()
+    def _wake_waiters(self) -> None:
+        with self._changed:
+            self._change_count += 1
+            self._changed.notify_all()

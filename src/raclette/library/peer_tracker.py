@@ -1,4 +1,8 @@
-"""A `Peer`'s membership at a tracker, which it renews when the tracker restarts. Runs on the peer's thread."""
+"""A `Peer`'s membership at a tracker, which it renews when the tracker restarts. Runs on the peer's thread.
+
+A *tracker* is a server that gives peers each other's addresses. Its node id is its public key. `PeerLinks` calls
+`join`; a background task then checks whether a tracker with a new key has taken over the address.
+"""
 
 import asyncio
 from collections import Counter
@@ -41,7 +45,7 @@ class TrackerMembership:
         self._transport, self._host, self._store = transport, host, store
         self._client: TrackerClient | None = None
         self._watch: asyncio.Task[None] | None = None
-        self._key: bytes | None = None
+        self._pinned_key: bytes | None = None
 
     @property
     def is_member(self) -> bool:
@@ -60,55 +64,60 @@ class TrackerMembership:
 
     def pin(self, key: bytes | None) -> None:
         """Accept only this key of the tracker (None: any), and leave a tracker that has another."""
-        self._key = key
+        self._pinned_key = key
         if self._client is not None and key not in (None, self._client.tracker_id):
             self.leave()
 
     async def join(self, host: str, port: int, timeout: float) -> str:
-        """Join the tracker and return its name. After a failure its key is forgotten, so another may answer later."""
-        where = f"tracker {host_and_port(host, port)}"
-        before = self._transport.counters.refusals.copy()
+        """Join the tracker and return its name. Raises NotConnected.
+
+        If a first attempt fails, its client is stopped, so that a later call starts afresh.
+        """
+        label = f"tracker {host_and_port(host, port)}"
+        refusals_before = self._transport.counters.refusals.copy()
         is_new = self._client is None
         try:
-            return await self._become_member(host, port, where, before, timeout)
+            return await self._become_member(host, port, label, refusals_before, timeout)
         except NotConnected:
             if is_new:
                 self.leave()
             raise
 
-    async def _become_member(self, host: str, port: int, where: str, before: Counter[str], timeout: float) -> str:
+    async def _become_member(
+        self, host: str, port: int, label: str, refusals_before: Counter[str], timeout: float
+    ) -> str:
         try:
             async with asyncio.timeout(timeout):
-                await self._follow(host, port)
+                await self._ensure_client(host, port)
                 if self._watch is None:
-                    self._watch = asyncio.create_task(self._keep_following(host, port))
+                    self._watch = asyncio.create_task(self._watch_for_new_key(host, port))
                 while self._client is not None and not self._client.joined:
-                    if why := self._transport.permanent_refusal(before):
-                        raise NotConnected(f"{where}: {why}")
+                    if why := self._transport.permanent_refusal(refusals_before):
+                        raise NotConnected(f"{label}: {why}")
                     if self._client.trouble:
-                        raise NotConnected(f"{where}: {self._client.trouble}")
+                        raise NotConnected(f"{label}: {self._client.trouble}")
                     link = self._transport.live_link(self._client.tracker_id)
                     if link is not None and link.hello is not None and link.hello.role is not Role.TRACKER:
-                        raise NotConnected(f"{where}: a peer answers there, no tracker; accepted: connect(host, port)")
+                        raise NotConnected(f"{label}: a peer answers there, no tracker; accepted: connect(host, port)")
                     await asyncio.sleep(POLL_SECONDS)
         except TimeoutError:
-            # The members' blocks may have kept the thread past the deadline.
+            # The join may have succeeded while other members' blocks kept this thread busy past the deadline.
             if self._client is None or not self._client.joined:
-                raise NotConnected(f"{where}: not joined after {timeout:g} s") from None
+                raise NotConnected(f"{label}: not joined after {timeout:g} s") from None
         except (OSError, PeerFault) as error:
-            raise NotConnected(f"{where}: {error}") from None
+            raise NotConnected(f"{label}: {error}") from None
         link = None if self._client is None else self._transport.live_link(self._client.tracker_id)
         return link.hello.name if link is not None and link.hello is not None else ""
 
-    async def _keep_following(self, host: str, port: int) -> None:
+    async def _watch_for_new_key(self, host: str, port: int) -> None:
         while True:
             await asyncio.sleep(TRACKER_CHECK_SECONDS)
             with suppress(OSError, PeerFault):  # TimeoutError is an OSError
                 async with asyncio.timeout(CONNECT_SECONDS):
-                    await self._follow(host, port)
+                    await self._ensure_client(host, port)
 
-    async def _follow(self, host: str, port: int) -> None:
-        """Start a client for the key that answers at the address, unless one has it. Raises OSError, PeerFault.
+    async def _ensure_client(self, host: str, port: int) -> None:
+        """Start a client for the key that answers at the address, unless it has one. Raises OSError, PeerFault.
 
         A tracker without a folder has a new key at each start. Unless one is pinned, any key will do: peers sign
         their own records.
@@ -116,7 +125,7 @@ class TrackerMembership:
         if self._client is not None and self._transport.live_link(self._client.tracker_id) is not None:
             return
         node_id = await identify(self._identity.seed, host, port)
-        if self._key not in (None, node_id):
+        if self._pinned_key not in (None, node_id):
             raise PeerFault("wrong-key", f"its node id is {node_id.hex()}, not the one given to connect")
         if self._client is not None and self._client.tracker_id == node_id:
             return

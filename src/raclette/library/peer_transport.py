@@ -1,4 +1,8 @@
-"""The transport of a `Peer`: it can go offline, listen as widely as its tracker, and explain a refusal."""
+"""The TLS transport of a `Peer`, which adds an offline mode and explanations of refused connections.
+
+A peer without a configured host starts on loopback. It moves to a public interface when it joins a *tracker* (the peer
+discovery server) that other machines can reach. `hello` is the handshake message of a link's other end.
+"""
 
 import asyncio
 from collections import Counter
@@ -18,7 +22,7 @@ CONNECT_SECONDS = 10.0
 # Interval at which a caller of `connect` checks whether the link is up.
 POLL_SECONDS = 0.01
 # Refusals that trying again does not change.
-_PERMANENT = {
+_PERMANENT_REFUSALS = {
     "refused-wrong-chain": "it belongs to a chain with another id",
     "refused-wrong-genesis": "it belongs to another chain: other parameters, or another rule",
 }
@@ -28,9 +32,9 @@ class PeerTransport(TlsTransport):
     """A transport that refuses every link while it `is_offline`."""
 
     is_offline = False
-    # Whether the program has left the choice of the host to the peer.
+    # True if the program has set no host, so that the tracker's address decides where the peer listens.
     follows_tracker = False
-    _moving: asyncio.Task[None] | None = None
+    _rebind_task: asyncio.Task[None] | None = None
     # The id of the last tracker that this peer has dialled.
     dialled_tracker = b""
 
@@ -43,7 +47,7 @@ class PeerTransport(TlsTransport):
             host = listen_host_of_member(link.remote_host, link.hello.host or EVERYWHERE, dialled)
             if not is_loopback(host):
                 self._listen = host, self.port
-                self._moving = asyncio.create_task(self._listen_at(host))
+                self._rebind_task = asyncio.create_task(self._listen_at(host))
         return super().renew_address(tracker)
 
     async def _listen_at(self, host: str) -> None:
@@ -64,11 +68,15 @@ class PeerTransport(TlsTransport):
         return super().admit(link)
 
     def permanent_refusal(self, before: Counter[str], peer: bytes = b"") -> str:
-        """Describe a refusal since the counters were `before` that is permanent, or `peer`'s "not-permitted"; or ""."""
+        """Describe a new refusal that retrying cannot cure, or return "".
+
+        `before` is an earlier copy of `counters.refusals`. Such a refusal is a mismatch of chains on any link, or a
+        missing permission to connect to `peer`.
+        """
         new, refused = self.counters.refusals - before, f"refused-{NOT_PERMITTED}"
         if refused in new and (why := self.obstacles().get(peer, "")).startswith(refused):
             return why
-        return next((f"{reason}: {_PERMANENT[reason]}" for reason in new if reason in _PERMANENT), "")
+        return next((f"{reason}: {_PERMANENT_REFUSALS[reason]}" for reason in new if reason in _PERMANENT_REFUSALS), "")
 
 
 async def identify(seed: bytes, host: str, port: int) -> bytes:

@@ -1,6 +1,7 @@
-"""The state after the head and the mempool, on which the library checks a transaction of a ledger other than `data`.
+"""Computes the state after the head and all pending transactions, against which `validation` checks a new one.
 
-Such a ledger may act once per block or read its number, so the pending transactions are executed anew, as one block.
+This serves ledgers other than `data`, whose `EntryPool` keeps such a state itself. A ledger may act once per block or
+read the block's number, so each call executes the pending transactions again, as one block.
 """
 
 from functools import partial
@@ -32,5 +33,5 @@ def _next_context(node: Node) -> BlockContext:
         *terms_after(node.ledger, head),
         parent_hash=head.hash,
         block_hash=partial(node.chain.hash_before, head.hash),
-        is_ordered=True,  # all of them, also those that a proposer would leave for later blocks
+        is_ordered=True,  # execute all transactions, even those that a proposer would leave for later blocks
     )

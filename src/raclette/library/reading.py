@@ -55,29 +55,29 @@ def records(view: NodeView, number: int | None = None) -> list[Record]:
         if block is None:
             raise Misuse(f"there is no block {number}; accepted: 0 to {view.head.number}")
         chosen = [block]
-    decode, rules = view.ledger.decode, permissions_of(view.ledger)
+    decode, permissions = view.ledger.decode, permissions_of(view.ledger)
     return [
         read_record(transaction.detail, block.number)
         for block in chosen
         for transaction in map(decode, block.transactions)
-        if rules is None or rules.data_of(transaction) is None  # a change of permissions is no record
+        if permissions is None or permissions.data_of(transaction) is None  # a change of permissions is no record
     ]
 
 
 def write(view: NodeView, genesis: Genesis) -> str:
     """Return the document of the head's branch."""
-    chapters: list[dict[str, Any]] = []
+    blocks_json: list[dict[str, Any]] = []
     for block in _each_block(view, 1):
-        chapter: dict[str, Any] = {
+        block_json: dict[str, Any] = {
             "header": block.header.encoded.hex(),
             "transactions": [raw.hex() for raw in block.transactions],
         }
         certificate = view.certificate(block.hash)
         if certificate:
-            chapter["certificate"] = certificate.hex()
-        chapters.append(chapter)
+            block_json["certificate"] = certificate.hex()
+        blocks_json.append(block_json)
     head = view.head.hash.hex()
-    return json.dumps({"format": FORMAT, "genesis": genesis.to_json(), "head": head, "blocks": chapters}, indent=1)
+    return json.dumps({"format": FORMAT, "genesis": genesis.to_json(), "head": head, "blocks": blocks_json}, indent=1)
 
 
 def read(source: str | bytes) -> tuple[Genesis, list[CertifiedBlock], bytes]:
@@ -90,8 +90,8 @@ def read(source: str | bytes) -> tuple[Genesis, list[CertifiedBlock], bytes]:
         if document["format"] != FORMAT:
             raise DecodeError("document", f"format {str(document['format'])[:40]!r}; accepted: {FORMAT!r}")
         genesis = Genesis.from_json(document["genesis"])
-        chapters = [_chapter(entry) for entry in document["blocks"]]
-        return genesis, chapters, bytes.fromhex(document["head"])
+        certified = [_parse_block(entry) for entry in document["blocks"]]
+        return genesis, certified, bytes.fromhex(document["head"])
     except (KeyError, TypeError, AttributeError) as error:
         raise DecodeError("document", f"not a chain: {type(error).__name__} {error}") from None
     except TextError as error:
@@ -102,7 +102,7 @@ def read(source: str | bytes) -> tuple[Genesis, list[CertifiedBlock], bytes]:
         raise DecodeError("document", f"not a chain: {error}") from None
 
 
-def _chapter(entry: dict[str, Any]) -> CertifiedBlock:
+def _parse_block(entry: dict[str, Any]) -> CertifiedBlock:
     raws = entry["transactions"]
     if len(raws) > BLOCK_TRANSACTIONS_MAX:
         raise DecodeError("transaction-count", f"{len(raws)}, at most {BLOCK_TRANSACTIONS_MAX}")

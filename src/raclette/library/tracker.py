@@ -116,19 +116,19 @@ class Tracker:
         store: Store = (
             MemoryStore() if folder is None else open_store(folder / "db", chain.chain_id, chain.genesis_hash)
         )
-        async with AsyncExitStack() as ending:
-            ending.callback(store.close)
+        async with AsyncExitStack() as cleanup:
+            cleanup.callback(store.close)
             random = Random(secrets.randbits(64))  # peers see its choices, so it must not depend on the key
-            # No member of an earlier run knows a port that the system chooses now.
+            # With port 0 the system picks a new port that no former member knows, so do not wait for them to rejoin.
             limits = TrackerLimits() if self._where[1] else TrackerLimits(rejoin_time=0)
             machine = TrackerMachine(store, chain.chain_id, NeighbourPolicy.parse("all"), random, limits)
             self._transport = TlsTransport(identity.seed, chain, listen=self._where, name=self._name, role=Role.TRACKER)
             self._host = TrackerHost(machine, self._transport, store)
-            ending.push_async_callback(self._host.stop)
+            cleanup.push_async_callback(self._host.stop)
             await self._host.start()
             self._running = asyncio.create_task(self._host.wait())
             self._running.add_done_callback(lambda _: self._ended.set())
-            self._ending = ending.pop_all()
+            self._ending = cleanup.pop_all()
 
     def close(self) -> None:
         """Stop listening. Idempotent."""

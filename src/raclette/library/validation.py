@@ -1,4 +1,9 @@
-"""Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread."""
+"""Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread.
+
+`Peer` and `Blockchain` share these functions. The *engine* is the node's consensus protocol, and a *certificate* is a
+quorum's proof that a block is final. `apply_effects` is a callback that performs the effects which the node returns.
+Times are in nanoseconds.
+"""
 
 from collections.abc import Callable, Iterable
 from itertools import pairwise
@@ -32,7 +37,7 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
         return Answer(Status.ACCEPTED, "already-known", transaction.hash)
     if isinstance(node.mempool, EntryPool) or next(node.mempool.candidates(), None) is None:
         return None
-    return _admission(node, transaction, pending_state(node))
+    return _ledger_refusal(node, transaction, pending_state(node))
 
 
 def objection_after_head(node: Node, raw: bytes) -> Answer | None:
@@ -42,14 +47,15 @@ def objection_after_head(node: Node, raw: bytes) -> Answer | None:
     except Refused as refusal:
         return Answer.refused(refusal)
     state = node.chain.state(node.chain.head.hash)
-    return _admission(node, transaction, StateJournal(state)) if isinstance(state, StateLayer) else None
+    return _ledger_refusal(node, transaction, StateJournal(state)) if isinstance(state, StateLayer) else None
 
 
-def _admission(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
+def _ledger_refusal(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
     """Return the ledger's refusal of the transaction on this state, or None."""
-    node.out.begin(node.out.now)  # a turn of its own, so that the ledger runs the rule
+    node.out.begin(node.out.now)  # renews the ledger's budget for running the program's validation rule
     try:
         standing = node.ledger.admit(transaction, journal)
+        # `futile` is (reason code, message) for a transaction that is admissible but would fail.
         if standing.futile is not None:
             raise Refused(*standing.futile)
     except Refused as refusal:
@@ -86,17 +92,17 @@ def offer(
     block: Block,
     certificate: bytes,
     now: int,
-    carry: Callable[[tuple[HostEffect, ...]], None],
+    apply_effects: Callable[[tuple[HostEffect, ...]], None],
     *,
-    kept: bool = False,
+    is_saved: bool = False,
 ) -> Answer:
-    """Verify a block and pass it to the engine. A block `kept` in a file may be ahead of the local clock."""
+    """Verify a block and pass it to the engine. A block from a saved chain (`is_saved`) may be ahead of the clock."""
     if node.chain.header(block.hash) is not None:
         return Answer(Status.ACCEPTED, "already-known", block.hash)
-    answer = verify(node, block, certificate, judged_at(block.header, now, before=kept))
+    answer = verify(node, block, certificate, judged_at(block.header, now, before=is_saved))
     if not answer:
         return answer
-    carry(node.offer(now, block, certificate))
+    apply_effects(node.offer(now, block, certificate))
     if node.chain.header(block.hash) is None:
         return Answer(Status.RETRY, "not-taken: the engine has no use for it now", block.hash)
     return answer
@@ -106,26 +112,30 @@ def offer_chain(
     node: Node,
     blocks: Iterable[tuple[Block, bytes]],
     clock: Callable[[], int],
-    carry: Callable[[tuple[HostEffect, ...]], None],
+    apply_effects: Callable[[tuple[HostEffect, ...]], None],
 ) -> str:
-    """Offer a file's blocks with their certificates, oldest first. Return why one is refused; empty if none is."""
+    """Offer a file's blocks with their certificates, oldest first. Return why one is refused; empty if none is.
+
+    On a chain with changing validator sets (`node.terms`), a block may lack a certificate of its own. Such blocks are
+    held back until a descendant's certificate proves them.
+    """
     ancestors: list[Block] = []
     for block, certificate in blocks:
         if node.terms is not None and not certificate and node.chain.header(block.hash) is None:
             ancestors.append(block)
             continue
-        if ancestors and _proves(node, ancestors, block, certificate):
+        if ancestors and _certifies_ancestors(node, ancestors, block, certificate):
             for ancestor in ancestors:
-                carry(node.offer(clock(), ancestor, is_ancestor=True))
+                apply_effects(node.offer(clock(), ancestor, is_ancestor=True))
         ancestors = [ancestor for ancestor in ancestors if node.chain.header(ancestor.hash) is None]
         if ancestors:
             break
-        if not (answer := offer(node, block, certificate, clock(), carry, kept=True)):
+        if not (answer := offer(node, block, certificate, clock(), apply_effects, is_saved=True)):
             return f"block {block.number}: {answer.reason}"
     return f"block {ancestors[0].number}: it is invalid, or no certificate proves it" if ancestors else ""
 
 
-def _proves(node: Node, ancestors: list[Block], block: Block, certificate: bytes) -> bool:
+def _certifies_ancestors(node: Node, ancestors: list[Block], block: Block, certificate: bytes) -> bool:
     """Return whether the certificate is valid, and its block follows the `ancestors` (TERM-36)."""
     try:
         _verify_certificate(node, block, certificate)

@@ -2,6 +2,9 @@
 
 A chain with a rule rejects all other bytes, so the rule sees only values, and no value has two encodings. On a chain
 without a rule, white space after the JSON makes a repeated value a new entry.
+
+A *rule* is the program's function `valid(record, past)`. The ledger works on bytes (`Entry`, `Past`), and `raw_rule`
+converts them to `Record` and `History`. The ledger limits a rule's running time in *steps* (executed lines).
 """
 
 from collections.abc import Callable, Coroutine, Iterator
@@ -27,7 +30,7 @@ _log = Logger("peer")
 DEPTH_MAX = 254
 # The digits 0 and 1 as white space of JSON.
 _BLANKS = b" \t"
-# Types of true results by which a rule may mean "invalid", such as -1 and (False, "why").
+# Types of truthy results by which a rule's author may have meant "invalid", such as -1 and (False, "why").
 _MISTAKABLE = (int, float, str, bytes, tuple, list, set, dict, Exception, Iterator, Coroutine)
 
 
@@ -78,30 +81,33 @@ def encode_value(value: Any) -> bytes:
     """Encode a value; tuples become lists. Raises Misuse with the path of any part that JSON cannot preserve."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
-        lost = "" if orjson.loads(text) == value else _lost(value, "data")
+        problem = "" if orjson.loads(text) == value else _find_non_json(value, "data")
     except TypeError as error:
-        lost = _lost(value, "data") or str(error)
-    if lost:
-        raise Misuse(f"data is JSON: texts, numbers, None, lists, dictionaries with texts as keys; {lost}")
+        problem = _find_non_json(value, "data") or str(error)
+    if problem:
+        raise Misuse(f"data is JSON: texts, numbers, None, lists, dictionaries with texts as keys; {problem}")
     return text
 
 
 def as_repeat(data: bytes, number: int) -> bytes:
-    """Return an encoded value followed by a block's number in binary white space, which differs in every block."""
+    """Make a repeated value unique: append the block's `number` in binary, written as spaces and tabs."""
     return data + bytes(_BLANKS[int(digit)] for digit in f"{number:b}")
 
 
-def _lost(value: Any, path: str, depth: int = DEPTH_MAX) -> str:
+def _find_non_json(value: Any, path: str, depth_left: int = DEPTH_MAX) -> str:
     """Describe the first part of `value` that JSON cannot preserve; empty if there is none."""
-    if not depth:
+    if not depth_left:
         return "this is nested too deeply"
     if isinstance(value, dict):
-        found = (_lost(key, "a key") or _lost(part, f"{path}[{key!r}]", depth - 1) for key, part in value.items())
-        odd = next((f"{path} has the key {key!r}" for key in value if not isinstance(key, str)), "")
-        return odd or next(filter(None, found), "")
+        problems = (
+            _find_non_json(key, "a key") or _find_non_json(part, f"{path}[{key!r}]", depth_left - 1)
+            for key, part in value.items()
+        )
+        bad_key = next((f"{path} has the key {key!r}" for key in value if not isinstance(key, str)), "")
+        return bad_key or next(filter(None, problems), "")
     if isinstance(value, list) or type(value) is tuple:
-        found = (_lost(part, f"{path}[{index}]", depth - 1) for index, part in enumerate(value))
-        return next(filter(None, found), "")
+        problems = (_find_non_json(part, f"{path}[{index}]", depth_left - 1) for index, part in enumerate(value))
+        return next(filter(None, problems), "")
     try:
         if orjson.loads(orjson.dumps(value)) == value:
             return ""
@@ -165,7 +171,7 @@ def raw_rule(valid: Valid) -> RawRule:
         if not result:
             return False
         if result is not True and (steps := RUNNING.get()) is not None:
-            steps.untraced(warn_of, result)
+            steps.untraced(warn_of, result)  # the warning does not count as the rule's steps
         return True
 
     vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)

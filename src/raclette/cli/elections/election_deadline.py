@@ -1,4 +1,9 @@
-"""Ends of an election's phases: from the durations that an organiser gives, and as commands print them."""
+"""Computes the deadlines of a new election, and the time left in a running one, for the commands in `polls`.
+
+An election has a voting phase and, if its votes are sealed, a revealing phase. In a *timed* election the phases end at
+clock times; otherwise they end at block heights. Timed elections need version 3 of the poll ledger's `rules`. The
+*pace* is the number of seconds between blocks, by which times and block counts are converted.
+"""
 
 import math
 import re
@@ -19,7 +24,7 @@ PACE_SPANS, PACE_BLOCKS = 5, 4
 # A timed phase shorter than this many block intervals gets a warning: one mined block in 150 takes longer.
 INTERVALS_MIN = 5
 VOTING_CLOSES = "voting closes"
-# Phase: the field with its end, and its description.
+# For each phase: the field of the election's JSON that holds its end, and the text that announces that end.
 _ENDS = {
     "pending": ("opens", "voting opens"),
     "voting": ("closes", VOTING_CLOSES),
@@ -42,18 +47,18 @@ class Deadline(NamedTuple):
 
     def __str__(self) -> str:
         if self.at is not None:
-            left = f"in {_spoken(self.seconds)}" if self.seconds else "with the next block"
+            left = f"in {_format_duration(self.seconds)}" if self.seconds else "with the next block"
             return f"{self.what} at {format_time(self.at)}, {left}"
         blocks = f"{self.blocks} block{'' if self.blocks == 1 else 's'}"
         if self.seconds is None:
             return f"{self.what} in {blocks}, and this chain makes one only for transactions"
-        return f"{self.what} in {blocks}, {'within' if self.at_most else 'in about'} {_spoken(self.seconds)}"
+        return f"{self.what} in {blocks}, {'within' if self.at_most else 'in about'} {_format_duration(self.seconds)}"
 
     def to_json(self) -> dict[str, Any]:
         return {"ends_in_blocks": self.blocks, "ends_in_seconds": self.seconds, "ends_at": self.at}
 
 
-# Of a phase that does not end.
+# Replaces `Deadline.to_json` for a phase that never ends.
 ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None, "ends_at": None}
 
 
@@ -69,7 +74,10 @@ class Duration(NamedTuple):
 
 
 class Schedule(NamedTuple):
-    """The fields of a new `Election` that delimit its phases, and warnings for the organiser."""
+    """The fields of a new `Election` that delimit its phases, and warnings for the organiser.
+
+    The numbers are Unix times if `is_timed`, and otherwise block heights. `reveals` is the end of revealing.
+    """
 
     opens: int
     closes: int
@@ -81,10 +89,10 @@ class Schedule(NamedTuple):
 def parse_duration(text: str, option: str) -> Duration:
     """Parse "60" (blocks) or a time such as "90min". Raises ConfigError."""
     if seconds := seconds_in(text):
-        return Duration(seconds, True)
+        return Duration(seconds, is_time=True)
     if not re.fullmatch(r"\d{1,9}", text.strip()):
         raise ConfigError(f"{option} {text!r}: accepted: a number of blocks, or a time such as 90s, 30min, 1h, 2days")
-    return Duration(int(text), False)
+    return Duration(int(text), is_time=False)
 
 
 async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, voters: int) -> Schedule:
@@ -93,55 +101,61 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
     It is timed if a duration is a time and the chain has `rules` 3. On older chains times become block counts.
     """
     head = await client.call("eth_getBlockByNumber", "latest", False)
-    following = int(head["number"], 16) + 1
+    next_height = int(head["number"], 16) + 1
     if not voting.is_time and not revealing.is_time:
-        return Schedule(0, *_ends(following, voting.number, revealing.number))
-    mined = await _mined_every(client)
-    pace = mined or await _idle_every(client)
+        return Schedule(0, *_phase_ends(next_height, voting.number, revealing.number))
+    mining_pace = await _mining_pace(client)
+    pace = mining_pace or await _idle_pace(client)
     if pace is None:
-        said = "this chain makes blocks only for transactions, so no time can be said: name a number of blocks"
-        raise Refused("no-pace", said)
+        message = "this chain makes blocks only for transactions, so no time can be said: name a number of blocks"
+        raise Refused("no-pace", message)
     if await _has_timed_elections(client):
-        return _timed(voting.seconds(pace), revealing.seconds(pace), pace)
-    # Without mining, each ballot can make a block of its own.
-    room = 0 if mined else voters
-    blocks = (math.ceil(one.number / pace) + room if one.is_time else one.number for one in (voting, revealing))
+        return _timed_schedule(voting.seconds(pace), revealing.seconds(pace), pace)
+    # Without mining, each ballot can cause a block of its own, so a phase gets one more block for each voter.
+    ballot_blocks = 0 if mining_pace else voters
+    blocks = (
+        math.ceil(one.number / pace) + ballot_blocks if one.is_time else one.number for one in (voting, revealing)
+    )
     note = f"this chain closes elections at a height (rules below 3), so times are estimates: a block per {pace:.3g} s"
-    if room:
+    if ballot_blocks:
         note += ", and one more for each voter. Other transactions end a phase sooner, absent voters later"
-    return Schedule(0, *_ends(following, *blocks), notes=(note,))
+    return Schedule(0, *_phase_ends(next_height, *blocks), notes=(note,))
 
 
-def _ends(start: int, voting: int, revealing: int) -> tuple[int, int]:
+def _phase_ends(start: int, voting: int, revealing: int) -> tuple[int, int]:
+    """Return `Schedule.closes` and `Schedule.reveals` for phases of these lengths; 0 stands for no revealing."""
     return start + voting if voting else NEVER, start + voting + revealing if revealing else 0
 
 
-def _timed(voting: int, revealing: int, pace: float) -> Schedule:
+def _timed_schedule(voting: int, revealing: int, pace: float) -> Schedule:
+    """Return a timed schedule that starts now. All arguments are in seconds."""
     now = int(time.time())
     if now + voting + revealing > TIME_MAX:
         raise ConfigError(
-            f"an election of {_spoken(voting + revealing)} ends after the year 9999; for ever: --lasting 0"
+            f"an election of {_format_duration(voting + revealing)} ends after the year 9999; for ever: --lasting 0"
         )
     notes = tuple(
-        f"{phase} lasts {_spoken(seconds)}, and a block comes about every {pace:.3g} s: ballots may miss it"
+        f"{phase} lasts {_format_duration(seconds)}, and a block comes about every {pace:.3g} s: ballots may miss it"
         for phase, seconds in (("voting", voting), ("revealing", revealing))
         if 0 < seconds < INTERVALS_MIN * pace
     )
-    return Schedule(now, *_ends(now, voting, revealing), True, notes)
+    closes, reveals = _phase_ends(now, voting, revealing)
+    return Schedule(now, closes, reveals, is_timed=True, notes=notes)
 
 
 async def ending_of(client: RpcClient, election: dict[str, Any], phase: str | None = None) -> Deadline | None:
     """Return the end of a phase of the election, by default the current one; None if it never ends."""
-    ends, what = _ENDS.get(phase or election["phase"], ("", ""))
-    height = election.get(ends)
+    end_field, what = _ENDS.get(phase or election["phase"], ("", ""))
+    height = election.get(end_field)
     if height is None:
         return None
+    # The phase's last block is the one before `height`. The field "height" is the chain's current height.
     blocks = height - 1 - election["height"]
-    if (at := election.get(f"{ends}_at")) is not None:
+    if (at := election.get(f"{end_field}_at")) is not None:
         return Deadline(what, blocks, max(0, at - max(election["time"], int(time.time()))), at_most=False, at=at)
-    mined = await _mined_every(client)
-    pace = mined or election.get("idle_seconds")
-    return Deadline(what, blocks, round(blocks * pace) if pace else None, at_most=mined is None)
+    mining_pace = await _mining_pace(client)
+    pace = mining_pace or election.get("idle_seconds")
+    return Deadline(what, blocks, round(blocks * pace) if pace else None, at_most=mining_pace is None)
 
 
 async def _has_timed_elections(client: RpcClient) -> bool:
@@ -154,19 +168,19 @@ async def _has_timed_elections(client: RpcClient) -> bool:
         return False
 
 
-async def _idle_every(client: RpcClient) -> float | None:
+async def _idle_pace(client: RpcClient) -> float | None:
     """Return the seconds between idle blocks while an election is open. Older nodes report it per election only."""
     try:
-        found: float | None = await client.call("raclette_query", "idle_seconds", [])
+        seconds: float | None = await client.call("raclette_query", "idle_seconds", [])
     except RpcError as error:
         if not error.is_unknown_query:
             raise
         names = await client.call("raclette_query", "elections", [])
-        found = (await client.call("raclette_query", "election", names[-1:])).get("idle_seconds") if names else None
-    return found
+        seconds = (await client.call("raclette_query", "election", names[-1:])).get("idle_seconds") if names else None
+    return seconds
 
 
-async def _mined_every(client: RpcClient) -> float | None:
+async def _mining_pace(client: RpcClient) -> float | None:
     """Return the seconds between mined blocks, or None if blocks are not mined.
 
     It is the target interval, or the recent pace if that is faster, so that an election does not close early. Genesis
@@ -190,13 +204,13 @@ async def _mined_every(client: RpcClient) -> float | None:
 async def _target_interval(client: RpcClient) -> float | None:
     """Return the seconds between blocks that the difficulty aims at; None if the node does not report them."""
     try:
-        found: float | None = (await client.call("raclette_consensusState")).get("block_interval_s")
+        seconds: float | None = (await client.call("raclette_consensusState")).get("block_interval_s")
     except RpcError:
         return None
-    return found
+    return seconds
 
 
-def _spoken(seconds: int) -> str:
+def _format_duration(seconds: int) -> str:
     """Format a duration in its largest sensible unit."""
     for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
         if seconds >= 2 * size:

@@ -1,7 +1,15 @@
-"""Command group `raclette election`, for the ledgers `poll` and `community`. `secret` has secret ballots.
+"""The commands `raclette election vote`, `reveal`, `tally`, `list`, `open` and `add-voters`.
 
-In a sealed election `vote` commits to a choice, and `reveal` opens the commitment once voting has closed. Each vote's
-salt is derived from the voter's key and a random seed that is stored in the wallet's folder (`kept_ballots`).
+The ledgers `poll` and `community` have three kinds of election:
+
+- Open: each account's vote is public at once.
+- Sealed: `vote` sends a hash commitment, and `reveal` opens it after voting has closed. The salt is derived from the
+  voter's key and a random seed in the wallet's folder. The ledger's JSON marks this kind with the key "secret".
+- Secret ballots: voters get personal invitation URLs (*links*), and trustees decrypt only the sum of the ballots.
+  The commands pass this kind on to the subpackage `secret`.
+
+`Sender` sends transactions and records them in the wallet, so that a repeated command resumes. Its result has the key
+"waits" if a transaction is still unconfirmed.
 """
 
 import re
@@ -61,16 +69,17 @@ from raclette.wallet.secret_elections.lists.choices import Choices
 from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.sending import StepRecorder
 
-# Of voters that have nothing to reveal.
+# Why a voter has nothing to reveal, by the voter's state ("standing") in the ledger.
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
-# Options that only one kind of election has. Commands for secret ballots always wait, and can always be repeated.
-_SENDING = {"wait": "--no-wait", "again": "--again", "payment_id": "--id"}
-_OF_LISTS = {"links", "yes", *Choices._fields}
-_OF_SECRET = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", *_OF_LISTS}
+# Options that secret ballots refuse, by parameter name: their commands always wait, and can always be repeated.
+_SENDING_OPTIONS = {"wait": "--no-wait", "again": "--again", "payment_id": "--id"}
+# Parameters that only secret ballots accept. `Choices` holds the options for reading a spreadsheet of voters.
+_LIST_OPTIONS = {"links", "yes", *Choices._fields}
+_SECRET_OPTIONS = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", *_LIST_OPTIONS}
 Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the election: see `raclette election list`.")]
 
 
-async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
+async def _query(client: RpcClient, path: str, *arguments: Any) -> Any:
     """Query the ledger. Raises Refused if it has no elections."""
     try:
         await operations.require_capability(client, ELECTIONS, "elections are held")
@@ -80,10 +89,10 @@ async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
     return await client.call("raclette_query", path, list(arguments))
 
 
-async def _ask_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
+async def _query_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
     """Run a query of secret ballots; None if the chain or the node has none."""
     try:
-        return await _ask(client, f"secret_{path}", *arguments)
+        return await _query(client, f"secret_{path}", *arguments)
     except RpcError as error:
         if not error.is_unknown_query:
             raise
@@ -92,63 +101,67 @@ async def _ask_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
 
 async def _secret_names(client: RpcClient) -> list[str]:
     names: list[str] = []
-    while page := await _ask_secret(client, "elections", len(names)):
+    while page := await _query_secret(client, "elections", len(names)):
         names += page["entries"]
         if page["next"] is None or not page["entries"]:
             break
     return names
 
 
-def _refuse_sending(context: typer.Context) -> None:
-    for name in sorted(given(context) & set(_SENDING)):
+def _refuse_sending_options(context: typer.Context) -> None:
+    """Raise ConfigError if the user has passed --no-wait, --again or --id."""
+    for name in sorted(given(context) & set(_SENDING_OPTIONS)):
         if name != "wait" or not context.params[name]:
-            raise ConfigError(f"{_SENDING[name]} is not for secret ballots: the command waits, and can be repeated")
+            raise ConfigError(
+                f"{_SENDING_OPTIONS[name]} is not for secret ballots: the command waits, and can be repeated"
+            )
 
 
-async def _election(client: RpcClient, name: str, path: str = "election") -> dict[str, Any]:
-    found: dict[str, Any] | None = await _ask(client, path, name)
-    if found is None:
-        if name in (with_links := await _secret_names(client)):
+async def _fetch_election(client: RpcClient, name: str, path: str = "election") -> dict[str, Any]:
+    """Run the query `path` on an open or sealed election. Raises Refused if there is none of this name."""
+    details: dict[str, Any] | None = await _query(client, path, name)
+    if details is None:
+        if name in (secret_names := await _secret_names(client)):
             raise Refused(
                 "secret-ballots", f"{name} has secret ballots; vote with your link: raclette election vote LINK"
             )
-        known = [*await _ask(client, "elections"), *with_links]
+        known = [*await _query(client, "elections"), *secret_names]
         there_are = f"{did_you_mean(name, known)}there are: {', '.join(known) or 'none'}"
         raise Refused("unknown-election", f"there is no election {name!r}; {there_are}")
-    return found
+    return details
 
 
-async def _ending(client: RpcClient, name: str) -> Deadline | None:
-    return await ending_of(client, await _election(client, name))
+async def _fetch_deadline(client: RpcClient, name: str) -> Deadline | None:
+    return await ending_of(client, await _fetch_election(client, name))
 
 
-def _shown(ending: Deadline | None) -> dict[str, Any]:
-    return ENDLESS if ending is None else ending.to_json()
+def _deadline_json(deadline: Deadline | None) -> dict[str, Any]:
+    return ENDLESS if deadline is None else deadline.to_json()
 
 
-def _number_of(choice: str, election: dict[str, Any]) -> int:
+def _choice_index(choice: str, election: dict[str, Any]) -> int:
     """Return the index of a choice: matched exactly, else after normalisation, else ignoring case."""
     choices: list[str] = election["choices"]
-    for form in (str, same_text, lambda text: same_text(text).casefold()):
-        alike = [number for number, one in enumerate(choices) if form(one) == form(choice)]
-        if len(alike) == 1:
-            return alike[0]
+    for normalise in (str, same_text, lambda text: same_text(text).casefold()):
+        matches = [number for number, one in enumerate(choices) if normalise(one) == normalise(choice)]
+        if len(matches) == 1:
+            return matches[0]
     accepted = f"{did_you_mean(choice, choices)}accepted: {', '.join(choices)}"
     raise Refused("unknown-choice", f"{election['id']} has no choice {choice!r}; {accepted}")
 
 
-def _act(
+def _run_with_key(
     sending: Sender, account: str | None, rpc: str, work: Callable[[RpcClient, AccountKey], Awaitable[dict[str, Any]]]
 ) -> dict[str, Any]:
-    """Unlock the key and do `work` with it. The node's errors use the account's name."""
+    """Unlock the account's key and run `work` with it. In the node's errors, replace the address with the name."""
     user_wallet = Wallet(sending.wallet)
     key = signing_key(user_wallet, account, rpc)
     try:
         return sending.run(rpc, lambda client: work(client, key))
     except RpcError as error:
         name = user_wallet.find(checksum_address(key.address)).name
-        said = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
-        raise RpcError(error.code, said, error.data) from None
+        message = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
+        raise RpcError(error.code, message, error.data) from None
 
 
 @examples(
@@ -191,7 +204,7 @@ def vote(
     made it count. `raclette election list` lists elections; `raclette up --ledger poll` has sample-0.
     """
     if election == "-" or re.search("[/#]", election):
-        _refuse_sending(context)
+        _refuse_sending_options(context)
         if "sender" in given(context):
             raise ConfigError("--from is not for a link, which has an account of its own")
         vote_secret(*read_link(context, election, VOTER, rpc), choice or (), credential, wallet, json)
@@ -199,40 +212,43 @@ def vote(
     refuse(given(context) & {"credential"}, "needs a link in place of the election's name")
     if choice is None or len(choice) != 1:
         raise ConfigError(f"{len(choice or ())} choices; accepted: ELECTION CHOICE, or a link")
-    typed = choice[0]
+    typed_choice = choice[0]
     sending = Sender("vote", wallet, wait, again, payment_id)
-    sealed, meant = False, typed
+    sealed, choice_label = False, typed_choice
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        nonlocal sealed, meant
-        asked = await _election(client, election)
-        number, name = _number_of(typed, asked), election.encode()
-        sealed, meant = asked["secret"], asked["choices"][number]
-        chain = await operations.chain_id(client)
+        nonlocal sealed, choice_label
+        details = await _fetch_election(client, election)
+        number, name = _choice_index(typed_choice, details), election.encode()
+        sealed, choice_label = details["secret"], details["choices"][number]
+        chain_id = await operations.chain_id(client)
 
-        async def choose(_: StepRecorder) -> Action:
+        async def make_action(_: StepRecorder) -> Action:
             if not sealed:
                 return Vote(name, number)
             seed = new_seed()
-            hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
-            keep_seed(Wallet(wallet).folder, hidden, seed)
-            return Commit(name, hidden)
+            vote_commitment = commitment(chain_id, name, key.address, number, make_salt(key, chain_id, name, seed))
+            keep_seed(Wallet(wallet).folder, vote_commitment, seed)
+            return Commit(name, vote_commitment)
 
-        # The record's name is a hash of the contents; without the key, it must not show the choice.
-        contents = (election, make_salt(key, chain, name, b"choice %d" % number))
-        return await sending.send(client, key, contents, action_step(client, key, choose))
+        # The wallet names its record of this command by a hash of `contents`. The choice enters through a keyed hash,
+        # so that nobody without the key can guess it from that name.
+        contents = (election, make_salt(key, chain_id, name, b"choice %d" % number))
+        return await sending.send(client, key, contents, action_step(client, key, make_action))
 
-    result = _act(sending, sender, rpc, work)
-    ending = at_node(rpc, lambda client: _ending(client, election))
-    notes = [note] if (note := _after_voting(election, sealed, ending)) else []
-    report_outcome(result | _shown(ending), f"{'sealed vote' if sealed else meant} in {election}", json, notes)
+    result = _run_with_key(sending, sender, rpc, work)
+    deadline = at_node(rpc, lambda client: _fetch_deadline(client, election))
+    notes = [note] if (note := _note_after_voting(election, sealed, deadline)) else []
+    report_outcome(
+        result | _deadline_json(deadline), f"{'sealed vote' if sealed else choice_label} in {election}", json, notes
+    )
 
 
-def _after_voting(election: str, sealed: bool, ending: Deadline | None) -> str:
-    if sealed and (ending is None or ending.what != VOTING_CLOSES):
+def _note_after_voting(election: str, sealed: bool, deadline: Deadline | None) -> str:
+    if sealed and (deadline is None or deadline.what != VOTING_CLOSES):
         return f"voting has closed; now: raclette election reveal {election}"
     then = f"; then: raclette election reveal {election}" if sealed else ""
-    return "" if ending is None else f"{ending}{then}"
+    return "" if deadline is None else f"{deadline}{then}"
 
 
 @examples("raclette election reveal board", "raclette election reveal board --from bob")
@@ -254,22 +270,23 @@ def reveal(
     """
     sending = Sender("reveal", wallet, wait, again, payment_id)
 
-    async def choose(client: RpcClient, key: AccountKey) -> Action:
-        asked = await _election(client, election)
-        ballot = await _ask(client, "ballot", election, checksum_address(key.address))
-        held = None if ballot is None else ballot["commitment"]
-        if held is None:
+    async def make_action(client: RpcClient, key: AccountKey) -> Action:
+        details = await _fetch_election(client, election)
+        ballot = await _query(client, "ballot", election, checksum_address(key.address))
+        commitment_hex = None if ballot is None else ballot["commitment"]
+        if commitment_hex is None:
             state = "it is no voter" if ballot is None else _STANDINGS[ballot["standing"]]
             raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
-        if asked["phase"] == "voting":
-            ending = await ending_of(client, asked)
-            until = "" if "closes_at" in asked else f" until height {asked['closes']}"
-            raise Refused("election-open", f"voting in {election} goes on{until}: {ending}")
-        chain, name = await operations.chain_id(client), election.encode()
+        if details["phase"] == "voting":
+            deadline = await ending_of(client, details)
+            until = "" if "closes_at" in details else f" until height {details['closes']}"
+            raise Refused("election-open", f"voting in {election} goes on{until}: {deadline}")
+        chain_id, name = await operations.chain_id(client), election.encode()
         folder = Wallet(wallet).folder
-        for salt in read_salts(folder, key, chain, name, bytes.fromhex(held[2:])):
-            for number in range(len(asked["choices"])):
-                if "0x" + commitment(chain, name, key.address, number, salt).hex() == held:
+        # The wallet does not store the choice, so try each choice until the commitment matches.
+        for salt in read_salts(folder, key, chain_id, name, bytes.fromhex(commitment_hex[2:])):
+            for number in range(len(details["choices"])):
+                if "0x" + commitment(chain_id, name, key.address, number, salt).hex() == commitment_hex:
                     return Reveal(name, number, salt)
         raise Refused(
             "wrong-reveal",
@@ -277,12 +294,14 @@ def reveal(
         )
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        return await sending.send(client, key, (election,), action_step(client, key, lambda _: choose(client, key)))
+        return await sending.send(
+            client, key, (election,), action_step(client, key, lambda _: make_action(client, key))
+        )
 
-    result = _act(sending, sender, rpc, work)
-    ending = at_node(rpc, lambda client: _ending(client, election))
-    notes = [] if ending is None else [f"{ending}; then: raclette election tally {election}"]
-    report_outcome(result | _shown(ending), f"vote in {election} revealed", json, notes)
+    result = _run_with_key(sending, sender, rpc, work)
+    deadline = at_node(rpc, lambda client: _fetch_deadline(client, election))
+    notes = [] if deadline is None else [f"{deadline}; then: raclette election tally {election}"]
+    report_outcome(result | _deadline_json(deadline), f"vote in {election} revealed", json, notes)
 
 
 @examples("raclette election tally sample-0", "raclette election tally sample-0 --csv tally.csv")
@@ -299,29 +318,29 @@ def tally(
     """Count an election's votes so far. With secret ballots: turnout and trustees, and the result once it exists."""
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], Deadline | None]:
-        if (status := await _ask_secret(client, "election", election)) is not None:
+        if (status := await _query_secret(client, "election", election)) is not None:
             return await with_electorate(Session(client, election), status, warn), None
-        return await _election(client, election, "tally"), await _ending(client, election)
+        return await _fetch_election(client, election, "tally"), await _fetch_deadline(client, election)
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found, ending = reader.run(work)
-    found, has_trustees = with_results(found), "trustees" in found
+    counts, deadline = reader.run(work)
+    counts, has_trustees = with_results(counts), "trustees" in counts
     if csv is not None:
-        write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(found, lag_notes()))
+        write_file(csv, (secret_tally_csv if has_trustees else tally_csv)(counts, lag_notes()))
     if json:
-        reader.print_json(found if has_trustees else found | _shown(ending))
+        reader.print_json(counts if has_trustees else counts | _deadline_json(deadline))
         return
     if has_trustees:
-        results.print_status(found)
+        results.print_status(counts)
         reader.print_block()
         return
-    (result,) = results_of(found)
+    (result,) = results_of(counts)
     results.print_result(result)
-    shown = ("phase", "height", "enrolled", "cast", "unrevealed")
-    winners = ", ".join(found["winners"]) + " (tie)" * bool(result.tied)
-    print_pairs("", {key: found[key] for key in shown} | {"voting over": found["final"], "winners": winners or None})
-    if ending is not None:
-        console.print(str(ending), markup=False, soft_wrap=True)
+    keys = ("phase", "height", "enrolled", "cast", "unrevealed")
+    winners = ", ".join(counts["winners"]) + " (tie)" * bool(result.tied)
+    print_pairs("", {key: counts[key] for key in keys} | {"voting over": counts["final"], "winners": winners or None})
+    if deadline is not None:
+        console.print(str(deadline), markup=False, soft_wrap=True)
     reader.print_block()
 
 
@@ -337,33 +356,35 @@ def elections(
     """List the elections of a chain."""
 
     async def work(client: RpcClient) -> tuple[list[dict[str, Any]], list[tuple[str, ...]]]:
-        found = [await _election(client, name) for name in await _ask(client, "elections")]
+        all_details = [await _fetch_election(client, name) for name in await _query(client, "elections")]
         rows: list[tuple[str, ...]] = []
-        for one in () if json else found:
-            ending = _shown_ending(one, await ending_of(client, one))
-            rows.append((one["id"], one["question"], ", ".join(one["choices"]), one["phase"], ending))
+        for details in () if json else all_details:
+            deadline = _deadline_text(details, await ending_of(client, details))
+            rows.append((details["id"], details["question"], ", ".join(details["choices"]), details["phase"], deadline))
         for name in await _secret_names(client):
-            one = await _ask_secret(client, "election", name)
-            choices = [answer for question in one["questions"] for answer in question["answers"]]
-            found.append(one | {"question": one["title"], "choices": choices, "secret_ballots": True})
-            asked = ", ".join(choices) if len(one["questions"]) == 1 else f"{len(one['questions'])} questions"
-            rows.append((name, one["title"], f"{asked} (secret ballots)", one["phase"], results.next_step(one)))
-        return found, rows
+            details = await _query_secret(client, "election", name)
+            choices = [answer for question in details["questions"] for answer in question["answers"]]
+            all_details.append(details | {"question": details["title"], "choices": choices, "secret_ballots": True})
+            summary = ", ".join(choices) if len(details["questions"]) == 1 else f"{len(details['questions'])} questions"
+            rows.append(
+                (name, details["title"], f"{summary} (secret ballots)", details["phase"], results.next_step(details))
+            )
+        return all_details, rows
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found, rows = reader.run(work)
+    all_details, rows = reader.run(work)
     if json:
-        reader.print_json(found)
+        reader.print_json(all_details)
         return
-    if found:
+    if all_details:
         print_table("", ("election", "question", "choices", "phase", "then"), rows)
     else:
         console.print("no elections")
     reader.print_block()
 
 
-def _shown_ending(election: dict[str, Any], ending: Deadline | None) -> str:
-    return str(ending) if ending is not None else "" if election["phase"] == "closed" else "it never closes"
+def _deadline_text(election: dict[str, Any], deadline: Deadline | None) -> str:
+    return str(deadline) if deadline is not None else "" if election["phase"] == "closed" else "it never closes"
 
 
 @examples(
@@ -448,60 +469,69 @@ def open_election(
         threshold = threshold or (None if trustee else earlier.threshold)
         trustee, page = trustee or earlier.trustees, page or earlier.page
     if trustee:
-        _refuse_sending(context)
+        _refuse_sending_options(context)
         refuse(given(context) & {"revealing"}, "makes votes public, and --trustee keeps them secret; accepted: one")
         if questions is not None and given(context) & {"choices", "up_to", "blank"}:
             raise ConfigError("with --questions, the file has the choices; accepted: no --choice, --up-to or --blank")
-        asked = (
-            terms.read_questions(questions) if questions else [terms.question_of(question, choices, up_to, 1, blank)]
+        ballot_questions = (
+            terms.read_questions(questions)
+            if questions
+            else [terms.question_of(question, choices, up_to, at_least=1, blank=blank)]
         )
-        closes, address = terms.end_of(lasting, until), page_of(page)
-        table = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
+        closes, page_url = terms.end_of(lasting, until), page_of(page)
+        list_options = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
         organiser.open_secret(
             organiser.Desk(election, links, sender, rpc, wallet, yes),
             question,
-            asked,
-            earlier.members if earlier else organiser.listed_members(voter, voters, table, typed_command(context)),
+            ballot_questions,
+            earlier.members
+            if earlier
+            else organiser.listed_members(voter, voters, list_options, typed_command(context)),
             closes=closes,
             names=trustee,
             threshold=threshold,
             minimum=minimum,
-            page=address,
+            page=page_url,
             json=json,
         )
         return
-    refuse([name.replace("_", "-") for name in given(context) & _OF_SECRET], "is for secret ballots: add --trustee")
+    refuse(
+        [name.replace("_", "-") for name in given(context) & _SECRET_OPTIONS], "is for secret ballots: add --trustee"
+    )
     if not choices:
         raise ConfigError("no choices; accepted: --choice, at least twice")
-    voting, revealed = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
-    if revealed.number and not voting.number:
+    voting, reveal_period = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
+    if reveal_period.number and not voting.number:
         raise Refused("no-end", "a sealed election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
     sending = Sender("open-election", wallet, wait, again, payment_id)
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        await _ask(client, "elections")
+        await _query(client, "elections")  # raises if the chain has no elections
         addresses = await addresses_of(client, Wallet(wallet), listed)
 
-        async def choose(keep: StepRecorder) -> Action:
-            if await _ask(client, "election", election) is not None:
-                said = f"there is an election {election} already; to add voters: raclette election add-voters"
-                raise Refused("election-exists", f"{said} {election} …")
-            schedule = await schedule_of(client, voting, revealed, len(addresses))
-            keep.details["warnings"] = list(schedule.notes)
-            return _opening(election, question, choices, schedule, key, addresses[:VOTERS_PER_ACTION_MAX])
+        async def make_action(recorder: StepRecorder) -> Action:
+            if await _query(client, "election", election) is not None:
+                message = f"there is an election {election} already; to add voters: raclette election add-voters"
+                raise Refused("election-exists", f"{message} {election} …")
+            schedule = await schedule_of(client, voting, reveal_period, len(addresses))
+            recorder.details["warnings"] = list(schedule.notes)
+            return _open_action(election, question, choices, schedule, key, addresses[:VOTERS_PER_ACTION_MAX])
 
-        contents = (election, question, choices, *voting, *revealed, addresses)
+        # The opening transaction enrols the first voters, and further transactions enrol the rest.
+        contents = (election, question, choices, *voting, *reveal_period, addresses)
         others = enrolment_steps(client, key, election, addresses[VOTERS_PER_ACTION_MAX:])
-        steps = (action_step(client, key, choose), *others)
-        return await _enrol(client, election, addresses, sending.send(client, key, contents, *steps))
+        steps = (action_step(client, key, make_action), *others)
+        return await _await_enrolment(client, election, addresses, sending.send(client, key, contents, *steps))
 
-    result = _act(sending, sender, rpc, work)
-    shown, endings = (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _opened(client, election))
+    result = _run_with_key(sending, sender, rpc, work)
+    deadline_json, deadlines = (
+        (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _new_deadlines(client, election))
+    )
     what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
     abstentions = abstention_note({"answers": [*map(same_text, choices)], "max": 1})
-    report_outcome(result | shown, what, json, [*endings, abstentions, *result.get("warnings", ())])
+    report_outcome(result | deadline_json, what, json, [*deadlines, abstentions, *result.get("warnings", ())])
 
 
 @examples("raclette election add-voters lunch -v carol", "raclette election add-voters board --voters members.csv")
@@ -534,26 +564,28 @@ def add_voters(
     Enrolled voters are skipped. A transaction takes 500 voters; if one fails, the same command continues.
     With secret ballots, the new voters' links go into a new file.
     """
-    if at_node(rpc, lambda client: _ask_secret(client, "election", election)) is not None:
-        _refuse_sending(context)
-        table = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
-        members = organiser.listed_members(voter, voters, table, typed_command(context))
+    if at_node(rpc, lambda client: _query_secret(client, "election", election)) is not None:
+        _refuse_sending_options(context)
+        list_options = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
+        members = organiser.listed_members(voter, voters, list_options, typed_command(context))
         organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet, yes), members, json)
         return
-    misplaced = [name.replace("_", "-") for name in given(context) & _OF_LISTS]
+    misplaced = [name.replace("_", "-") for name in given(context) & _LIST_OPTIONS]
     refuse(misplaced, f"is for secret ballots, which {election} does not have")
     listed = listed_voters(voter, voters)
     sending = Sender("add-voters", wallet, wait, again, payment_id)
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        await _ask(client, "elections")
+        await _query(client, "elections")  # raises if the chain has no elections
         addresses = await addresses_of(client, Wallet(wallet), listed)
         new = len(await not_enrolled(client, election, addresses))
         steps = enrolment_steps(client, key, election, addresses)
-        result = await _enrol(client, election, addresses, sending.send(client, key, (election, addresses), *steps))
+        result = await _await_enrolment(
+            client, election, addresses, sending.send(client, key, (election, addresses), *steps)
+        )
         return result | {"new": new}
 
-    result = _act(sending, sender, rpc, work)
+    result = _run_with_key(sending, sender, rpc, work)
     new, known = result["new"], result["voters"] - result["new"]
     what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
     if "hash" in result or json:
@@ -562,12 +594,12 @@ def add_voters(
         console.print(f"{what}: nothing was sent", markup=False, soft_wrap=True)
 
 
-async def _enrol(
+async def _await_enrolment(
     client: RpcClient, election: str, voters: Sequence[bytes], sending: Awaitable[dict[str, Any]]
 ) -> dict[str, Any]:
     """Await `sending` and add the number of listed `voters`. If it does not finish, print how many are enrolled."""
 
-    async def count() -> dict[str, int]:
+    async def report_enrolled() -> dict[str, int]:
         with suppress(RpcError, Unreachable):  # the outcome is still worth printing
             if enrolled := len(voters) - len(await not_enrolled(client, election, voters)):
                 errors.print(f"warning: {enrolled} of {len(voters)} listed voters are enrolled", soft_wrap=True)
@@ -578,25 +610,30 @@ async def _enrol(
         result = await sending | {"voters": len(voters)}
     except (RpcError, Refused):
         if len(voters) > VOTERS_PER_ACTION_MAX:
-            await count()
+            await report_enrolled()
         raise
-    return result | await count() if "waits" in result or not result.get("succeeded", True) else result
+    return result | await report_enrolled() if "waits" in result or not result.get("succeeded", True) else result
 
 
-async def _opened(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
+async def _new_deadlines(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
     """Return the end of a new election's voting as JSON, and a line for each end."""
-    found = await _ask(client, "election", name)
+    found = await _query(client, "election", name)
     if found is None:
         return ENDLESS, [f"once it is in a block, this shows its end: raclette election tally {name}"]
-    endings = [await ending_of(client, found, phase) for phase in ("voting", "revealing")]
-    return _shown(endings[0]), [str(ending) for ending in endings if ending is not None] or ["it never closes"]
+    deadlines = [await ending_of(client, found, phase) for phase in ("voting", "revealing")]
+    return _deadline_json(deadlines[0]), [str(deadline) for deadline in deadlines if deadline is not None] or [
+        "it never closes"
+    ]
 
 
-def _opening(
+def _open_action(
     name: str, question: str, choices: Sequence[str], schedule: Schedule, key: AccountKey, voters: Sequence[bytes]
 ) -> Open:
     opens, closes, reveals, is_timed, _ = schedule
-    asked, *texts = (same_text(text).encode() for text in (question, *choices))  # no two choices may look the same
+    question_text, *choice_texts = (
+        same_text(text).encode() for text in (question, *choices)
+    )  # no two choices may look the same
     return Open(
-        Election(name.encode(), asked, tuple(texts), opens, closes, reveals, key.address, is_timed), tuple(voters)
+        Election(name.encode(), question_text, tuple(choice_texts), opens, closes, reveals, key.address, is_timed),
+        tuple(voters),
     )

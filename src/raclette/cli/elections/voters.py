@@ -1,4 +1,4 @@
-"""The voters that options and files name."""
+"""The options `--voter` and `--voters`, and their conversion to account addresses for the commands in `polls`."""
 
 import re
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.voter_lists import voters_in
 
-_MARKS = re.compile(r"[\s,;]+")
+_SEPARATORS = re.compile(r"[\s,;]+")
 
 Voters = Annotated[list[str] | None, typer.Option("--voter", "-v", help="Voters: comma-separated names or addresses.")]
 VotersFile = Annotated[
@@ -28,11 +28,11 @@ VotersFile = Annotated[
 
 def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
     """Return the voters of `--voter` and `--voters`. Raises ConfigError."""
-    listed = [who for several in typed or () for who in _MARKS.split(bare(several)) if who]
+    listed = [voter for option in typed or () for voter in _SEPARATORS.split(bare(option)) if voter]
     if file is not None:
-        found = read_table(file, voters_in)
-        print_notes(found.summary)
-        listed += found.items
+        table = read_table(file, voters_in)
+        print_notes(table.summary)
+        listed += table.items
     if not listed:
         raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
     return listed
@@ -40,17 +40,17 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
 
 async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str]) -> list[bytes]:
     """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
-    found: dict[bytes, str] = {}
+    first_spelling: dict[bytes, str] = {}
     repeated = []
     names = names_at(client, wallet, is_bulk=True)
-    for who in listed:
+    for voter in listed:
         try:
-            address = parse_address(who)
+            address = parse_address(voter)
         except DecodeError:
-            address = (await names.resolve(who)).address
-        if address in found:
-            repeated.append(f"{who} (as {found[address]})")
-        found.setdefault(address, who)
+            address = (await names.resolve(voter)).address
+        if address in first_spelling:
+            repeated.append(f"{voter} (as {first_spelling[address]})")
+        first_spelling.setdefault(address, voter)
     if repeated:
         print_notes([f"one account, counted once: {listing(repeated)}"])
-    return list(found)
+    return list(first_spelling)

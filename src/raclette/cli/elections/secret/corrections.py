@@ -1,4 +1,9 @@
-"""The organiser's commands that correct an open election. The chain records each correction."""
+"""The commands `raclette election remove`, `extend` and `cancel`, for elections with secret ballots.
+
+Only the organiser can make these corrections, and the chain records each one. A *link* is a voter's personal invitation
+URL, which holds the key of an account. The *roll* is the chain's list of these accounts. A person's *history* is the
+list of all links that were issued to them, oldest first.
+"""
 
 from typing import Annotated, Any
 
@@ -25,12 +30,14 @@ from raclette.wallet.secret_elections.session import Session
 Yes = Annotated[bool, typer.Option("--yes", help="Do not ask after the preview.")]
 
 
-async def _correctable(session: Session, key: AccountKey, *phases: str) -> dict[str, Any]:
+async def _require_correctable(session: Session, key: AccountKey, *phases: str) -> dict[str, Any]:
     """Return the status. Raises Refused if the chain, the account or the phase allows no correction."""
     status = await require_phase(session, key, *phases)
     if not await session.has_corrections():
-        said = 'this chain cannot correct elections: its genesis lacks "corrections", which new chains have'
-        raise Refused("no-corrections", f"{said}. Open another election, and ask the trustees not to decrypt this one")
+        message = 'this chain cannot correct elections: its genesis lacks "corrections", which new chains have'
+        raise Refused(
+            "no-corrections", f"{message}. Open another election, and ask the trustees not to decrypt this one"
+        )
     return status
 
 
@@ -56,10 +63,11 @@ def remove(
     """Remove voters who have not voted from an election with secret ballots. The chain records how many."""
     desk = Desk(election, links, sender, rpc, wallet)
     files = desk.files(VOTER)
-    people = {found[0].link: found for found in (find_person(files, who) for who in voters)}.values()
+    # One history for each person, even if the arguments name a person twice.
+    people = {invitations[0].link: invitations for invitations in (find_person(files, who) for who in voters)}.values()
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
-        minimum = (await _correctable(session, key, CEREMONY, VOTING))["minimum"]
+        minimum = (await _require_correctable(session, key, CEREMONY, VOTING))["minimum"]
         roll, leaving = await read_roll(session, files), []
         for history in people:
             if (current := current_link(history, roll)) is None:
@@ -71,6 +79,7 @@ def remove(
             leaving.append(current)
         lines = [f"remove {one.member}" for one in leaving]
         lines.append(f"{len(roll)} voters remain, below the minimum of {minimum} ballots" * (len(roll) < minimum))
+        # `exposure_of` warns if the remaining weights would let the result reveal someone's choice.
         _confirm([*lines, exposure_of([voter["weight"] for voter in roll.values()])], yes=yes)
         await organiser.remove(session, key, [one.link for one in leaving])
         return await session.status()
@@ -93,16 +102,16 @@ def extend(
     json: bool = Json,
 ) -> None:
     """Move the end of an election with secret ballots to a later time, before it has come."""
-    closes = end_of(lasting, until)
+    new_end = end_of(lasting, until)
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
-        before = (await _correctable(session, key, CEREMONY, VOTING))["closes_at"]
-        if closes < before:
-            said = f"{election} ends at {format_time(before)}, after {format_time(closes)}"
-            raise Refused("not-later", f"{said}; accepted: a later end (--lasting counts from now)")
-        if closes > before:
-            _confirm([f"move the end of {election} from {format_time(before)} to {format_time(closes)}"], yes=yes)
-            await organiser.extend(session, key, closes)
+        old_end = (await _require_correctable(session, key, CEREMONY, VOTING))["closes_at"]
+        if new_end < old_end:
+            message = f"{election} ends at {format_time(old_end)}, after {format_time(new_end)}"
+            raise Refused("not-later", f"{message}; accepted: a later end (--lasting counts from now)")
+        if new_end > old_end:
+            _confirm([f"move the end of {election} from {format_time(old_end)} to {format_time(new_end)}"], yes=yes)
+            await organiser.extend(session, key, new_end)
         return await session.status()
 
     status = Desk(election, None, sender, rpc, wallet).run(work)
@@ -123,7 +132,7 @@ def cancel(
     """Cancel an election with secret ballots for good, until a trustee has decrypted. It then has no count."""
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
-        status = await _correctable(session, key, CEREMONY, VOTING, CLOSED, CANCELLED)
+        status = await _require_correctable(session, key, CEREMONY, VOTING, CLOSED, CANCELLED)
         if status["phase"] != CANCELLED:
             _confirm([f"cancel {election} for good: {turnout_of(status)}, and no ballot will be counted"], yes=yes)
             await organiser.cancel(session, key)

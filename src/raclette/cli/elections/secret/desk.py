@@ -1,4 +1,10 @@
-"""What the organiser's commands share: key, saved links, and the election's roll."""
+"""Helpers for the organiser's commands: unlocking the key, reading saved links, and finding voters.
+
+A *link* is the personal invitation URL of a voter or trustee, and holds the key of an account. The chain lists the
+voters only by these accounts, in the election's *roll*. Their names are in the organiser's folder of links
+(`LinkFiles`), in numbered CSV files (*batches*). An `Invitation` is one row there: a person and a link. A person has
+several invitations if a link was replaced.
+"""
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
@@ -26,7 +32,7 @@ R = TypeVar("R")
 
 @dataclass
 class Desk:
-    """The options that the organiser's commands share."""
+    """The options that the organiser's commands share. `name` is the election's, and `links` its folder of links."""
 
     name: str
     links: Path | None
@@ -37,11 +43,11 @@ class Desk:
 
     def files(self, role: str, *, must_exist: bool = True) -> LinkFiles:
         """Read the saved links. Raises ConfigError."""
-        found = LinkFiles(self.links or Path(f"{self.name}-links"), self.name, role)
-        if must_exist and not found.batches:
-            said = "accepted: --links with the folder that `raclette election open` wrote"
-            raise ConfigError(f"{found.path(1)} does not exist; {said}")
-        return found
+        saved = LinkFiles(self.links or Path(f"{self.name}-links"), self.name, role)
+        if must_exist and not saved.batches:
+            advice = "accepted: --links with the folder that `raclette election open` wrote"
+            raise ConfigError(f"{saved.path(1)} does not exist; {advice}")
+        return saved
 
     def run(self, work: Callable[[Session, AccountKey], Awaitable[R]]) -> R:
         """Do `work` with the organiser's key, once the transactions of an interrupted run are in blocks."""
@@ -49,14 +55,14 @@ class Desk:
         key = signing_key(wallet, self.sender, self.rpc)
         account = checksum_address(key.address)
 
-        async def settled(client: RpcClient) -> R:
+        async def wait_then_work(client: RpcClient) -> R:
             session, nonce = Session(client, self.name), await operations.next_nonce(client, key.address)
             wait = BlockWait(session)
             while int(await client.call("eth_getTransactionCount", account, "latest"), 16) < nonce:
                 await wait.pause(f"an earlier transaction of {account}", "waits-already")
             return await work(session, key)
 
-        return at_node(self.rpc, settled)
+        return at_node(self.rpc, wait_then_work)
 
 
 def account_of(invitation: Invitation) -> str:
@@ -64,13 +70,16 @@ def account_of(invitation: Invitation) -> str:
 
 
 async def require_phase(session: Session, key: AccountKey, *phases: str) -> dict[str, Any]:
-    """Return the status, or raise Refused if the chain would refuse a change: no link is then saved in vain."""
+    """Return the election's status. Raises Refused unless `key` is the organiser's and the phase is in `phases`.
+
+    Commands call this first, so that they save no links for a change that the chain would refuse.
+    """
     status = await session.status()
     if status["organiser"] != checksum_address(key.address):
         raise Refused("no-organiser", f"the organiser of {session.name} is {status['organiser']}; choose it by --from")
     if status["phase"] not in phases:
-        said = f"{session.name} is in the phase {status['phase']}; accepted: {' or '.join(phases)}"
-        raise Refused("wrong-phase", said)
+        message = f"{session.name} is in the phase {status['phase']}; accepted: {' or '.join(phases)}"
+        raise Refused("wrong-phase", message)
     return status
 
 
@@ -88,15 +97,17 @@ def find_person(files: LinkFiles, who: str) -> list[Invitation]:
     return find_among(files.by_person(), who, files.folder)
 
 
-def find_among(history: dict[tuple[str, str], list[Invitation]], who: str, source: Path) -> list[Invitation]:
-    """Apply `find_person` to invitations that were read from `source`, grouped by person."""
-    found = [links for key, links in history.items() if key == member_of(who).identity or plain(who) in key]
-    if len(found) == 1 and who.strip():
-        return found[0]
-    if found:
-        said = f"{who!r} could be {listing(links[0].member for links in found)}"
-        raise ConfigError(f'{said}; accepted: one person, as "Name <address>"')
-    known = [text for links in history.values() for text in links[0].member[:2] if text]
+def find_among(people: dict[tuple[str, str], list[Invitation]], who: str, source: Path) -> list[Invitation]:
+    """Do as `find_person` on invitations grouped by normalised (name, email). `source` is named in errors."""
+    matches = [
+        links for identity, links in people.items() if identity == member_of(who).identity or plain(who) in identity
+    ]
+    if len(matches) == 1 and who.strip():
+        return matches[0]
+    if matches:
+        message = f"{who!r} could be {listing(links[0].member for links in matches)}"
+        raise ConfigError(f'{message}; accepted: one person, as "Name <address>"')
+    known = [text for links in people.values() for text in (links[0].member.name, links[0].member.email) if text]
     raise ConfigError(f"{source} has no voter {who!r}; {did_you_mean(who, known)}accepted: a name or address")
 
 
@@ -114,13 +125,15 @@ class Earlier(NamedTuple):
     page: str
 
 
-def earlier_election(given: str, rpc: str) -> Earlier:
+def earlier_election(source: str, rpc: str) -> Earlier:
     """Read the election of this name, or with this folder of links. Removed voters are left out. Raises ConfigError."""
-    folder = Path(given) if (Path(given) / "voters-1.csv").exists() else Path(f"{given}-links")
-    first = folder / "voters-1.csv"
-    if not (named := first.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first))):
-        raise ConfigError(f"--like {given}: {first} has no links; accepted: an election's name, or its folder of links")
-    files = LinkFiles(folder, named[1], VOTER)
+    folder = Path(source) if (Path(source) / "voters-1.csv").exists() else Path(f"{source}-links")
+    first_batch = folder / "voters-1.csv"
+    if not (name_match := first_batch.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first_batch))):
+        raise ConfigError(
+            f"--like {source}: {first_batch} has no links; accepted: an election's name, or its folder of links"
+        )
+    files = LinkFiles(folder, name_match[1], VOTER)
 
     async def work(client: RpcClient) -> Earlier:
         session = Session(client, files.name)
@@ -128,7 +141,7 @@ def earlier_election(given: str, rpc: str) -> Earlier:
         members = [one.member for links in files.by_person().values() if (one := current_link(links, roll))]
         if len(members) < len(roll):
             raise ConfigError(
-                f"--like {given}: {folder} has only {len(members)} of the {len(roll)} voters; use --voters"
+                f"--like {source}: {folder} has only {len(members)} of the {len(roll)} voters; use --voters"
             )
         return Earlier(
             members, [one["name"] for one in status["trustees"]], status["threshold"], files.batches[1][0].page

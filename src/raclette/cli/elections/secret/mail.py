@@ -1,4 +1,9 @@
-"""`raclette election mail`: invitations and reminders through the organiser's mail server."""
+"""`raclette election mail`: invitations and reminders through the organiser's mail server.
+
+Each mail has a voter's *link*, a personal URL that holds the key of a voting account. The command reads the links, asks
+a node which are still unused, sends a test, and then mails the voters. A journal file beside the links records each
+mail, so that a repeated command sends none twice. Round 0 is the invitation; later rounds are reminders.
+"""
 
 import os
 import re
@@ -33,28 +38,30 @@ from raclette.webapp.site import STATIC
 
 PASSWORD_VARIABLE = "RACLETTE_SMTP_PASSWORD"
 STARTTLS_PORT, IMPLICIT_PORT = 587, 465
-_LISTS = {
+# Headings of the report's lists of people, by JSON key.
+_HEADINGS = {
     "without_address": "without a usable address; give them slips",
     "uncertain": "uncertain, since sending was interrupted; ask them, or use --again NAME",
     "remaining": "still to be mailed",
 }
 
 
-def _server(address: str, tls: str | None, user: str) -> Server:
+def _parse_server(address: str, tls: str | None, user: str) -> Server:
     """Parse --server, and read the password. Raises ConfigError."""
-    found = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
-    if found is None or int(found[2] or 0) > 65535:
+    parsed = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
+    if parsed is None or int(parsed[2] or 0) > 65535:
         raise ConfigError(f"--server {address!r} is no mail server; accepted: HOST or HOST:PORT")
     if tls not in (None, "starttls", "implicit"):
         raise ConfigError(f"--tls {tls!r} is unknown; accepted: starttls or implicit")
-    port = int(found[2] or (IMPLICIT_PORT if tls == "implicit" else STARTTLS_PORT))
+    port = int(parsed[2] or (IMPLICIT_PORT if tls == "implicit" else STARTTLS_PORT))
     password = user and (os.environ.get(PASSWORD_VARIABLE) or ask(f"Mail password of {user}", is_hidden=True))
     if not (user + password).isascii():
         raise ConfigError("the mail user or password is not ASCII; accepted: an ASCII one, such as an app password")
-    return Server(found[1], port, tls == "implicit" if tls else port == IMPLICIT_PORT, user, password)
+    has_implicit_tls = tls == "implicit" if tls else port == IMPLICIT_PORT
+    return Server(parsed[1], port, has_implicit_tls, user, password)
 
 
-def _letter(message: Path | None, language: str | None, remind: bool) -> messages.Letter:
+def _load_letter(message: Path | None, language: str | None, remind: bool) -> messages.Letter:
     if message is None:
         return messages.translated(
             messages.REMINDER if remind else messages.INVITATION, language or "en", STATIC / "texts"
@@ -64,7 +71,9 @@ def _letter(message: Path | None, language: str | None, remind: bool) -> message
     return messages.read_letter(message)
 
 
-def _unused(invitations: Sequence[Invitation], rpc: str | None) -> tuple[dict[str, Any], dict[str, Invitation]]:
+def _fetch_unused_links(
+    invitations: Sequence[Invitation], rpc: str | None
+) -> tuple[dict[str, Any], dict[str, Invitation]]:
     """Return the election's status, and the links that are valid and have not voted, by account."""
 
     async def read(session: Session) -> tuple[dict[str, Any], list[dict[str, Any]]]:
@@ -73,16 +82,18 @@ def _unused(invitations: Sequence[Invitation], rpc: str | None) -> tuple[dict[st
             raise Refused("election-pending", f"{session.name} has not begun; mail when the trustees have made the key")
         if status["phase"] != VOTING:
             raise Refused("election-closed", f"{session.name} is {status['phase']}, so its links cannot vote")
-        # A query for each link, in the list's order, would tell the node whose it is.
+        # Fetch all voters. Querying the links one by one, in the list's order, would tell the node who owns each.
         return status, await session.pages("voters", hex(status["height"]))
 
+    # A link's optional pin, "UUID-CHAIN", names the election and the chain against which answers are verified.
     first = next((one for one in invitations if one.link.pin), invitations[0])
-    status, roll = in_session(rpc or first.page, first.link.name, first.link.pin, read)
+    status, enrolled = in_session(rpc or first.page, first.link.name, first.link.pin, read)
     links = {account_of(one): one for one in invitations}
-    if not any(voter["account"] in links for voter in roll):
+    if not any(voter["account"] in links for voter in enrolled):
         raise ConfigError(f"none of these links is valid in {first.link.name}; accepted: the current invitations")
-    unused = {voter["account"] for voter in roll if not voter["ballots"]}
-    if not first.link.pin.partition("-")[2]:
+    unused = {voter["account"] for voter in enrolled if not voter["ballots"]}
+    _, _, pinned_chain = first.link.pin.partition("-")
+    if not pinned_chain:
         warn("these links name no chain, so title, end and who has voted are not proven; use a node that you trust")
     if status["closes_at"] <= time.time():
         warn(f"by this computer's clock, voting ended on {local_end(status['closes_at'])}; check clock and node")
@@ -91,20 +102,20 @@ def _unused(invitations: Sequence[Invitation], rpc: str | None) -> tuple[dict[st
     return status, {account: one for account, one in links.items() if account in unused}
 
 
-def _named(
+def _links_to_resend(
     names: Sequence[str], invitations: Sequence[Invitation], unused: dict[str, Invitation], source: Path
 ) -> dict[str, Invitation]:
     """Return the unused links of the people in --again. Raises ConfigError."""
-    people, found = by_person(invitations), {}
+    people, selected = by_person(invitations), {}
     for name in names:
         accounts = [account for account in map(account_of, find_among(people, name, source)) if account in unused]
         if not accounts:
             raise ConfigError(f"--again {name!r}: this link is used, removed or replaced; accepted: an unused one")
-        found[accounts[0]] = unused[accounts[0]]
-    return found
+        selected[accounts[0]] = unused[accounts[0]]
+    return selected
 
 
-def _tell(text: str) -> None:
+def _print_stderr(text: str) -> None:
     errors.print("\n".join(map(readable, text.split("\n"))), markup=False, soft_wrap=True)
 
 
@@ -112,11 +123,11 @@ def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool
     """Show one message, send a test and ask unless `yes`, then send all unless `test`."""
     sample, count = mailing.sample(), len(mailing.remaining())
     recipient = mailing.voters[mailing.remaining()[0]].member.email
-    _tell(f"From: {mailing.sender}\nTo: {recipient}\nSubject: {sample.subject}\n\n{sample.text}\n")
-    _tell(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {mailing.sent_earlier:,}")
+    _print_stderr(f"From: {mailing.sender}\nTo: {recipient}\nSubject: {sample.subject}\n\n{sample.text}\n")
+    _print_stderr(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {mailing.sent_earlier:,}")
     if test or not yes:
         mailing.send_test(server)
-        _tell(f"a test with a dummy link was sent to {mailing.sender.email}")
+        _print_stderr(f"a test with a dummy link was sent to {mailing.sender.email}")
         if test:
             return
         typer.confirm("Check that it has arrived. Send the real links?", err=True, abort=True)
@@ -147,7 +158,7 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
         people = [(members[account], mailing.refusals.get(account)) for account in accounts]
         result[key] = [{"name": one.name, "email": one.email, "refusal": refusal} for one, refusal in people]
         if people:
-            lines.append(f"{len(people):,} {_LISTS[key]}:")
+            lines.append(f"{len(people):,} {_HEADINGS[key]}:")
             lines += [f"  {one}, refused: {refusal}" if refusal else f"  {one}" for one, refusal in people]
     report(result, lines, json)
 
@@ -192,22 +203,24 @@ def mail(
         raise ConfigError(f"--round {round_} counts reminders; add --remind")
     if not (yes or test or prompts.is_terminal()):
         raise ConfigError("there is no terminal to ask on; accepted: --test for a test message, or --yes to send all")
-    letter, invitations = _letter(message, language, remind), read_source(links)
-    status, unused = _unused(invitations, rpc)
+    letter, invitations = _load_letter(message, language, remind), read_source(links)
+    status, unused = _fetch_unused_links(invitations, rpc)
     mark_sample(status)
     for page in sorted({one.page for one in unused.values()}):
         warn_if_local(page)
-    voters = _named(again, invitations, unused, links) if again else unused
-    path = (links if links.is_dir() else links.parent) / f"{invitations[0].link.name}-mail.journal"
-    with open_journal(path, round_ or int(remind)) as journal:
+    voters = _links_to_resend(again, invitations, unused, links) if again else unused
+    journal_path = (links if links.is_dir() else links.parent) / f"{invitations[0].link.name}-mail.journal"
+    with open_journal(journal_path, round_ or int(remind)) as journal:
         mailing = Mailing(voters, status, letter, author, journal, is_repeat=bool(again))
-        login = _server(server, tls, "" if no_login else user or author.email) if mailing.remaining() else None
+        smtp_server = (
+            _parse_server(server, tls, "" if no_login else user or author.email) if mailing.remaining() else None
+        )
         try:
-            if login:
-                _send(mailing, login, pause, test=test, yes=yes)
+            if smtp_server:
+                _send(mailing, smtp_server, pause, test=test, yes=yes)
             elif test:
                 warn("no test was sent, since no voter remains to be mailed")
         finally:
             _report(mailing, len(invitations) - len(unused), json)
-    if not test and (lacking := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):
-        fail(f"messages that are refused or uncertain: {lacking:,}")
+    if not test and (undelivered := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):
+        fail(f"messages that are refused or uncertain: {undelivered:,}")

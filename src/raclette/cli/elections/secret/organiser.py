@@ -1,4 +1,13 @@
-"""The organiser's commands. Each saves new links before it sends, and can be repeated after an interruption."""
+"""The organiser's commands for secret ballots: open, add-voters, replace, restart, close and turnout.
+
+Each voter and trustee gets a *link*, a personal URL that holds the key of an account. *Trustees* make the election's
+encryption key together (the *ceremony*), and a threshold of them can decrypt the sum. The chain lists the voters only
+by account, in the *roll*. Names and links are in the organiser's folder (`LinkFiles`), in CSV *batches* numbered from
+1. A batch is *finished* once its printable QR slips are written. A person's `identity` is the normalised (name, email),
+and their *history* is the list of their links, oldest first.
+
+Each command saves new links before it sends a transaction, so that it can be repeated after an interruption.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -46,11 +55,14 @@ from raclette.wallet.secret_elections.pinning import pin_of
 from raclette.wallet.secret_elections.session import Session
 
 # With fewer ballots, a voter can compute the others' choices from the result.
-MINIMUM = 3
+DEFAULT_MIN_BALLOTS = 3
 
 
 def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choices, command: str) -> list[Member]:
-    """Return the people of `--voter` and `--voters`; a refusal extends the typed `command`. Raises ConfigError."""
+    """Return the people of `--voter` and `--voters`. Raises ConfigError.
+
+    `choices` says how to read the file. `command` is the typed command line, which errors quote with missing options.
+    """
     members = [member for several in typed or () for member in members_of(several)]
     if file is not None:
         members += read_members(file, choices, command)
@@ -65,16 +77,19 @@ def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choi
     return members
 
 
-def _committee(names: Sequence[str], threshold: int | None) -> tuple[int, tuple[tuple[str, bytes], ...]]:
-    """Return the threshold, and the trustees with placeholders for their links, to check them before any is saved."""
-    return threshold or len(names) // 2 + 1, tuple((same_text(name), b"%d" % at) for at, name in enumerate(names))
+def _draft_trustees(names: Sequence[str], threshold: int | None) -> tuple[int, tuple[tuple[str, bytes], ...]]:
+    """Return the threshold (by default a majority), and a (name, placeholder account) pair for each trustee.
+
+    The placeholders let the caller validate the action before it creates and saves real links.
+    """
+    return threshold or len(names) // 2 + 1, tuple((same_text(name), b"%d" % index) for index, name in enumerate(names))
 
 
 def _named_links(trustees: Sequence[tuple[str, bytes]], batch: Sequence[Invitation]) -> list[tuple[str, Link]]:
     return [(name, one.link) for (name, _), one in zip(trustees, batch, strict=True)]
 
 
-def _are_for(batch: Sequence[Invitation], members: Sequence[Member], page: str) -> bool:
+def _batch_matches(batch: Sequence[Invitation], members: Sequence[Member], page: str) -> bool:
     saved = [(one.member.identity, one.member.weight, one.page) for one in batch]
     return saved == [(member.identity, member.weight, page) for member in members]
 
@@ -99,56 +114,67 @@ def open_secret(
     page: str,
     json: bool,
 ) -> None:
-    """Save the links, announce the election and enrol its voters."""
-    threshold, trustees = _committee(names, threshold)
-    title, least = same_text(title), minimum or min(MINIMUM, len(members))
-    check_secret(Announce(desk.name.encode(), VERSION, title, "", tuple(questions), closes, least, threshold, trustees))
-    lists = {TRUSTEE: [Member(name) for name, _ in trustees], VOTER: members}
-    files = {role: desk.files(role, must_exist=False) for role in lists}
+    """Save the links, announce the election and enrol its voters.
+
+    `names` are the trustees, `closes` is a Unix time, and `page` is the base URL of the links. `minimum` is the number
+    of ballots below which nothing is counted.
+    """
+    threshold, trustees = _draft_trustees(names, threshold)
+    title, needed = same_text(title), minimum or min(DEFAULT_MIN_BALLOTS, len(members))
+    check_secret(
+        Announce(desk.name.encode(), VERSION, title, "", tuple(questions), closes, needed, threshold, trustees)
+    )
+    people = {TRUSTEE: [Member(name) for name, _ in trustees], VOTER: members}
+    files = {role: desk.files(role, must_exist=False) for role in people}
     for role, saved in files.items():
-        if saved.batches and not _are_for(saved.batches.get(1, []), lists[role], page):
-            said = f"{saved.path(1)} has links for other people, weights or another --page"
-            raise ConfigError(f"{said}; accepted: the same as before, another --links, or `election add-voters`")
-    about = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
-    about += [f"end: {format_time(closes)}; minimum of ballots: {least}"]
-    about += [exposure_of([member.weight for member in members])]
-    confirm_links(members, [*ballot_lines(title, questions), *about], yes=desk.yes)
+        if saved.batches and not _batch_matches(saved.batches.get(1, []), people[role], page):
+            message = f"{saved.path(1)} has links for other people, weights or another --page"
+            raise ConfigError(f"{message}; accepted: the same as before, another --links, or `election add-voters`")
+    preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
+    preview += [f"end: {format_time(closes)}; minimum of ballots: {needed}"]
+    preview += [exposure_of([member.weight for member in members])]
+    confirm_links(members, [*ballot_lines(title, questions), *preview], yes=desk.yes)
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, str]:
-        known = await session.ask("election")
-        own = {account_of(one) for batch in files[TRUSTEE].batches.values() for one in batch}
-        if known is not None and known["trustees"][0]["link"] in own and files[VOTER].batches:
-            announced = known["title"], [*map(Question.of, known["questions"])]
+        on_chain = await session.ask("election")
+        trustee_accounts = {account_of(one) for batch in files[TRUSTEE].batches.values() for one in batch}
+        # If the chain's election has a trustee from this folder, this run resumes an earlier one.
+        if on_chain is not None and on_chain["trustees"][0]["link"] in trustee_accounts and files[VOTER].batches:
+            announced = on_chain["title"], [*map(Question.of, on_chain["questions"])]
             if announced != (title, list(questions)):
                 raise Refused("election-exists", f"{desk.name} exists with other questions; accepted: another name")
             warn(f"{desk.name} is announced already and keeps its end, threshold and minimum")
-        elif known is not None or await session.client.call("raclette_query", "election", [desk.name]):
-            said = f"there is an election {desk.name} already; to add voters: raclette election add-voters"
-            raise Refused("election-exists", f"{said} {desk.name} …")
+        elif on_chain is not None or await session.client.call("raclette_query", "election", [desk.name]):
+            message = f"there is an election {desk.name} already; to add voters: raclette election add-voters"
+            raise Refused("election-exists", f"{message} {desk.name} …")
         elif any(saved.is_finished(1) or len(saved.batches) > 1 for saved in files.values()):
-            said = f"{files[VOTER].folder} has the links of an election {desk.name} that this chain does not have"
-            raise ConfigError(f"{said}; accepted: another --links for new links, or that election's --rpc")
+            message = f"{files[VOTER].folder} has the links of an election {desk.name} that this chain does not have"
+            raise ConfigError(f"{message}; accepted: another --links for new links, or that election's --rpc")
         for role, saved in files.items():
             if not saved.batches:
-                saved.add(lists[role], page)
-        if known is None:
-            terms: dict[str, Any] = {"closes": closes, "threshold": threshold, "minimum": least}
+                saved.add(people[role], page)
+        if on_chain is None:
+            terms: dict[str, Any] = {"closes": closes, "threshold": threshold, "minimum": needed}
             links = _named_links(trustees, files[TRUSTEE].batches[1])
             await organiser.announce(session, key, title=title, questions=questions, trustees=links, **terms)
         history = files[VOTER].by_person()
-        new = await _enrol(session, key, [history[m.identity][0] for m in members if len(history[m.identity]) == 1])
-        return await session.status(), new, await pin_of(session)
+        # Skip people with several links: their first link has been superseded.
+        added = await _enrol(session, key, [history[m.identity][0] for m in members if len(history[m.identity]) == 1])
+        return await session.status(), added, await pin_of(session)
 
-    status, new, pin = desk.run(work)
+    status, added, pin = desk.run(work)
     warn_if_local(page)
     if status["threshold"] == 1:
         warn("one trustee alone can read every ballot")
-    if least > status["voters"]:
-        warn(f"the minimum of {least} ballots exceeds the {status['voters']} voters; without more, there is no count")
+    if needed > status["voters"]:
+        warn(f"the minimum of {needed} ballots exceeds the {status['voters']} voters; without more, there is no count")
     current = {one["link"] for one in status["trustees"]}  # a restart changes them
-    held = [one for batch in files[TRUSTEE].batches.values() for one in batch if account_of(one) in current]
-    paths = [*files[TRUSTEE].files_of(held, title, pin), *files[VOTER].files_of(files[VOTER].batches[1], title, pin)]
-    _report(status, f"election {desk.name} with secret ballots; voters: {status['voters']}", paths, json, new=new)
+    trustee_links = [one for batch in files[TRUSTEE].batches.values() for one in batch if account_of(one) in current]
+    paths = [
+        *files[TRUSTEE].files_of(trustee_links, title, pin),
+        *files[VOTER].files_of(files[VOTER].batches[1], title, pin),
+    ]
+    _report(status, f"election {desk.name} with secret ballots; voters: {status['voters']}", paths, json, new=added)
 
 
 def _report(status: dict[str, Any], done: str, paths: Sequence[Path], json: bool, **fields: Any) -> None:
@@ -165,8 +191,8 @@ async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequen
     for number, batch in files.batches.items():
         others = [one for one in batch if one not in enrolled] if files.path(number) in paths else []
         voters = [(one.member, await session.ask("voter", account_of(one))) for one in others]
-        if void := [member for member, voter in voters if voter is None or voter["replaced"]]:
-            warn(f"{files.path(number)} also has links that are not valid; do not send them to {listing(void)}")
+        if invalid := [member for member, voter in voters if voter is None or voter["replaced"]]:
+            warn(f"{files.path(number)} also has links that are not valid; do not send them to {listing(invalid)}")
     return paths
 
 
@@ -177,22 +203,22 @@ def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -
     for member in members:
         alike = next((absent[text] for text in member.identity if text in absent), None)
         if alike is not None and member.identity not in known:
-            said = f"{member} may be {alike}, who has a link, and would get a second vote"
+            message = f"{member} may be {alike}, who has a link, and would get a second vote"
             accepted = "the name and address as before, or both if they are two people"
             raise ConfigError(
-                f"{said}; accepted: {accepted}. To correct a voter, see `raclette election replace --help`"
+                f"{message}; accepted: {accepted}. To correct a voter, see `raclette election replace --help`"
             )
 
 
 async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, str]]:
     """Return the identities of the people who were removed, and have no valid link since."""
-    found: set[tuple[str, str]] = set()
+    removed: set[tuple[str, str]] = set()
     if (await session.status()).get("removed"):
         roll = await read_roll(session, files)
         for identity, links in files.by_person().items():
             voters = [] if current_link(links, roll) else [await session.ask("voter", account_of(one)) for one in links]
-            found |= {identity for voter in voters if voter and voter.get("removed")}
-    return found
+            removed |= {identity for voter in voters if voter and voter.get("removed")}
+    return removed
 
 
 def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> list[Member]:
@@ -214,23 +240,29 @@ def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> 
 def _warn_of_kept_links(corrections: Sequence[Correction]) -> None:
     for one in corrections:
         if one.is_new_address and one.saved.member.email:
-            said = f"{one.member} keeps the link. If it has reached {one.saved.member.email}, use `election replace`"
-            warn(f"{said}; after a bounce, `election mail --again`")
+            message = f"{one.member} keeps the link. If it has reached {one.saved.member.email}, use `election replace`"
+            warn(f"{message}; after a bounce, `election mail --again`")
 
 
 def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
-    """Invite the members that have no link yet, and correct those whose row has their link."""
+    """Invite the members that have no link yet, and correct those whose row has their link.
+
+    Before anything is sent, refuse a list that would bring back a removed voter by accident, change a weight, or give
+    someone a second vote. Then enrol the new links, together with any that an interrupted run has left.
+    """
     files = desk.files(VOTER)
     members = _correct_from_list(desk, files, members)
     history = files.by_person()
     page = next(iter(history.values()))[0].page
     removed = at_node(desk.rpc, lambda client: _removed_people(Session(client, desk.name), files))
     history = {identity: links for identity, links in history.items() if identity not in removed}
-    of_removed = {text for identity in removed for text in identity if text}
-    back = [one for one in members if one.identity not in history and of_removed.intersection(one.identity)]
-    if back and any(one.identity in history for one in members):
-        said = f"the list still has {listing(back)}, with the name or address of a voter removed from {desk.name}"
-        raise ConfigError(f"{said}; delete those rows, or invite them again in a list without the earlier voters")
+    removed_details = {text for identity in removed for text in identity if text}
+    returning = [one for one in members if one.identity not in history and removed_details.intersection(one.identity)]
+    if returning and any(one.identity in history for one in members):
+        message = (
+            f"the list still has {listing(returning)}, with the name or address of a voter removed from {desk.name}"
+        )
+        raise ConfigError(f"{message}; delete those rows, or invite them again in a list without the earlier voters")
     for member in members:
         if member.identity in history and (saved := history[member.identity][-1].member).weight != member.weight:
             raise ConfigError(f"{member} has a link of weight {saved.weight}; a weight cannot change without a removal")
@@ -244,15 +276,18 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
         status = await require_phase(session, key, CEREMONY, VOTING)
         roll = await read_roll(session, files)
         earlier = [history[member.identity] for member in members if member.identity in history]
-        waiting = [links[0] for links in earlier if len(links) == 1 and account_of(links[0]) not in roll]
-        waiting = [one for one in waiting if not status["replaced"] or not await session.ask("voter", account_of(one))]
+        # Find links that were saved but never enrolled. A replaced link is not on the roll either, but the chain still
+        # knows its account.
+        to_send = [links[0] for links in earlier if len(links) == 1 and account_of(links[0]) not in roll]
+        to_send = [one for one in to_send if not status["replaced"] or not await session.ask("voter", account_of(one))]
         if new:
             if (weight := status["weight"] + sum(member.weight for member in new)) > WEIGHT_MAX:
                 raise ConfigError(f"all weights would add up to {weight}; accepted: at most {WEIGHT_MAX}")
-            waiting += files.add(new, page)
-        added = await _enrol(session, key, waiting)
-        waiting += [one for links in earlier if (one := current_link(links, roll)) and one in unfinished]
-        return await session.status(), added, await _files_to_send(session, files, waiting)
+            to_send += files.add(new, page)
+        added = await _enrol(session, key, to_send)
+        # These links are enrolled, but an interrupted run has not finished their files.
+        to_send += [one for links in earlier if (one := current_link(links, roll)) and one in unfinished]
+        return await session.status(), added, await _files_to_send(session, files, to_send)
 
     status, added, paths = desk.run(work)
     done = f"{added} more voter{'s' * (added != 1)} in {desk.name}"
@@ -260,7 +295,7 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
     _report(status, done, paths, json, new=added)
 
 
-def _correction(
+def _make_correction(
     files: LinkFiles,
     roll: dict[str, dict[str, Any]],
     history: Sequence[Invitation],
@@ -292,7 +327,7 @@ def _correct_only(desk: Desk, who: str, name: str | None, email: str | None, jso
     async def work(session: Session) -> tuple[dict[str, Any], Correction, list[Path]]:
         status, correction = (
             await session.status(),
-            _correction(files, await read_roll(session, files), history, name, email),
+            _make_correction(files, await read_roll(session, files), history, name, email),
         )
         save_corrections(files, [correction], status["title"])
         return status, correction, files.files_of([correction.saved], status["title"], await pin_of(session))
@@ -332,37 +367,39 @@ def replace(
         _correct_only(desk, voters[0], name, email, json)
         return
     files = desk.files(VOTER)
-    people = {found[0].link: found for found in (find_person(files, who) for who in voters)}.values()
+    # One history for each person, even if the arguments name a person twice.
+    people = {invitations[0].link: invitations for invitations in (find_person(files, who) for who in voters)}.values()
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Invitation], list[Path]]:
         status = await require_phase(session, key, CEREMONY, VOTING)
-        roll, lacking = await read_roll(session, files), []
-        corrections = [_correction(files, roll, history, name, email) for history in people]
+        roll, need_new_link = await read_roll(session, files), []
+        corrections = [_make_correction(files, roll, history, name, email) for history in people]
         for history, correction in zip(people, corrections, strict=True):
             current = correction.saved
             if roll[account_of(current)]["ballots"]:
-                said = f"the link of {current.member} has voted, so it cannot be replaced"
-                raise Refused("link-used", said + "; to correct only the list, add --keep-link" * is_correction)
+                message = f"the link of {current.member} has voted, so it cannot be replaced"
+                raise Refused("link-used", message + "; to correct only the list, add --keep-link" * is_correction)
             if current != history[0] and current == history[-1] and not (again or correction.is_change):
                 path, _ = await _files_to_send(session, files, [current])
-                said = f"{current.member} has a new link already, in {path}"
-                raise Refused("replaced-already", f"{said}; to cancel that one too, add --again")
-            # A last link that the chain has never had is from an interrupted run.
+                message = f"{current.member} has a new link already, in {path}"
+                raise Refused("replaced-already", f"{message}; to cancel that one too, add --again")
+            # Create a new link, unless an interrupted run has saved one that the chain has never seen.
             if correction.is_change or current == history[-1] or await session.ask("voter", account_of(history[-1])):
-                lacking.append(correction)
-        # First the correction: a new link under the old details could go to the wrong address, or become another voter.
+                need_new_link.append(correction)
+        # Save the correction first: with the old details, a new link could go to the wrong address, or count as
+        # another voter.
         save_corrections(files, corrections, status["title"])
         try:
-            if lacking:
-                files.add([one.member for one in lacking], lacking[0].saved.page)
+            if need_new_link:
+                files.add([one.member for one in need_new_link], need_new_link[0].saved.page)
             saved = files.by_person()
             new = [saved[one.member.identity][-1] for one in corrections]
             pairs = [(one.saved.link, other.link) for one, other in zip(corrections, new, strict=True)]
             await organiser.replace(session, key, pairs)
         except BaseException:  # also Ctrl-C
             if is_correction:
-                said = f"{files.folder} is corrected, but the old link may still vote"
-                warn(f"{said}; repeat the command for {Member(*corrections[0].member[:2])}, with --again")
+                message = f"{files.folder} is corrected, but the old link may still vote"
+                warn(f"{message}; repeat the command for {Member(*corrections[0].member[:2])}, with --again")
             raise
         return await session.status(), new, await _files_to_send(session, files, new)
 
@@ -391,7 +428,7 @@ def restart(
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Path]]:
         status = await require_phase(session, key, CEREMONY)
         names = trustee or [one["name"] for one in status["trustees"]]
-        needed, trustees = _committee(names, threshold or (None if trustee else status["threshold"]))
+        needed, trustees = _draft_trustees(names, threshold or (None if trustee else status["threshold"]))
         check_secret(Restart(election.encode(), needed, trustees))
         batch = files.add([Member(name) for name, _ in trustees], files.batches[max(files.batches)][0].page)
         await organiser.restart(session, key, _named_links(trustees, batch), needed)
@@ -438,7 +475,7 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
         voter = next((roll.pop(account) for account in map(account_of, history) if account in roll), None)
         name, email, weight = history[-1].member[:3]
         rows.append((name, email, weight if voter else 0, voter and voter["ballots"] > 0))
-    if unlinked := sum(row[-1] is None for row in rows):
+    if unlinked := sum(voted is None for _, _, _, voted in rows):
         warn(f"people whose link was removed, replaced elsewhere or never enrolled, listed with weight 0: {unlinked}")
     if roll:
         warn(f"enrolled links that are not in {files.folder}, listed without a name: {len(roll)}")

@@ -1,4 +1,8 @@
-"""The connection of a voter's or trustee's command, which proves what its node says."""
+"""Connects a voter's or trustee's command to a node whose answers it verifies.
+
+A *pin* is the text "UUID-CHAIN" from an invitation link: the election's UUID and a prefix of the chain's genesis hash.
+If the pin names a chain, a light client verifies the node's answers. Otherwise the node has to be trusted.
+"""
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -15,17 +19,18 @@ R = TypeVar("R")
 
 def warn_unless_proven(pin: str, source: str, remedy: str = "use a node that you trust (--rpc)") -> None:
     """Warn if the pin names no chain. `source` is where it comes from."""
-    if not pin.partition("-")[2]:
+    _, _, chain = pin.partition("-")
+    if not chain:
         warn(f"{source} names no chain, so the node's answers are not proven and it could learn choices; {remedy}")
 
 
 def in_session(
     node: str, name: str, pin: str, work: Callable[[PinnedSession], Awaitable[R]], wallet: Path | None = None
 ) -> R:
-    """Do `work` with a session that holds the node to the pin."""
+    """Run `work` on the election `name` at the URL `node`, checking the node's answers against `pin`."""
 
-    async def pinned(client: RpcClient) -> R:
+    async def run(client: RpcClient) -> R:
         async with pinned_session(client, name, pin, Wallet(wallet).folder) as session:
             return await work(session)
 
-    return at_node(node, pinned)
+    return at_node(node, run)

@@ -1,4 +1,4 @@
-"""What the organiser sees and decides before voters get links: the whole list, and the ballot."""
+"""The preview of voters and ballot that an organiser confirms before the voters' invitation links are created."""
 
 from collections.abc import Sequence
 from typing import Annotated
@@ -16,7 +16,7 @@ Yes = Annotated[bool, typer.Option("--yes", help="With trustees: do not ask afte
 
 
 def ballot_lines(title: str, questions: Sequence[Question]) -> list[str]:
-    """Format the ballot, and name its abstentions."""
+    """Format the ballot, with a note on which answers count as abstentions. Omit a title that repeats question 1."""
     lines = [title] * (title != questions[0].text)
     for question in questions:
         lines += [f"{question.text} ({rule_of(question)})", *(f"  [ ] {answer}" for answer in question.answers)]

@@ -1,4 +1,11 @@
-"""The commands that verify and export an election with secret ballots."""
+"""The commands `raclette election verify` and `export`, for elections with secret ballots.
+
+`export` writes two files. The *archive* (*.bel) is for the tool of the Belenios voting system. The *record*
+(*.record.json) has the signed transactions and, if available, a proof that the chain's validators confirm them.
+
+The *board* is the election's public data, and an `Audit` is the result of verifying it. `Audit.lacks` describes what
+could not be checked, or is None. `Pins` are the chains that the wallet trusts, by *fingerprint* (genesis hash).
+"""
 
 import io
 from collections.abc import Iterator
@@ -39,12 +46,12 @@ from raclette.wallet.secret_elections.record import (
 from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.secret_elections.verification import Audit, verify_board
 
-_UNPROVEN = "the record has no proof of validators: nothing confirms its times, or that it lacks no transaction"
+_NO_PROOF_WARNING = "the record has no proof of validators: nothing confirms its times, or that it lacks no transaction"
 
 
 @contextmanager
-def _verdict() -> Iterator[None]:
-    """Exit with code 1 if the block finds the election false."""
+def _exit_if_invalid() -> Iterator[None]:
+    """Exit with code 1 if a verification fails inside the `with` statement."""
     try:
         yield
     except Refused as refused:
@@ -61,6 +68,7 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
 
     status = audit.board.status
     is_uncounted = status["phase"] in (VOID, CANCELLED)
+    # "election" is set once the trustees have made the key. "voted" counts voters; "ballots" includes repeated votes.
     yield "the ceremony" if status["election"] else "the announcement"
     if status["voted"]:
         kind = "counted ballot" if status["result"] else "uncounted ballot" if is_uncounted else "ballot"
@@ -74,12 +82,12 @@ def _checked_parts(audit: Audit) -> Iterator[str]:
         yield "the result" if status["result"] else "no result yet"
 
 
-def _described(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, Any], str]:
+def _describe_audit(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, Any], str]:
     """Return an audit's JSON and its line. `lacks_proof` is for a record without the validators' proof."""
     status = audit.board.status
     verdict, lacks = "verified in part" if audit.lacks else "verified", audit.lacks
     if lacks_proof:
-        verdict, lacks = "checked only in part", _UNPROVEN
+        verdict, lacks = "checked only in part", _NO_PROOF_WARNING
     line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(_checked_parts(audit))}"
     return with_results(status) | {"complete": lacks is None, "lacks": lacks}, line
 
@@ -93,7 +101,7 @@ def _record_beside(archive: Path) -> Path:
     return archive.with_name(archive.name.removesuffix(".bel") + SUFFIX)
 
 
-def _check_file(path: Path, pins: Pins, given: bytes | None) -> CheckedRecord:
+def _check_file(path: Path, pins: Pins, fingerprint: bytes | None) -> CheckedRecord:
     """Verify a record, or an archive and the record beside it. Raises Refused, ConfigError, OSError."""
     data, archive = read_bytes(path, size_max=RECORD_BYTES_MAX), None
     if path.suffix == ".bel" or data.startswith(b"BELENIOS"):
@@ -102,27 +110,31 @@ def _check_file(path: Path, pins: Pins, given: bytes | None) -> CheckedRecord:
         data, archive = read_bytes(record, size_max=RECORD_BYTES_MAX), data
     with progress_bar() as bar:
         task = bar.add_task("verifying transactions", total=None)
-        checked = check_record(data, pins, lambda done, count: bar.update(task, completed=done, total=count), given)
+        checked = check_record(
+            data, pins, lambda done, count: bar.update(task, completed=done, total=count), fingerprint
+        )
     if archive is not None and archive != _archive_of(checked.audit):
         raise mismatch(f"{path} fails verification: it differs from the archive of {_record_beside(path)}")
     return checked
 
 
 def _verify_file(path: Path, reader: Reader, json: bool) -> None:
+    """Verify a file offline and print the result. --fingerprint and --verify also require a trusted chain."""
     pins = Pins(Wallet(reader.wallet).folder)
-    given = None if reader.fingerprint is None else parse_fingerprint(reader.fingerprint)
-    with _verdict():
-        audit, chain = _check_file(path, pins, given)
-    origin = f"the validators of chain 0x{chain.hex()} confirm it" if chain else _UNPROVEN
-    if given or reader.verify:
-        if chain is None or not (chain == given if given else pins.trusts(chain)):
-            fail(f"{path} is not proven for the {'chain of --fingerprint' if given else 'pinned chains'}: {origin}")
+    fingerprint = None if reader.fingerprint is None else parse_fingerprint(reader.fingerprint)
+    with _exit_if_invalid():
+        audit, chain = _check_file(path, pins, fingerprint)
+    note = f"the validators of chain 0x{chain.hex()} confirm it" if chain else _NO_PROOF_WARNING
+    if fingerprint or reader.verify:
+        if chain is None or not (chain == fingerprint if fingerprint else pins.trusts(chain)):
+            expected = "chain of --fingerprint" if fingerprint else "pinned chains"
+            fail(f"{path} is not proven for the {expected}: {note}")
     elif chain:
-        origin += "; compare the election's fingerprint with the one that the trustees announced"
-    result, line = _described(audit, lacks_proof=chain is None)
+        note += "; compare the election's fingerprint with the one that the trustees announced"
+    result, line = _describe_audit(audit, lacks_proof=chain is None)
     if not json:
         print_status(result)
-    report(result | {"chain": chain} if json else {}, [line, origin], json)
+    report(result | {"chain": chain} if json else {}, [line, note], json)
 
 
 @examples(
@@ -150,8 +162,8 @@ def verify(
     if "." in election or "/" in election:  # no election has such a name
         _verify_file(Path(election), reader, json)
         return
-    with _verdict():
-        result, line = _described(reader.run(lambda client: audited(Session(client, election))))
+    with _exit_if_invalid():
+        result, line = _describe_audit(reader.run(lambda client: audited(Session(client, election))))
     if json:
         reader.print_json(result)
         return
@@ -178,6 +190,7 @@ def export(
         try:
             await session.status()
         except Refused as refused:
+            # After a replacement of the validators that the wallet does not know, export without their proof.
             if refused.reason != "reset-unknown":
                 raise
             warn(str(refused))
@@ -192,18 +205,20 @@ def export(
             warn("no record is written, since it needs all transactions")
             return audit, None, False
         if proof is None:
-            warn(_UNPROVEN)
+            warn(_NO_PROOF_WARNING)
         record = make_record(audit, await operations.chain_id(session.client), proof, tally)
+        # The base block of the first validator term identifies the chain.
         chain = None if session.prover is None else session.prover.chain.terms.all[0].base.hash
         check_record(record, Pins(Wallet(None).folder), given=chain)
         return audit, record, proof is None
 
-    with _verdict():
+    with _exit_if_invalid():
+        # The pin "UUID-CHAIN" has no UUID here, so it fixes only the chain.
         audit, record, lacks_proof = in_session(rpc, election, f"-{at_node(rpc, provable_chain)}", work)
     files = {out: _archive_of(audit)} | ({_record_beside(out): record} if record else {})
     for path, content in files.items():
         write_file(path, content)
-    result, line = _described(audit, lacks_proof=lacks_proof)
+    result, line = _describe_audit(audit, lacks_proof=lacks_proof)
     written = {"file": str(out), "bytes": len(files[out]), "record": record and str(_record_beside(out))}
     report(
         result | written, [line, *(f"wrote {path}: {len(content):,} bytes" for path, content in files.items())], json

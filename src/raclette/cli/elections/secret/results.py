@@ -1,4 +1,8 @@
-"""The state and result of an election with secret ballots, as commands print them."""
+"""The state and result of an election with secret ballots, as commands print them.
+
+`status` is the ledger's JSON for the election. Its phases are CEREMONY (trustees make the encryption key), VOTING and
+CLOSED (trustees decrypt the sum). It ends counted, VOID or CANCELLED. A *weight* is a voter's number of votes.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Annotated, Any
@@ -21,6 +25,7 @@ from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.secret_elections.verification import Audit
 
 Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of an election with secret ballots.")]
+# A verification, which reports its progress through a callback (done, total).
 Check = Callable[[Session, Callable[[int, int], None]], Awaitable[Audit]]
 
 
@@ -54,27 +59,30 @@ def turnout_of(status: dict[str, Any]) -> str:
 
 def next_step(status: dict[str, Any]) -> str:
     """Describe what the election waits for; empty once it is counted."""
-    lacking = status["threshold"] - sum(one["decrypted"] for one in status["trustees"])
+    still_needed = status["threshold"] - sum(one["decrypted"] for one in status["trustees"])
     closes = f"closes at {format_time(status['closes_at'])}"
-    early = f"below its minimum of {status['minimum']} ballots" if status["election"] else "before its key was made"
+    # The field "election" is set once the key is made.
+    void_reason = (
+        f"below its minimum of {status['minimum']} ballots" if status["election"] else "before its key was made"
+    )
     return {
         CEREMONY: f"voting begins when the trustees have made the key, and {closes}",
         VOTING: f"voting {closes}",
-        CLOSED: f"{max(1, lacking)} more of the trustees must run: raclette election decrypt {status['id']}",
-        VOID: f"the election is void, and there is no count: it ended {early}",
+        CLOSED: f"{max(1, still_needed)} more of the trustees must run: raclette election decrypt {status['id']}",
+        VOID: f"the election is void, and there is no count: it ended {void_reason}",
         CANCELLED: "the organiser has cancelled the election, and there is no count",
     }.get(status["phase"], "")
 
 
 def changes_of(status: dict[str, Any]) -> dict[str, Any]:
-    """Return what the organiser has changed since the announcement. The status includes `electorate`."""
-    found = {
+    """Return the organiser's changes since the announcement, by label. `status` needs the key "electorate"."""
+    changes = {
         "late voters": status["late"],
         "replaced links": status["replaced"],
         "closed early": status["closed_early"],
     }
     extension = {"extended from": format_time(status["extended_from"])} if "extended_from" in status else {}
-    return electorate_lines(status) | found | {"removed voters": status.get("removed", 0)} | extension
+    return electorate_lines(status) | changes | {"removed voters": status.get("removed", 0)} | extension
 
 
 def print_trustees(status: dict[str, Any]) -> None:
@@ -91,6 +99,7 @@ def print_result(result: Result) -> None:
     """Print a question's counts and shares, its verdict, and what the numbers count."""
     numbers = ["weight" if result.unit == "weights" else "votes", "share"]
     numbers += ["without abstentions"] * result.has_abstentions
+    # Each line has the choice and then its numbers; drop the column that is not shown.
     rows = (line[: 1 + len(numbers)] for line in result.lines)
     print_table(result.question, ("choice", *numbers), rows, numbers=numbers)
     report({}, [*result.verdict, *result.notes], json=False)

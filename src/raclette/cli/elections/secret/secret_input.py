@@ -1,4 +1,4 @@
-"""Input of links and secrets that keeps them out of the process list."""
+"""Reads invitation links and secrets from a prompt or a file, which keeps them out of the process list."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -13,7 +13,10 @@ from raclette.wallet.secret_elections.links import TRUSTEE, Link, parse_link, re
 
 
 def read_link(context: typer.Context, text: str, role: str, rpc: str) -> tuple[str, Link]:
-    """Return the node to use, which is the link's unless --rpc names one, and the link; `-` asks for it."""
+    """Parse an invitation link, or prompt for it if `text` is "-". Return (node URL, link).
+
+    The node is the one in the link, unless --rpc names another.
+    """
     node, link = parse_link(ask("Link", is_hidden=True) if text == "-" else text)
     if link.role != role:
         whose, command = ("trustee", "ceremony") if link.role == TRUSTEE else ("voter", "vote")
@@ -25,11 +28,13 @@ def secret_in(path: Path, what: str) -> str:
     """Return the secret that stands on a line of its own in a file; `-` asks for it. Raises Misuse, OSError."""
     if str(path) == "-":
         return read_secret(ask(what.capitalize(), is_hidden=True), f"the {what}")
-    found = set()
+    secrets = set()
     for line in read_text(path).splitlines():
         with suppress(Misuse):
-            if not any(len(word) < 4 for word in line.split()[:-1]):  # a sentence can have 22 letters too
-                found.add(read_secret(line, what))
-    if len(found) != 1:
-        raise ConfigError(f"{path} has {len(found)} secrets; accepted: the {what} on a line of its own")
-    return found.pop()
+            # A secret has 22 letters, perhaps in groups. Skip lines with short words, since a sentence can have 22
+            # letters too.
+            if not any(len(word) < 4 for word in line.split()[:-1]):
+                secrets.add(read_secret(line, what))
+    if len(secrets) != 1:
+        raise ConfigError(f"{path} has {len(secrets)} secrets; accepted: the {what} on a line of its own")
+    return secrets.pop()

@@ -27,7 +27,7 @@ Links = Annotated[
 Page = Annotated[
     str | None, typer.Option(metavar="URL", help="Address at which voters reach the wallet page; links begin with it.")
 ]
-_KEYS = {"text": str, "choices": list, "up_to": int, "at_least": int, "blank": bool}
+_QUESTION_KEY_TYPES = {"text": str, "choices": list, "up_to": int, "at_least": int, "blank": bool}
 
 
 def question_of(
@@ -40,17 +40,18 @@ def question_of(
 
 def read_questions(path: Path) -> list[Question]:
     """Read the tables `[[question]]` of a TOML file. Raises ConfigError, OSError."""
-    found = read_toml(path)
-    tables: Any = found.get("question")
-    if list(found) != ["question"] or not isinstance(tables, list) or not all(isinstance(t, dict) for t in tables):
+    document = read_toml(path)
+    tables: Any = document.get("question")
+    if list(document) != ["question"] or not isinstance(tables, list) or not all(isinstance(t, dict) for t in tables):
         raise ConfigError(f"{path}: accepted: a table [[question]] for each question, and nothing else")
     for number, table in enumerate(tables, 1):
+        # The default None makes a missing "text" fail the type check.
         for key, value in ({"text": None} | table).items():
             has_texts = not isinstance(value, list) or all(isinstance(one, str) for one in value)
-            if type(value) is not _KEYS.get(key) or not has_texts:
-                said = "is missing" if value is None else f"= {value!r:.60}"
+            if type(value) is not _QUESTION_KEY_TYPES.get(key) or not has_texts:
+                problem = "is missing" if value is None else f"= {value!r:.60}"
                 accepted = 'text = "…", and optionally choices = ["…", "…"], up_to = 2, at_least = 1, blank = true'
-                raise ConfigError(f"{path}: question {number}: {key} {said}; accepted: {accepted}")
+                raise ConfigError(f"{path}: question {number}: {key} {problem}; accepted: {accepted}")
     return [question_of(**table) for table in tables]
 
 

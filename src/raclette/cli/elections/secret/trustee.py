@@ -1,4 +1,9 @@
-"""A trustee's commands: the key ceremony and the decryption."""
+"""The commands `raclette election ceremony` and `decrypt`, which the trustees of an election run.
+
+In the *ceremony*, a distributed key generation in rounds, the trustees make the key that encrypts the ballots. Each
+joins with a *link* (an invitation URL that holds an account's key), and saves a secret for decrypting the sum later.
+The secret's file also stores the link's *pin*, "UUID-CHAIN", against which the node's answers are verified.
+"""
 
 from pathlib import Path
 from typing import Annotated, Any
@@ -43,17 +48,20 @@ _AFTER_A_RESTORE = (
 )
 
 
-def _say(*lines: str) -> None:
+def _print_stderr(*lines: str) -> None:
     for line in filter(None, lines):
         errors.print(readable(line), markup=False, soft_wrap=True)
 
 
 async def _confirm_terms(session: Session, status: dict[str, Any]) -> None:
     """Show what the trustee makes a key for. On a terminal, ask."""
-    _say(*ballot_lines(status["title"], [*map(Question.of, status["questions"])]), status["description"])
-    _say(f"trustees: {', '.join(one['name'] for one in status['trustees'])}; {status['threshold']} of them can decrypt")
-    _say(f"voters: {status['voters']}; minimum of ballots: {status['minimum']}; {next_step(status)}")
-    _say(exposure_of(await read_weights(session, status)))
+    _print_stderr(*ballot_lines(status["title"], [*map(Question.of, status["questions"])]), status["description"])
+    _print_stderr(
+        f"trustees: {', '.join(one['name'] for one in status['trustees'])}; {status['threshold']} of them can decrypt"
+    )
+    _print_stderr(f"voters: {status['voters']}; minimum of ballots: {status['minimum']}; {next_step(status)}")
+    # Warn if the voters' weights would let the result reveal someone's choice.
+    _print_stderr(exposure_of(await read_weights(session, status)))
     if prompts.is_terminal():
         typer.confirm("Are these the questions that were agreed?", err=True, abort=True)
 
@@ -77,28 +85,29 @@ def ceremony(
     node, invitation = read_link(context, link, TRUSTEE, rpc)
     account, shown = checksum_address(invitation.key.address), set()
 
-    def progress(status: dict[str, Any]) -> None:
+    def print_progress(status: dict[str, Any]) -> None:
         done = min(one["rounds"] for one in status["trustees"])
-        slow = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == done)
-        if (line := f"round {done + 1} of {status['rounds']}: waiting for {slow}") not in shown:
+        awaited = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == done)
+        if (line := f"round {done + 1} of {status['rounds']}: waiting for {awaited}") not in shown:
             shown.add(line)
-            _say(line)
+            _print_stderr(line)
 
     async def work(session: Session) -> dict[str, Any]:
         refuse_cancelled(status := await session.status())
-        own = next((one for one in status["trustees"] if one["link"] == account), None)
-        if own is None:
+        own_entry = next((one for one in status["trustees"] if one["link"] == account), None)
+        if own_entry is None:
             raise Refused("no-trustee", f"this link is no trustee's in attempt {status['attempt']} of {session.name}")
-        if not own["rounds"] and secret.exists() and account not in read_text(secret):
+        # "rounds" counts the rounds that this trustee has completed, so 0 means a first run.
+        if not own_entry["rounds"] and secret.exists() and account not in read_text(secret):
             raise ConfigError(f"{secret} exists and is not for this link; accepted: a new file for each ceremony")
         warn_unless_proven(invitation.pin, "this link")
-        if not own["rounds"]:
+        if not own_entry["rounds"]:
             await _confirm_terms(session, status)
-        if not own["rounds"] and not secret.exists():
-            named = f"{session.name}?pin={invitation.pin or status['uuid']}"
-            create_file(secret, f"Secret of a trustee of {named}, for the link {account}:\n{new_secret()}\n")
-            _say(f"your secret is in {secret}: keep it, private, until the result is published")
-        status = await trustee.hold_ceremony(session, invitation, secret_in(secret, "trustee's secret"), progress)
+        if not own_entry["rounds"] and not secret.exists():
+            name_with_pin = f"{session.name}?pin={invitation.pin or status['uuid']}"
+            create_file(secret, f"Secret of a trustee of {name_with_pin}, for the link {account}:\n{new_secret()}\n")
+            _print_stderr(f"your secret is in {secret}: keep it, private, until the result is published")
+        status = await trustee.hold_ceremony(session, invitation, secret_in(secret, "trustee's secret"), print_progress)
         return status | {"trustee": next(one for one in status["trustees"] if one["link"] == account)}
 
     result = in_session(node, invitation.name, invitation.pin, work)
@@ -127,22 +136,25 @@ def decrypt(
     On a terminal, it first shows the turnout and the organiser's changes, and asks. The last trustee that is needed
     publishes the result. Your wallet's folder records the sum, and the command refuses another sum of this election.
     """
-    own = secret_in(secret, "trustee's secret")
+    own_secret = secret_in(secret, "trustee's secret")
     pin = "" if str(secret) == "-" else pin_in(read_text(secret))
     if fingerprint is not None:
-        pin = f"{pin.partition('-')[0]}-{parse_fingerprint(fingerprint).hex()}"
+        uuid, _, _ = pin.partition("-")
+        pin = f"{uuid}-{parse_fingerprint(fingerprint).hex()}"
 
     async def work(session: Session) -> dict[str, Any]:
         audit = await audited(session, trustee.review)
         status = audit.board.status
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
-        _say(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
-        _say(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
+        _print_stderr(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
+        _print_stderr(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
         if status["result"] is None:
-            _say(_AFTER_A_RESTORE)
+            _print_stderr(_AFTER_A_RESTORE)
             if prompts.is_terminal():
                 typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
-        return await trustee.decrypt(session, own, audit, wallet=Wallet().folder) | {"electorate": audit.electorate}
+        return await trustee.decrypt(session, own_secret, audit, wallet=Wallet().folder) | {
+            "electorate": audit.electorate
+        }
 
     status = in_session(rpc, election, pin, work)
     if not json:

@@ -1,4 +1,9 @@
-"""`raclette election vote LINK`: a secret ballot. The credential for voting again is kept in the wallet's folder."""
+"""Casts a secret ballot for `raclette election vote LINK`: parses the voter's choices and sends them encrypted.
+
+The *link* is the voter's invitation URL; its *pin* names the election and chain that the node must serve. The
+*credential* is a secret that signs the ballot. It is created for the first vote, and saved in the wallet's folder
+because voting again needs it. A voter selects between `Question.least` and `Question.most` answers.
+"""
 
 import re
 from collections.abc import Sequence
@@ -22,7 +27,7 @@ from raclette.wallet.secret_elections.links import Link
 from raclette.wallet.secret_elections.session import Session
 
 
-def who_could_learn(status: dict[str, Any]) -> str:
+def privacy_notice(status: dict[str, Any]) -> str:
     """Return the text that a voter reads before choosing."""
     names, needed = ", ".join(one["name"] for one in status["trustees"]), status["threshold"]
     who = f"Any {needed} of the trustees ({names}) together" if needed > 1 else f"Any one trustee ({names}) alone"
@@ -35,13 +40,13 @@ def who_could_learn(status: dict[str, Any]) -> str:
     )
 
 
-async def _about_weight(session: Session, status: dict[str, Any], link: Link) -> str:
+async def _weight_note(session: Session, status: dict[str, Any], link: Link) -> str:
     """Return what a voter must know about weights; empty if each voter has one vote."""
     if status["weight"] == status["voters"]:
         return ""
-    own = (await session.ask("voter", f"0x{link.key.address.hex()}"))["weight"]
-    exposure = exposure_of(await read_weights(session, status, VOTERS_READ_MAX), own)
-    return f"Your vote has the weight {own}. {exposure or 'If few vote with it, the result can reveal your choice.'}"
+    weight = (await session.ask("voter", f"0x{link.key.address.hex()}"))["weight"]
+    exposure = exposure_of(await read_weights(session, status, VOTERS_READ_MAX), weight)
+    return f"Your vote has the weight {weight}. {exposure or 'If few vote with it, the result can reveal your choice.'}"
 
 
 def _blank_words(question: Question) -> list[str]:
@@ -56,24 +61,32 @@ def rule_of(question: Question) -> str:
     return ", or ".join([f"choose {count}" + ", separated by commas" * (question.most > 1), *blank])
 
 
-def _has_numbers(question: Question) -> bool:
-    """Return whether a typed number can stand for an answer without being mistaken for one, as 2 for "2 years"."""
-    places = range(1, len(question.answers) + 1)
+def _allows_positions(question: Question) -> bool:
+    """Return whether answers can be chosen by position. That is ambiguous if, say, answer 1 is "2 years"."""
+    positions = range(1, len(question.answers) + 1)
     return not any(
-        answer.isdecimal() or any(int(digits) in places and int(digits) != at for digits in re.findall(r"\d+", answer))
-        for at, answer in enumerate(question.answers, 1)
+        answer.isdecimal()
+        or any(int(digits) in positions and int(digits) != position for digits in re.findall(r"\d+", answer))
+        for position, answer in enumerate(question.answers, 1)
     )
 
 
-def _numbers_of(typed: str, question: Question) -> list[int]:
+def _answer_indexes(typed: str, question: Question) -> list[int]:
     """Return the answers that a text names: as written, ignoring case, by number from 1, or several with commas."""
-    for form in (str, lambda text: same_text(text).casefold()):
-        if len(alike := [at for at, one in enumerate(question.answers) if form(one) == form(typed.strip())]) == 1:
-            return alike
-    if _has_numbers(question) and typed.strip() in map(str, range(1, len(question.answers) + 1)):
+    for normalise in (str, lambda text: same_text(text).casefold()):
+        if (
+            len(
+                matches := [
+                    index for index, one in enumerate(question.answers) if normalise(one) == normalise(typed.strip())
+                ]
+            )
+            == 1
+        ):
+            return matches
+    if _allows_positions(question) and typed.strip() in map(str, range(1, len(question.answers) + 1)):
         return [int(typed) - 1]
     if "," in typed:
-        return [number for part in typed.split(",") for number in _numbers_of(part, question)]
+        return [number for part in typed.split(",") for number in _answer_indexes(part, question)]
     accepted = f"{did_you_mean(typed, question.answers)}accepted: {', '.join(question.answers)}"
     raise Refused("unknown-choice", f"{question.text!r} has no choice {typed.strip()!r}; {accepted}")
 
@@ -83,7 +96,7 @@ def selection_of(typed: Sequence[str], question: Question) -> list[int]:
     if len(typed) == 1 and typed[0].strip().casefold() in _blank_words(question):
         numbers = []
     else:
-        numbers = [number for one in typed for number in _numbers_of(one, question)]
+        numbers = [number for one in typed for number in _answer_indexes(one, question)]
     if len(set(numbers)) < len(numbers):
         raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; accepted: each once")
     if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
@@ -92,16 +105,17 @@ def selection_of(typed: Sequence[str], question: Question) -> list[int]:
 
 
 def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[int]]:
+    """Return the selected indexes for each question, from the command's arguments or else from prompts."""
     if choices and len(questions) == 1:
         return [selection_of(choices, questions[0])]
     if choices and len(choices) != len(questions):
-        said = f"{len(choices)} arguments for {len(questions)} questions"
-        raise Refused("bad-choice", f"{said}; accepted: one for each, with commas between its choices; or none")
+        message = f"{len(choices)} arguments for {len(questions)} questions"
+        raise Refused("bad-choice", f"{message}; accepted: one for each, with commas between its choices; or none")
     if choices:
         return [selection_of([typed], question) for typed, question in zip(choices, questions, strict=True)]
     selected = []
     for question in questions:
-        has_numbers = _has_numbers(question)
+        has_numbers = _allows_positions(question)
         answers = (f"  {f'{at}.' if has_numbers else '-'} {one}" for at, one in enumerate(question.answers, 1))
         errors.print("\n".join(map(readable, (question.text, *answers))), markup=False, soft_wrap=True)
         selected.append(selection_of([ask(rule_of(question).capitalize())], question))
@@ -109,20 +123,20 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
 
 
 def vote_secret(
-    node: str, link: Link, choices: Sequence[str], given: Path | None, wallet: Path | None, json: bool
+    node: str, link: Link, choices: Sequence[str], credential_file: Path | None, wallet: Path | None, json: bool
 ) -> None:
     """Check the link, ask for the choices unless they are given, and cast the ballot."""
-    path = given or Wallet(wallet).folder / "ballots" / f"credential-{link.key.address.hex()}"
-    credential = voter.read_credential(secret_in(path, "credential")) if given or path.exists() else None
+    path = credential_file or Wallet(wallet).folder / "ballots" / f"credential-{link.key.address.hex()}"
+    credential = voter.read_credential(secret_in(path, "credential")) if credential_file or path.exists() else None
 
     async def check(session: Session) -> tuple[dict[str, Any], str]:
-        found = await voter.check_link(session, link, credential)
-        return found, await _about_weight(session, found, link)
+        checked_status = await voter.check_link(session, link, credential)
+        return checked_status, await _weight_note(session, checked_status, link)
 
-    status, weight = in_session(node, link.name, link.pin, check, wallet)
+    status, weight_note = in_session(node, link.name, link.pin, check, wallet)
     warn_unless_proven(link.pin, "this link")
     for line in filter(
-        None, (f"{status['title']} (fingerprint {status['fingerprint']})", who_could_learn(status), weight)
+        None, (f"{status['title']} (fingerprint {status['fingerprint']})", privacy_notice(status), weight_note)
     ):
         errors.print(readable(line), markup=False, soft_wrap=not errors.is_terminal)
     mark_sample(status)
@@ -130,13 +144,15 @@ def vote_secret(
     if credential is None:
         make_folder(path.parent)
         create_file(path, (credential := voter.new_credential()) + "\n")
-    own = credential
+    signing_credential = credential  # keeps the narrowed type inside the lambda
     require_current_node()  # the voter may have taken long to choose
-    counted = in_session(node, link.name, link.pin, lambda session: voter.vote(session, link, own, selected), wallet)
-    kept = None if str(path) == "-" else str(path)
-    lines = [f"your vote is recorded, in block {counted.block}", f"receipt: {counted.receipt}"]
+    ballot = in_session(
+        node, link.name, link.pin, lambda session: voter.vote(session, link, signing_credential, selected), wallet
+    )
+    saved_path = None if str(path) == "-" else str(path)
+    lines = [f"your vote is recorded, in block {ballot.block}", f"receipt: {ballot.receipt}"]
     lines.append(f"{next_step(status)}; until then you can vote again, and the last ballot counts")
     lines.append(f"ballots are counted after the end, if there are at least {status['minimum']}")
-    lines.append(f"voting again needs the secret credential in {kept}" * bool(kept))
-    about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": kept}
-    report(about | counted._asdict(), lines, json)
+    lines.append(f"voting again needs the secret credential in {saved_path}" * bool(saved_path))
+    about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": saved_path}
+    report(about | ballot._asdict(), lines, json)
