@@ -20,15 +20,15 @@ class Deliveries:
         # The names of present and former named peers, for a warning or a `disconnect` after they have left.
         self.names: dict[bytes, str] = {}
 
-    def of(self, peer: bytes) -> int:
+    def height_of(self, peer: bytes) -> int:
         """Return the height that a linked or named peer has confirmed."""
         return self._heights.get(peer, 0)
 
-    def of_any(self, node: Node) -> int:
+    def best_height(self, node: Node) -> int:
         """Return the greatest height that a linked peer has confirmed; without links, that of any former peer."""
-        return max(map(self.of, node.links), default=self._highest)
+        return max(map(self.height_of, node.links), default=self._highest)
 
-    def greeted(self, node: Node, peer: bytes) -> None:
+    def reset_peer(self, node: Node, peer: bytes) -> None:
         """Forget what a newly linked peer had before, since it may have restarted without its chain."""
         kept = {*node.links, *self.named.values()} - {peer}
         self._heights = {one: height for one, height in self._heights.items() if one in kept}
@@ -36,7 +36,7 @@ class Deliveries:
     def confirm(self, node: Node, peer: bytes, head: bytes) -> None:
         """Note the head that a peer has reported."""
         header = node.chain.header(head)
-        if header is not None and header.number > self.of(peer) and node.chain.is_canonical(header):
+        if header is not None and header.number > self.height_of(peer) and node.chain.is_canonical(header):
             self._heights[peer] = header.number
             self._highest = max(self._highest, header.number)
 

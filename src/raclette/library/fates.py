@@ -107,7 +107,7 @@ class Fates:
         self.deliveries = deliveries or Deliveries()
         self.has_linked = False
 
-    def follow(self, node: Node) -> None:
+    def attach(self, node: Node) -> None:
         """Attach to a newly opened node. Open contests are forgotten, since the node restores their values."""
         self.node = node
         self._contested.clear()
@@ -123,7 +123,7 @@ class Fates:
         """Return what has become of the transaction with this hash."""
         if (location := self.node.chain.locate(tx_hash) if tx_hash else None) is not None:
             header, _ = location
-            return Fate.DELIVERED if header.number <= self.deliveries.of_any(self.node) else Fate.MINED
+            return Fate.DELIVERED if header.number <= self.deliveries.best_height(self.node) else Fate.MINED
         if tx_hash in self.node.mempool:
             return Fate.PENDING
         if tx_hash in self._contested:
@@ -167,7 +167,7 @@ class Fates:
 
     def is_settled(self) -> bool:
         """Return whether each of the program's values is lost, or has reached a peer and all named ones."""
-        heights = (self._delivered_height(), *map(self.deliveries.of, self.deliveries.named.values()))
+        heights = (self._delivered_height(), *map(self.deliveries.height_of, self.deliveries.named.values()))
         return next(self._own_values_above(min(heights)), None) is None
 
     def warn_of_undelivered(self) -> None:
@@ -178,7 +178,7 @@ class Fates:
         # `_delivered_height` counts peers that have left only while there is no link.
         whereabouts = _AT_LINKED_PEER if len(self.node.links) else _AT_FORMER_PEER
         for address, peer in self.deliveries.named.items():
-            if undelivered := list(self._own_values_above(self.deliveries.of(peer))):
+            if undelivered := list(self._own_values_above(self.deliveries.height_of(peer))):
                 _log.warning(
                     "peer-lacks-values",
                     name=self._name,
@@ -191,7 +191,7 @@ class Fates:
 
     def _delivered_height(self) -> int:
         """Return the height up to which another peer has the head's branch, as far as is known."""
-        node, height = self.node, self.deliveries.of_any(self.node)
+        node, height = self.node, self.deliveries.best_height(self.node)
         # Without links, also use the newest block that another peer has made: that peer had all blocks before it.
         header: Header | None = None if len(node.links) else node.chain.head
         while header is not None and header.number > height:
@@ -255,11 +255,11 @@ class Fates:
             if status is not None:
                 self.deliveries.confirm(self.node, peer, status.head_hash)
 
-    def peer_has(self, peer: bytes, head: bytes, *, is_first: bool) -> None:
+    def note_peer_head(self, peer: bytes, head: bytes, *, is_first: bool) -> None:
         """Note the head that a peer has reported."""
         self.has_linked = True
         if is_first:
-            self.deliveries.greeted(self.node, peer)
+            self.deliveries.reset_peer(self.node, peer)
             self._has_new_link = True
             for contest in self._contested.values():
                 contest.has_new_link = True
@@ -267,7 +267,7 @@ class Fates:
 
     # Contests
 
-    def judge(self) -> bool:
+    def resolve_contests(self) -> bool:
         """End the contests that are decided by now. Return whether a value is pending again."""
         self._has_run = True
         self._has_new_link = self._has_new_link and not self._peers_share_head()

@@ -38,7 +38,7 @@ class FollowsFates(Extension[Node]):
 
     def status_heard(self, peer: bytes, said: wire.Status, *, is_first: bool) -> None:
         """Tell the fates which blocks a peer has."""
-        self.fates.peer_has(peer, said.head_hash, is_first=is_first)
+        self.fates.note_peer_head(peer, said.head_hash, is_first=is_first)
         node = self.fates.node
         if is_first and optional_members(node.engine).breaks_ties:
             node.sync.fetch_rivals()  # fetch branches of equal weight, since `connect` waits for the tie to end
@@ -67,13 +67,13 @@ class KeepsEntries(FollowsFates):
         if self.fates.node.sync.wants_blocks():  # the missing blocks may contain an entry, or make it valid
             return False
         self._handler.end_turn()
-        return self.fates.judge()
+        return self.fates.resolve_contests()
 
 
 def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
     """Open a node, and replay its newest blocks. Raises ConfigError, StoreRefused, StoreDamaged."""
     node = Node(config, store, (KeepsEntries if config.genesis.ledger == Data.name else FollowsFates)(fates))
-    fates.follow(node)
+    fates.attach(node)
     node.chain.state(node.chain.head.hash)  # reading the state causes the replay
     return node
 

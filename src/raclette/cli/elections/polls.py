@@ -367,7 +367,13 @@ def elections(
             all_details.append(details | {"question": details["title"], "choices": choices, "secret_ballots": True})
             summary = ", ".join(choices) if len(details["questions"]) == 1 else f"{len(details['questions'])} questions"
             rows.append(
-                (name, details["title"], f"{summary} (secret ballots)", details["phase"], results.next_step(details))
+                (
+                    name,
+                    details["title"],
+                    f"{summary} (secret ballots)",
+                    details["phase"],
+                    results.describe_next_step(details),
+                )
             )
         return all_details, rows
 
@@ -481,7 +487,7 @@ def open_election(
         closes, page_url = terms.end_of(lasting, until), page_of(page)
         list_options = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
         organiser.open_secret(
-            organiser.Desk(election, links, sender, rpc, wallet, yes),
+            organiser.OrganiserOptions(election, links, sender, rpc, wallet, yes),
             question,
             ballot_questions,
             earlier.members
@@ -568,7 +574,7 @@ def add_voters(
         _refuse_sending_options(context)
         list_options = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
         members = organiser.listed_members(voter, voters, list_options, typed_command(context))
-        organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet, yes), members, json)
+        organiser.add_secret(organiser.OrganiserOptions(election, links, sender, rpc, wallet, yes), members, json)
         return
     misplaced = [name.replace("_", "-") for name in given(context) & _LIST_OPTIONS]
     refuse(misplaced, f"is for secret ballots, which {election} does not have")

@@ -11,8 +11,15 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
-from raclette.cli.elections.secret.desk import Desk, account_of, current_link, find_person, read_roll, require_phase
-from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
+from raclette.cli.elections.secret.desk import (
+    OrganiserOptions,
+    account_of,
+    current_link,
+    find_person,
+    read_roll,
+    require_phase,
+)
+from raclette.cli.elections.secret.results import Named, describe_next_step, describe_turnout, report
 from raclette.cli.elections.secret.terms import Links, end_of
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc
@@ -61,8 +68,8 @@ def remove(
     json: bool = Json,
 ) -> None:
     """Remove voters who have not voted from an election with secret ballots. The chain records how many."""
-    desk = Desk(election, links, sender, rpc, wallet)
-    files = desk.files(VOTER)
+    options = OrganiserOptions(election, links, sender, rpc, wallet)
+    files = options.files(VOTER)
     # One history for each person, even if the arguments name a person twice.
     people = {invitations[0].link: invitations for invitations in (find_person(files, who) for who in voters)}.values()
 
@@ -84,8 +91,8 @@ def remove(
         await organiser.remove(session, key, [one.link for one in leaving])
         return await session.status()
 
-    status = desk.run(work)
-    report(status, [f"voters removed from {election}: {len(people)}; {turnout_of(status)}"], json)
+    status = options.run(work)
+    report(status, [f"voters removed from {election}: {len(people)}; {describe_turnout(status)}"], json)
 
 
 @examples("raclette election extend board --lasting 2days", 'raclette election extend board --until "2031-05-17 18:00"')
@@ -114,8 +121,8 @@ def extend(
             await organiser.extend(session, key, new_end)
         return await session.status()
 
-    status = Desk(election, None, sender, rpc, wallet).run(work)
-    report(status, [next_step(status)], json)
+    status = OrganiserOptions(election, None, sender, rpc, wallet).run(work)
+    report(status, [describe_next_step(status)], json)
 
 
 @examples("raclette election cancel board")
@@ -134,9 +141,11 @@ def cancel(
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
         status = await _require_correctable(session, key, CEREMONY, VOTING, CLOSED, CANCELLED)
         if status["phase"] != CANCELLED:
-            _confirm([f"cancel {election} for good: {turnout_of(status)}, and no ballot will be counted"], yes=yes)
+            _confirm(
+                [f"cancel {election} for good: {describe_turnout(status)}, and no ballot will be counted"], yes=yes
+            )
             await organiser.cancel(session, key)
         return await session.status()
 
-    status = Desk(election, None, sender, rpc, wallet).run(work)
-    report(status, [next_step(status)], json)
+    status = OrganiserOptions(election, None, sender, rpc, wallet).run(work)
+    report(status, [describe_next_step(status)], json)

@@ -31,7 +31,7 @@ R = TypeVar("R")
 
 
 @dataclass
-class Desk:
+class OrganiserOptions:
     """The options that the organiser's commands share. `name` is the election's, and `links` its folder of links."""
 
     name: str
@@ -116,7 +116,7 @@ def current_link(history: Sequence[Invitation], roll: dict[str, dict[str, Any]])
     return next((one for one in history if account_of(one) in roll), None)
 
 
-class Earlier(NamedTuple):
+class EarlierElection(NamedTuple):
     """What a run-off or the next election takes from an earlier one."""
 
     members: list[Member]
@@ -125,7 +125,7 @@ class Earlier(NamedTuple):
     page: str
 
 
-def earlier_election(source: str, rpc: str) -> Earlier:
+def earlier_election(source: str, rpc: str) -> EarlierElection:
     """Read the election of this name, or with this folder of links. Removed voters are left out. Raises ConfigError."""
     folder = Path(source) if (Path(source) / "voters-1.csv").exists() else Path(f"{source}-links")
     first_batch = folder / "voters-1.csv"
@@ -135,7 +135,7 @@ def earlier_election(source: str, rpc: str) -> Earlier:
         )
     files = LinkFiles(folder, name_match[1], VOTER)
 
-    async def work(client: RpcClient) -> Earlier:
+    async def work(client: RpcClient) -> EarlierElection:
         session = Session(client, files.name)
         status, roll = await session.status(), await read_roll(session, files)
         members = [one.member for links in files.by_person().values() if (one := current_link(links, roll))]
@@ -143,7 +143,7 @@ def earlier_election(source: str, rpc: str) -> Earlier:
             raise ConfigError(
                 f"--like {source}: {folder} has only {len(members)} of the {len(roll)} voters; use --voters"
             )
-        return Earlier(
+        return EarlierElection(
             members, [one["name"] for one in status["trustees"]], status["threshold"], files.batches[1][0].page
         )
 

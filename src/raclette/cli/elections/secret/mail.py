@@ -19,7 +19,7 @@ from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.elections.secret.desk import account_of, find_among
 from raclette.cli.elections.secret.pinned import in_session
-from raclette.cli.elections.secret.results import mark_sample, report, warn_if_local
+from raclette.cli.elections.secret.results import report, warn_if_local, warn_if_sample
 from raclette.cli.output import Json, errors, fail, one_line_errors, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.prompts import ask
@@ -205,7 +205,7 @@ def mail(
         raise ConfigError("there is no terminal to ask on; accepted: --test for a test message, or --yes to send all")
     letter, invitations = _load_letter(message, language, remind), read_source(links)
     status, unused = _fetch_unused_links(invitations, rpc)
-    mark_sample(status)
+    warn_if_sample(status)
     for page in sorted({one.page for one in unused.values()}):
         warn_if_local(page)
     voters = _links_to_resend(again, invitations, unused, links) if again else unused

@@ -19,10 +19,10 @@ from raclette.cli import prompts
 from raclette.cli.command_horizon import lag_notes
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.elections.secret.desk import Desk as Desk
+from raclette.cli.elections.secret.desk import OrganiserOptions as OrganiserOptions
 from raclette.cli.elections.secret.desk import account_of, current_link, find_person, read_roll, require_phase
 from raclette.cli.elections.secret.preview import ballot_lines, confirm_links
-from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of, warn_if_local
+from raclette.cli.elections.secret.results import Named, describe_next_step, describe_turnout, report, warn_if_local
 from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
 from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
@@ -66,8 +66,8 @@ def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choi
     members = [member for several in typed or () for member in members_of(several)]
     if file is not None:
         members += read_members(file, choices, command)
-    elif options := choices.options_beyond(Choices()):
-        raise ConfigError(f"{options[0]} describes a list; add --voters FILE")
+    elif list_flags := choices.options_beyond(Choices()):
+        raise ConfigError(f"{list_flags[0]} describes a list; add --voters FILE")
     if not members:
         raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
     if len({member.identity for member in members}) < len(members):
@@ -102,7 +102,7 @@ async def _enrol(session: Session, key: AccountKey, invitations: Sequence[Invita
 
 
 def open_secret(
-    desk: Desk,
+    options: OrganiserOptions,
     title: str,
     questions: Sequence[Question],
     members: Sequence[Member],
@@ -122,10 +122,10 @@ def open_secret(
     threshold, trustees = _draft_trustees(names, threshold)
     title, needed = same_text(title), minimum or min(DEFAULT_MIN_BALLOTS, len(members))
     check_secret(
-        Announce(desk.name.encode(), VERSION, title, "", tuple(questions), closes, needed, threshold, trustees)
+        Announce(options.name.encode(), VERSION, title, "", tuple(questions), closes, needed, threshold, trustees)
     )
     people = {TRUSTEE: [Member(name) for name, _ in trustees], VOTER: members}
-    files = {role: desk.files(role, must_exist=False) for role in people}
+    files = {role: options.files(role, must_exist=False) for role in people}
     for role, saved in files.items():
         if saved.batches and not _batch_matches(saved.batches.get(1, []), people[role], page):
             message = f"{saved.path(1)} has links for other people, weights or another --page"
@@ -133,7 +133,7 @@ def open_secret(
     preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
     preview += [f"end: {format_time(closes)}; minimum of ballots: {needed}"]
     preview += [exposure_of([member.weight for member in members])]
-    confirm_links(members, [*ballot_lines(title, questions), *preview], yes=desk.yes)
+    confirm_links(members, [*ballot_lines(title, questions), *preview], yes=options.yes)
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, str]:
         on_chain = await session.ask("election")
@@ -142,13 +142,13 @@ def open_secret(
         if on_chain is not None and on_chain["trustees"][0]["link"] in trustee_accounts and files[VOTER].batches:
             announced = on_chain["title"], [*map(Question.of, on_chain["questions"])]
             if announced != (title, list(questions)):
-                raise Refused("election-exists", f"{desk.name} exists with other questions; accepted: another name")
-            warn(f"{desk.name} is announced already and keeps its end, threshold and minimum")
-        elif on_chain is not None or await session.client.call("raclette_query", "election", [desk.name]):
-            message = f"there is an election {desk.name} already; to add voters: raclette election add-voters"
-            raise Refused("election-exists", f"{message} {desk.name} …")
+                raise Refused("election-exists", f"{options.name} exists with other questions; accepted: another name")
+            warn(f"{options.name} is announced already and keeps its end, threshold and minimum")
+        elif on_chain is not None or await session.client.call("raclette_query", "election", [options.name]):
+            message = f"there is an election {options.name} already; to add voters: raclette election add-voters"
+            raise Refused("election-exists", f"{message} {options.name} …")
         elif any(saved.is_finished(1) or len(saved.batches) > 1 for saved in files.values()):
-            message = f"{files[VOTER].folder} has the links of an election {desk.name} that this chain does not have"
+            message = f"{files[VOTER].folder} has the links of an election {options.name} that this chain does not have"
             raise ConfigError(f"{message}; accepted: another --links for new links, or that election's --rpc")
         for role, saved in files.items():
             if not saved.batches:
@@ -162,7 +162,7 @@ def open_secret(
         added = await _enrol(session, key, [history[m.identity][0] for m in members if len(history[m.identity]) == 1])
         return await session.status(), added, await pin_of(session)
 
-    status, added, pin = desk.run(work)
+    status, added, pin = options.run(work)
     warn_if_local(page)
     if status["threshold"] == 1:
         warn("one trustee alone can read every ballot")
@@ -174,12 +174,12 @@ def open_secret(
         *files[TRUSTEE].files_of(trustee_links, title, pin),
         *files[VOTER].files_of(files[VOTER].batches[1], title, pin),
     ]
-    _report(status, f"election {desk.name} with secret ballots; voters: {status['voters']}", paths, json, new=added)
+    _report(status, f"election {options.name} with secret ballots; voters: {status['voters']}", paths, json, new=added)
 
 
 def _report(status: dict[str, Any], done: str, paths: Sequence[Path], json: bool, **fields: Any) -> None:
     lines = [done, *(f"{'mail merge' if path.suffix == '.csv' else 'QR slips'}: {path}" for path in paths)]
-    report(status | fields | {"files": list(map(str, paths))}, [*lines, next_step(status)], json)
+    report(status | fields | {"files": list(map(str, paths))}, [*lines, describe_next_step(status)], json)
 
 
 async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequence[Invitation]) -> list[Path]:
@@ -221,7 +221,7 @@ async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, 
     return removed
 
 
-def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> list[Member]:
+def _correct_from_list(options: OrganiserOptions, files: LinkFiles, rows: Sequence[Member]) -> list[Member]:
     """Correct the voters whose links these rows have, and return the rows with the latest details."""
     members, corrections = match_rows(files, rows)
     for row, member in zip(rows, members, strict=True):
@@ -229,9 +229,9 @@ def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> 
             warn(f"the list's {row} is the voter {member}, and gets no second link")
     if corrections:
         print_notes(map(str, corrections))
-        if prompts.is_terminal() and not desk.yes:
+        if prompts.is_terminal() and not options.yes:
             typer.confirm("Save these corrections?", err=True, abort=True)
-        status = at_node(desk.rpc, lambda client: Session(client, desk.name).status())
+        status = at_node(options.rpc, lambda client: Session(client, options.name).status())
         save_corrections(files, corrections, status["title"])
         _warn_of_kept_links(corrections)
     return members
@@ -244,23 +244,23 @@ def _warn_of_kept_links(corrections: Sequence[Correction]) -> None:
             warn(f"{message}; after a bounce, `election mail --again`")
 
 
-def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
+def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool) -> None:
     """Invite the members that have no link yet, and correct those whose row has their link.
 
     Before anything is sent, refuse a list that would bring back a removed voter by accident, change a weight, or give
     someone a second vote. Then enrol the new links, together with any that an interrupted run has left.
     """
-    files = desk.files(VOTER)
-    members = _correct_from_list(desk, files, members)
+    files = options.files(VOTER)
+    members = _correct_from_list(options, files, members)
     history = files.by_person()
     page = next(iter(history.values()))[0].page
-    removed = at_node(desk.rpc, lambda client: _removed_people(Session(client, desk.name), files))
+    removed = at_node(options.rpc, lambda client: _removed_people(Session(client, options.name), files))
     history = {identity: links for identity, links in history.items() if identity not in removed}
     removed_details = {text for identity in removed for text in identity if text}
     returning = [one for one in members if one.identity not in history and removed_details.intersection(one.identity)]
     if returning and any(one.identity in history for one in members):
         message = (
-            f"the list still has {listing(returning)}, with the name or address of a voter removed from {desk.name}"
+            f"the list still has {listing(returning)}, with the name or address of a voter removed from {options.name}"
         )
         raise ConfigError(f"{message}; delete those rows, or invite them again in a list without the earlier voters")
     for member in members:
@@ -269,7 +269,7 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
     _refuse_second_links([links[0].member for links in history.values()], members)
     if new := [member for member in members if member.identity not in history]:
         weights = [one.weight for one in (*new, *(links[-1].member for links in history.values()))]
-        confirm_links(new, [exposure_of(weights)], yes=desk.yes)
+        confirm_links(new, [exposure_of(weights)], yes=options.yes)
     unfinished = {one for number, batch in files.batches.items() if not files.is_finished(number) for one in batch}
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, list[Path]]:
@@ -289,8 +289,8 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
         to_send += [one for links in earlier if (one := current_link(links, roll)) and one in unfinished]
         return await session.status(), added, await _files_to_send(session, files, to_send)
 
-    status, added, paths = desk.run(work)
-    done = f"{added} more voter{'s' * (added != 1)} in {desk.name}"
+    status, added, paths = options.run(work)
+    done = f"{added} more voter{'s' * (added != 1)} in {options.name}"
     done += f" ({len(members) - added} invited already)" * (len(members) > added)
     _report(status, done, paths, json, new=added)
 
@@ -319,9 +319,9 @@ def _make_correction(
     return Correction(current, member)
 
 
-def _correct_only(desk: Desk, who: str, name: str | None, email: str | None, json: bool) -> None:
+def _correct_only(options: OrganiserOptions, who: str, name: str | None, email: str | None, json: bool) -> None:
     """Correct a voter in the folder. The chain does not change, so this needs no key and works in any phase."""
-    files = desk.files(VOTER)
+    files = options.files(VOTER)
     history = find_person(files, who)
 
     async def work(session: Session) -> tuple[dict[str, Any], Correction, list[Path]]:
@@ -332,7 +332,7 @@ def _correct_only(desk: Desk, who: str, name: str | None, email: str | None, jso
         save_corrections(files, [correction], status["title"])
         return status, correction, files.files_of([correction.saved], status["title"], await pin_of(session))
 
-    status, correction, paths = at_node(desk.rpc, lambda client: work(Session(client, desk.name)))
+    status, correction, paths = at_node(options.rpc, lambda client: work(Session(client, options.name)))
     _warn_of_kept_links([correction])
     _report(status, str(correction), paths, json, new=0)
 
@@ -357,16 +357,16 @@ def replace(
     json: bool = Json,
 ) -> None:
     """Replace voters' unused links by new ones, in an election with secret ballots. The chain records how many."""
-    desk = Desk(election, links, sender, rpc, wallet)
+    options = OrganiserOptions(election, links, sender, rpc, wallet)
     is_correction = (name, email) != (None, None)
     if is_correction and len(voters) > 1:
         raise ConfigError(f"--name and --email correct one voter, and {len(voters)} are named; accepted: one")
     if keep_link:
         if not is_correction:
             raise ConfigError("--keep-link leaves nothing to change; add --email or --name")
-        _correct_only(desk, voters[0], name, email, json)
+        _correct_only(options, voters[0], name, email, json)
         return
-    files = desk.files(VOTER)
+    files = options.files(VOTER)
     # One history for each person, even if the arguments name a person twice.
     people = {invitations[0].link: invitations for invitations in (find_person(files, who) for who in voters)}.values()
 
@@ -403,7 +403,7 @@ def replace(
             raise
         return await session.status(), new, await _files_to_send(session, files, new)
 
-    status, new, paths = desk.run(work)
+    status, new, paths = options.run(work)
     done = f"new links for {listing(one.member for one in new)}; the old ones no longer work"
     _report(status, done, paths, json, new=len(new))
 
@@ -422,8 +422,8 @@ def restart(
     json: bool = Json,
 ) -> None:
     """Begin an unfinished key ceremony again, with new links. Without --trustee, trustees and threshold stay."""
-    desk = Desk(election, links, sender, rpc, wallet)
-    files = desk.files(TRUSTEE)
+    options = OrganiserOptions(election, links, sender, rpc, wallet)
+    files = options.files(TRUSTEE)
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Path]]:
         status = await require_phase(session, key, CEREMONY)
@@ -434,7 +434,7 @@ def restart(
         await organiser.restart(session, key, _named_links(trustees, batch), needed)
         return await session.status(), files.files_of(batch, status["title"], await pin_of(session))
 
-    status, paths = desk.run(work)
+    status, paths = options.run(work)
     _report(status, f"attempt {status['attempt']} at the key of {election}", paths, json)
 
 
@@ -451,8 +451,8 @@ def close(
             await organiser.close(session, key)
         return await session.status()
 
-    status = Desk(election, None, sender, rpc, wallet).run(work)
-    report(status, [f"{election} is closed: {turnout_of(status)}", next_step(status)], json)
+    status = OrganiserOptions(election, None, sender, rpc, wallet).run(work)
+    report(status, [f"{election} is closed: {describe_turnout(status)}", describe_next_step(status)], json)
 
 
 @examples("raclette election turnout board", "raclette election turnout board --csv turnout.csv")
@@ -463,7 +463,7 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     The weights add up to the election's: a valid link that the folder lacks has a row without a name, and a person
     without a valid link has the weight 0.
     """
-    files = Desk(election, links, None, rpc, None).files(VOTER)
+    files = OrganiserOptions(election, links, None, rpc, None).files(VOTER)
 
     async def work(client: RpcClient) -> tuple[dict[str, dict[str, Any]], dict[str, Any]]:
         session = Session(client, election)
@@ -485,4 +485,4 @@ def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: 
     if json:
         print_json(status | {"people": [dict(zip(columns, row, strict=True)) for row in rows]})
     else:
-        print_table(turnout_of(status), columns, rows, numbers=("weight",))
+        print_table(describe_turnout(status), columns, rows, numbers=("weight",))

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from raclette.cli import prompts
-from raclette.cli.elections.secret.voter import rule_of
+from raclette.cli.elections.secret.voter import choice_instruction
 from raclette.cli.summaries import print_notes
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.ledgers.poll.results import abstention_note
@@ -19,7 +19,10 @@ def ballot_lines(title: str, questions: Sequence[Question]) -> list[str]:
     """Format the ballot, with a note on which answers count as abstentions. Omit a title that repeats question 1."""
     lines = [title] * (title != questions[0].text)
     for question in questions:
-        lines += [f"{question.text} ({rule_of(question)})", *(f"  [ ] {answer}" for answer in question.answers)]
+        lines += [
+            f"{question.text} ({choice_instruction(question)})",
+            *(f"  [ ] {answer}" for answer in question.answers),
+        ]
         lines.append(f"  {abstention_note(question.as_json())}")
     return lines
 

@@ -19,7 +19,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.elections.secret.pinned import in_session
-from raclette.cli.elections.secret.results import Named, audited, print_status, report
+from raclette.cli.elections.secret.results import Named, print_status, report, run_audit
 from raclette.cli.output import Json, fail, one_line_errors
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
@@ -163,7 +163,7 @@ def verify(
         _verify_file(Path(election), reader, json)
         return
     with _exit_if_invalid():
-        result, line = _describe_audit(reader.run(lambda client: audited(Session(client, election))))
+        result, line = _describe_audit(reader.run(lambda client: run_audit(Session(client, election))))
     if json:
         reader.print_json(result)
         return
@@ -200,7 +200,7 @@ def export(
             board = await read_board(session)
             tally = await session.ask("tally", block=hex(board.status["height"]))
             proof = None if session.prover is None else await proof_of(board, session.prover)
-        audit = await audited(session, partial(verify_board, board))
+        audit = await run_audit(session, partial(verify_board, board))
         if audit.lacks:
             warn("no record is written, since it needs all transactions")
             return audit, None, False

@@ -29,7 +29,7 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of an elect
 Check = Callable[[Session, Callable[[int, int], None]], Awaitable[Audit]]
 
 
-def mark_sample(status: dict[str, Any]) -> None:
+def warn_if_sample(status: dict[str, Any]) -> None:
     """Warn if the election's organiser is a sample account."""
     if "organiser" in status and is_sample(parse_address(status["organiser"])):
         warn("not for real elections: the organiser is a sample account, whose key is public")
@@ -42,8 +42,8 @@ def warn_if_local(page: str) -> None:
 
 
 def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:
-    """Print the result as JSON, or else the lines that are not empty. An election's status gets `mark_sample`."""
-    mark_sample(result)
+    """Print `result` as JSON, or else the non-empty `lines`. Warn if `result` names a sample account as organiser."""
+    warn_if_sample(result)
     if json:
         print_json(result)
         return
@@ -51,13 +51,13 @@ def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:
         console.print(readable(line), markup=False, soft_wrap=True)
 
 
-def turnout_of(status: dict[str, Any]) -> str:
+def describe_turnout(status: dict[str, Any]) -> str:
     """Describe how many have voted."""
     weights = f", with weight {status['voted_weight']} of {status['weight']}" * (status["weight"] != status["voters"])
     return f"{status['voted']} of {status['voters']} voters have voted{weights}"
 
 
-def next_step(status: dict[str, Any]) -> str:
+def describe_next_step(status: dict[str, Any]) -> str:
     """Describe what the election waits for; empty once it is counted."""
     still_needed = status["threshold"] - sum(one["decrypted"] for one in status["trustees"])
     closes = f"closes at {format_time(status['closes_at'])}"
@@ -112,12 +112,12 @@ def print_status(status: dict[str, Any]) -> None:
     for text, rows in () if status["result"] else secret_counts(status):
         print_table(text, ("choice", "votes"), rows, numbers=("votes",))
     print_trustees(status)
-    pairs = {"phase": status["phase"], "turnout": turnout_of(status), "minimum": status["minimum"]}
+    pairs = {"phase": status["phase"], "turnout": describe_turnout(status), "minimum": status["minimum"]}
     print_pairs("", pairs | changes_of(status) | {"fingerprint": status["fingerprint"]})
-    report(status, [next_step(status)], json=False)
+    report(status, [describe_next_step(status)], json=False)
 
 
-async def audited(session: Session, check: Check = verification.verify) -> Audit:
+async def run_audit(session: Session, check: Check = verification.verify) -> Audit:
     """Run a verification with a progress bar, and warn of what it could not check. Raises Refused."""
     with progress_bar() as bar:
         task = bar.add_task("verifying ballots", total=None)

@@ -16,13 +16,13 @@ from raclette.cli.elections.secret.pinned import in_session, warn_unless_proven
 from raclette.cli.elections.secret.preview import ballot_lines
 from raclette.cli.elections.secret.results import (
     Named,
-    audited,
     changes_of,
-    next_step,
+    describe_next_step,
+    describe_turnout,
     print_status,
     print_trustees,
     report,
-    turnout_of,
+    run_audit,
 )
 from raclette.cli.elections.secret.secret_input import read_link, secret_in
 from raclette.cli.output import Json, errors, one_line_errors, readable
@@ -59,7 +59,7 @@ async def _confirm_terms(session: Session, status: dict[str, Any]) -> None:
     _print_stderr(
         f"trustees: {', '.join(one['name'] for one in status['trustees'])}; {status['threshold']} of them can decrypt"
     )
-    _print_stderr(f"voters: {status['voters']}; minimum of ballots: {status['minimum']}; {next_step(status)}")
+    _print_stderr(f"voters: {status['voters']}; minimum of ballots: {status['minimum']}; {describe_next_step(status)}")
     # Warn if the voters' weights would let the result reveal someone's choice.
     _print_stderr(exposure_of(await read_weights(session, status)))
     if prompts.is_terminal():
@@ -143,10 +143,12 @@ def decrypt(
         pin = f"{uuid}-{parse_fingerprint(fingerprint).hex()}"
 
     async def work(session: Session) -> dict[str, Any]:
-        audit = await audited(session, trustee.review)
+        audit = await run_audit(session, trustee.review)
         status = audit.board.status
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
-        _print_stderr(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
+        _print_stderr(
+            describe_turnout(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items())
+        )
         _print_stderr(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
         if status["result"] is None:
             _print_stderr(_AFTER_A_RESTORE)

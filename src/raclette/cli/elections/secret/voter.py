@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.elections.secret.pinned import in_session, warn_unless_proven
-from raclette.cli.elections.secret.results import mark_sample, next_step, report
+from raclette.cli.elections.secret.results import describe_next_step, report, warn_if_sample
 from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.output import errors, readable
 from raclette.cli.prompts import ask
@@ -54,7 +54,7 @@ def _blank_words(question: Question) -> list[str]:
     return [word for word in ("blank", "(blank)") if word not in map(str.casefold, question.answers)]
 
 
-def rule_of(question: Question) -> str:
+def choice_instruction(question: Question) -> str:
     """Describe how many answers a voter chooses."""
     count = str(question.most) if question.least == question.most else f"{question.least} to {question.most}"
     blank = _blank_words(question)[:1] if question.blank or not question.least else []
@@ -100,7 +100,7 @@ def selection_of(typed: Sequence[str], question: Question) -> list[int]:
     if len(set(numbers)) < len(numbers):
         raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; accepted: each once")
     if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
-        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {rule_of(question)}")
+        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {choice_instruction(question)}")
     return sorted(numbers)
 
 
@@ -118,7 +118,7 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
         has_numbers = _allows_positions(question)
         answers = (f"  {f'{at}.' if has_numbers else '-'} {one}" for at, one in enumerate(question.answers, 1))
         errors.print("\n".join(map(readable, (question.text, *answers))), markup=False, soft_wrap=True)
-        selected.append(selection_of([ask(rule_of(question).capitalize())], question))
+        selected.append(selection_of([ask(choice_instruction(question).capitalize())], question))
     return selected
 
 
@@ -139,7 +139,7 @@ def vote_secret(
         None, (f"{status['title']} (fingerprint {status['fingerprint']})", privacy_notice(status), weight_note)
     ):
         errors.print(readable(line), markup=False, soft_wrap=not errors.is_terminal)
-    mark_sample(status)
+    warn_if_sample(status)
     selected = _choose([*map(Question.of, status["questions"])], choices)
     if credential is None:
         make_folder(path.parent)
@@ -151,7 +151,7 @@ def vote_secret(
     )
     saved_path = None if str(path) == "-" else str(path)
     lines = [f"your vote is recorded, in block {ballot.block}", f"receipt: {ballot.receipt}"]
-    lines.append(f"{next_step(status)}; until then you can vote again, and the last ballot counts")
+    lines.append(f"{describe_next_step(status)}; until then you can vote again, and the last ballot counts")
     lines.append(f"ballots are counted after the end, if there are at least {status['minimum']}")
     lines.append(f"voting again needs the secret credential in {saved_path}" * bool(saved_path))
     about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": saved_path}
