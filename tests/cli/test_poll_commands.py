@@ -82,7 +82,7 @@ def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Wallet, bo
     assert kept.stat().st_mode & 0o077 == 0
     assert shell("vote", "board", "Ann", "--from", "bob").code == 0
     kept.rename(people.folder / "elsewhere")
-    assert "has no salt for this vote; accepted: the --wallet" in shell.refusal(5, "reveal", "board")
+    assert "has no salt for this vote; use the same --wallet" in shell.refusal(5, "reveal", "board")
     (people.folder / "elsewhere").rename(kept)
     assert shell("reveal", "board", "--json").json["succeeded"]
 
@@ -113,7 +113,7 @@ def test_invalid_votes_and_reveals_are_one_line_errors(shell: Shell, people: Wal
     assert "accepted: raclette, fondue" in shell.refusal(5, "vote", "dinner", "pizza")
     people.keep("stranger", sample_key(77), "fondue")
     assert "no voter of dinner" in shell.refusal(5, "vote", "dinner", "fondue", "--from", "stranger")
-    assert "nothing to reveal: it is no voter" in shell.refusal(5, "reveal", "board", "--from", "stranger")
+    assert "nothing to reveal: it is not a voter" in shell.refusal(5, "reveal", "board", "--from", "stranger")
     assert "nothing to reveal: it has not voted" in shell.refusal(5, "reveal", "board")
 
 

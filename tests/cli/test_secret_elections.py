@@ -220,10 +220,12 @@ def test_interrupted_commands_continue_with_the_saved_links(chain: Shell, monkey
     assert "other people" in chain(*OPEN, *THREE, "-v", "Zed").err
     assert "already" in chain(*OPEN, *THREE, "--links=other").err
     assert done(chain, "election", "restart", "board", "--trustee=Solo")["attempt"] == 2
-    assert "no trustee's" in chain.refusal(REFUSED, "election", "ceremony", links("trustees-1")[0], "--secret=s")
+    assert "belongs to no trustee" in chain.refusal(
+        REFUSED, "election", "ceremony", links("trustees-1")[0], "--secret=s"
+    )
     assert done(chain, *OPEN, *THREE)["files"][0] == "board-links/trustees-2.csv"
     solo = ("election", "ceremony", *links("trustees-2"))
-    assert "accepted: a file" in chain.refusal(USAGE, *solo, "--secret=-")
+    assert "name a file" in chain.refusal(USAGE, *solo, "--secret=-")
     assert "not for this link" in chain.refusal(USAGE, *solo, "--secret=members.csv")
     assert [done(chain, *solo, "--secret=s")["phase"] for _ in range(2)] == ["voting"] * 2
 

@@ -108,7 +108,7 @@ def test_value_round_trips_or_is_refused_with_its_path() -> None:
         ([2**64], r"data\[0\] is 18446744073709551616"),
         (loop, "this is nested too deeply"),
     ):
-        with pytest.raises(Misuse, match=f"data is JSON: .*; {said}"):
+        with pytest.raises(Misuse, match=f"data must be JSON: .*; {said}"):
             chain.add_data(value)
 
 

@@ -124,11 +124,11 @@ def test_blockchain_works_or_refuses_after_an_interrupt_at_any_call():
 
 
 def test_constructors_of_the_design_get_advice():
-    with pytest.raises(TypeError, match=r'accepted: Peer\("ann"'):
+    with pytest.raises(TypeError, match=r'write, for example, Peer\("ann"'):
         Peer()
-    with pytest.raises(TypeError, match=r"accepted: chain.mine_block\(data\)"):
+    with pytest.raises(TypeError, match=r"call chain.mine_block\(data\)"):
         Block(1, "brie", bytes(32), 0)
-    with pytest.raises(TypeError, match=r"accepted: chain.mine_block\(data\)"):
+    with pytest.raises(TypeError, match=r"call chain.mine_block\(data\)"):
         Block(index=1, data="brie", prev_hash=bytes(32), nonce=0)
 
 
@@ -143,7 +143,7 @@ def test_assigned_rule_is_kept_with_a_warning(capsys):
 
 def test_peer_that_dials_a_tracker_is_told_how_to_join_it():
     with Tracker("127.0.0.1", 0) as tracker, Peer("ann") as ann:
-        with pytest.raises(NotConnected, match=r"is a tracker, not a peer; accepted: Peer\(name, tracker="):
+        with pytest.raises(NotConnected, match=r"is a tracker, not a peer; create Peer\(name, tracker="):
             ann.connect(*tracker.address, timeout=20)
         assert ann.add_data("brie", wait=True)
 

@@ -64,7 +64,7 @@ def test_peer_names_what_is_wrong_with_its_tracker() -> None:
     with (
         Peer("dan", valid=one_vote) as dan,
         Peer("eve", valid=one_vote, tracker=dan.address) as eve,
-        pytest.raises(NotConnected, match="a peer answers there, no tracker"),
+        pytest.raises(NotConnected, match="a peer answers there, not a tracker"),
     ):
         eve.connect()
 

@@ -55,4 +55,4 @@ def test_large_electorate_is_enrolled_in_parts(shell: Shell, people: Wallet, tmp
         assert "with 1102 voters" in opened.out, opened.err
         assert "2 more voters in lunch" in shell("add-voters", "lunch", "-v", f"bob\n{ANNA}").out
         assert shell("tally", "lunch", "--json").json["enrolled"] == 1_104
-        assert "no voters; accepted: --voter NAME" in shell.refusal(2, "add-voters", "lunch")
+        assert "no voters were given; add --voter NAME" in shell.refusal(2, "add-voters", "lunch")

@@ -67,7 +67,7 @@ class Background:
                 "create it after the fork (with gunicorn, omit --preload)"
             )
         if threading.current_thread() is self._thread:
-            raise Misuse("this is the peer's own thread (a rule, perhaps): it cannot wait for itself")
+            raise Misuse("a peer cannot be called from the peer's own thread, as in a rule: it cannot wait for itself")
 
     def _submit(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
         """Schedule `work` on the loop. With `is_last`, refuse all later work."""
@@ -90,7 +90,7 @@ class Background:
             if timeout is None:
                 raise  # an error of the work itself
             future.cancel()
-            raise TimeoutError(f"no answer of the peer's thread in {timeout:.0f} s") from None
+            raise TimeoutError(f"the peer's thread gave no answer in {timeout:.0f} s") from None
         except CancelledError:
             raise NotRunning("this peer was closed meanwhile") from None
 

@@ -20,7 +20,7 @@ class Block(block.Block):
         except TypeError:
             raise TypeError(
                 "a Block is not made from index, data, prev_hash and nonce, since its header is signed or mined; "
-                "accepted: chain.mine_block(data), and then chain.add_block(block)"
+                "call chain.mine_block(data), and then chain.add_block(block)"
             ) from None
 
     @classmethod

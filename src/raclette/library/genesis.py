@@ -136,7 +136,7 @@ def rule_name(valid: Valid) -> str:
     """Return the rule's function name. It is in genesis, so a changed rule needs a new one. Raises ConfigError."""
     name = getattr(valid, "__name__", "")
     if not name or name == "<lambda>":
-        raise ConfigError("valid: accepted: a function with a name, which genesis carries")
+        raise ConfigError("valid: the genesis stores the rule's name, so pass a function with a name, defined by `def`")
     return str(name)
 
 
@@ -144,7 +144,9 @@ def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
     """Return the genesis' ledger, with the program's rule if it is `data`. Raises ConfigError."""
     if genesis.ledger != Data.name:
         if valid is not None:
-            raise ConfigError(f"valid: the ledger {genesis.ledger!r} has rules of its own; accepted: the ledger data")
+            raise ConfigError(
+                f"valid: the ledger {genesis.ledger!r} has rules of its own; omit valid, or use the ledger data"
+            )
         return ledger_of(genesis)
     genesis_rule = genesis.ledger_parameters.get("rule")
     if valid is not None and genesis_rule != rule_name(valid):

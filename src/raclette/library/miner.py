@@ -33,7 +33,7 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     """Return a block on `parent_hash` with this one transaction, without its nonce. Raises Refused, Misuse."""
     plan_block = declaration_of(genesis.protocol).draft
     if plan_block is None:
-        raise Misuse(f"{genesis.protocol} blocks need more than a nonce; accepted: mine_block()")
+        raise Misuse(f"{genesis.protocol} blocks need more than a nonce; call add_data(value), then mine_block()")
     parent = node.chain.header(parent_hash)
     if parent is None:
         raise Misuse(f"there is no block {parent_hash.hex()} here")

@@ -22,7 +22,7 @@ from raclette.primitives.errors import PeerFault
 
 # Interval at which the address of an unlinked peer is checked for a new key.
 KEY_CHECK_SECONDS = 1.0
-_IS_TRACKER = "is a tracker, not a peer; accepted: Peer(name, tracker=(host, port)), and then connect()"
+_IS_TRACKER = "is a tracker, not a peer; create Peer(name, tracker=(host, port)), and then call connect()"
 
 
 class NamedPeers:

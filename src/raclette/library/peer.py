@@ -114,7 +114,7 @@ class Peer(WithoutDataCrit):
         reach.
         """
         if name is None:
-            raise TypeError('Peer() lacks its name; accepted: Peer("ann", valid=rule, tracker=(host, port))')
+            raise TypeError('Peer() lacks its name; write, for example, Peer("ann", valid=rule, tracker=(host, port))')
         try:
             self.name = check_name(name)
         except DecodeError as error:
@@ -220,7 +220,9 @@ class Peer(WithoutDataCrit):
         if ":" in host and not port:
             host, port = parse_host_port(host)
         if not host and not self._links.tracker_at and not self._links.is_offline:
-            raise Misuse("connect: no address, and this peer has no tracker; accepted: host and port, or tracker=")
+            raise Misuse(
+                "connect: no address, and this peer has no tracker; pass host and port, or set tracker= in Peer()"
+            )
         link = partial(self._links.connect, host, port, key, timeout)
         return self._live.run(lambda background: background.run(link(), min(timeout + CALL_SECONDS_MAX, TIMEOUT_MAX)))
 
@@ -272,7 +274,7 @@ class Peer(WithoutDataCrit):
         has won, or `timeout` seconds have passed.
         """
         if traits_of(self.genesis.ledger).model != "entries":
-            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
+            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; pass its transactions to `submit`")
         raw = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value))
         answer = self.submit(raw)
         if not (self._waits if wait is None else wait) or not answer:

@@ -98,7 +98,7 @@ class TrackerMembership:
                         raise NotConnected(f"{label}: {self._client.trouble}")
                     link = self._transport.live_link(self._client.tracker_id)
                     if link is not None and link.hello is not None and link.hello.role is not Role.TRACKER:
-                        raise NotConnected(f"{label}: a peer answers there, no tracker; accepted: connect(host, port)")
+                        raise NotConnected(f"{label}: a peer answers there, not a tracker; use connect(host, port)")
                     await asyncio.sleep(POLL_SECONDS)
         except TimeoutError:
             # The join may have succeeded while other members' blocks kept this thread busy past the deadline.

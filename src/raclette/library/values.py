@@ -62,7 +62,7 @@ class History:
         Raises Misuse unless `field` is a text and `value` is JSON.
         """
         if not isinstance(field, str):
-            raise Misuse(f"the field of past.has is {field!r:.60}; accepted: a text")
+            raise Misuse(f"the field of past.has is {field!r:.60}; it must be a string")
         charge_size(value)
         # Decoding gives plain types, so the search runs no user code.
         field, value = orjson.loads(encode_value(field)), orjson.loads(encode_value(value))
@@ -85,7 +85,7 @@ def encode_value(value: Any) -> bytes:
     except TypeError as error:
         problem = _find_non_json(value, "data") or str(error)
     if problem:
-        raise Misuse(f"data is JSON: texts, numbers, None, lists, dictionaries with texts as keys; {problem}")
+        raise Misuse(f"data must be JSON: texts, numbers, None, lists, dictionaries with texts as keys; {problem}")
     return text
 
 

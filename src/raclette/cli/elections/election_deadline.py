@@ -107,7 +107,9 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
     mining_pace = await _mining_pace(client)
     pace = mining_pace or await _idle_pace(client)
     if pace is None:
-        message = "this chain makes blocks only for transactions, so no time can be said: name a number of blocks"
+        message = (
+            "this chain makes blocks only for transactions, so it cannot keep a time limit; give a number of blocks"
+        )
         raise Refused("no-pace", message)
     if await _has_timed_elections(client):
         return _timed_schedule(voting.seconds(pace), revealing.seconds(pace), pace)
@@ -118,7 +120,7 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
     )
     note = f"this chain closes elections at a height (rules below 3), so times are estimates: a block per {pace:.3g} s"
     if ballot_blocks:
-        note += ", and one more for each voter. Other transactions end a phase sooner, absent voters later"
+        note += ", and one more for each voter. Other transactions shorten a phase, and absent voters lengthen it"
     return Schedule(0, *_phase_ends(next_height, *blocks), notes=(note,))
 
 
@@ -132,7 +134,7 @@ def _timed_schedule(voting: int, revealing: int, pace: float) -> Schedule:
     now = int(time.time())
     if now + voting + revealing > TIME_MAX:
         raise ConfigError(
-            f"an election of {_format_duration(voting + revealing)} ends after the year 9999; for ever: --lasting 0"
+            f"an election of {_format_duration(voting + revealing)} ends after the year 9999; --lasting 0 sets no end"
         )
     notes = tuple(
         f"{phase} lasts {_format_duration(seconds)}, and a block comes about every {pace:.3g} s: ballots may miss it"

@@ -180,7 +180,8 @@ def vote(
     choice: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="CHOICE", help="One of the choices. With a link: one argument a question, as Ann,Bo; none asks."
+            metavar="CHOICE",
+            help="One of the choices. With a link: one argument per question, such as Ann,Bo; omit to be asked.",
         ),
     ] = None,
     credential: Annotated[
@@ -211,7 +212,7 @@ def vote(
         return
     refuse(given(context) & {"credential"}, "needs a link in place of the election's name")
     if choice is None or len(choice) != 1:
-        raise ConfigError(f"{len(choice or ())} choices; accepted: ELECTION CHOICE, or a link")
+        raise ConfigError(f"{len(choice or ())} choices were given; give an election and one choice, or a link")
     typed_choice = choice[0]
     sending = Sender("vote", wallet, wait, again, payment_id)
     sealed, choice_label = False, typed_choice
@@ -275,7 +276,7 @@ def reveal(
         ballot = await _query(client, "ballot", election, checksum_address(key.address))
         commitment_hex = None if ballot is None else ballot["commitment"]
         if commitment_hex is None:
-            state = "it is no voter" if ballot is None else _STANDINGS[ballot["standing"]]
+            state = "it is not a voter" if ballot is None else _STANDINGS[ballot["standing"]]
             raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
         if details["phase"] == "voting":
             deadline = await ending_of(client, details)
@@ -290,7 +291,7 @@ def reveal(
                     return Reveal(name, number, salt)
         raise Refused(
             "wrong-reveal",
-            f"{folder} has no salt for this vote; accepted: the --wallet that `raclette election vote` used",
+            f"{folder} has no salt for this vote; use the same --wallet as for `raclette election vote`",
         )
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
@@ -431,13 +432,13 @@ def open_election(
     page: terms.Page = None,
     links: terms.Links = None,
     until: Annotated[str | None, typer.Option(help='With trustees: the end, such as "2031-05-17 18:00".')] = None,
-    up_to: Annotated[int, typer.Option(min=1, help="With trustees: the most choices of one voter.")] = 1,
+    up_to: Annotated[int, typer.Option(min=1, help="With trustees: how many choices a voter may select.")] = 1,
     blank: Annotated[bool, typer.Option("--blank", help="With trustees: allow a blank vote.")] = False,
     questions: Annotated[
         Path | None, typer.Option(metavar="FILE", help="With trustees: a TOML file of several questions.")
     ] = None,
     minimum: Annotated[
-        int | None, typer.Option(min=1, help="With trustees: the fewest ballots that are counted (default: 3).")
+        int | None, typer.Option(min=1, help="With trustees: the ballots needed for a count (default: 3).")
     ] = None,
     sender: From = None,
     wait: Wait = True,
@@ -476,9 +477,9 @@ def open_election(
         trustee, page = trustee or earlier.trustees, page or earlier.page
     if trustee:
         _refuse_sending_options(context)
-        refuse(given(context) & {"revealing"}, "makes votes public, and --trustee keeps them secret; accepted: one")
+        refuse(given(context) & {"revealing"}, "makes votes public, and --trustee keeps them secret; use only one")
         if questions is not None and given(context) & {"choices", "up_to", "blank"}:
-            raise ConfigError("with --questions, the file has the choices; accepted: no --choice, --up-to or --blank")
+            raise ConfigError("with --questions, the file has the choices; remove --choice, --up-to and --blank")
         ballot_questions = (
             terms.read_questions(questions)
             if questions
@@ -505,7 +506,7 @@ def open_election(
         [name.replace("_", "-") for name in given(context) & _SECRET_OPTIONS], "is for secret ballots: add --trustee"
     )
     if not choices:
-        raise ConfigError("no choices; accepted: --choice, at least twice")
+        raise ConfigError("the election has no choices; give --choice at least twice")
     voting, reveal_period = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
     if reveal_period.number and not voting.number:
         raise Refused("no-end", "a sealed election has to close before votes are revealed: add --lasting")

@@ -34,7 +34,7 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
         print_notes(table.summary)
         listed += table.items
     if not listed:
-        raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
+        raise ConfigError("no voters were given; add --voter NAME or --voters FILE")
     return listed
 
 
@@ -52,5 +52,5 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
             repeated.append(f"{voter} (as {first_spelling[address]})")
         first_spelling.setdefault(address, voter)
     if repeated:
-        print_notes([f"one account, counted once: {listing(repeated)}"])
+        print_notes([f"these voters repeat an account, which is counted once: {listing(repeated)}"])
     return list(first_spelling)

@@ -108,14 +108,14 @@ def extend(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Move the end of an election with secret ballots to a later time, before it has come."""
+    """Postpone the end of an election with secret ballots. The election must not have ended yet."""
     new_end = end_of(lasting, until)
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
         old_end = (await _require_correctable(session, key, CEREMONY, VOTING))["closes_at"]
         if new_end < old_end:
             message = f"{election} ends at {format_time(old_end)}, after {format_time(new_end)}"
-            raise Refused("not-later", f"{message}; accepted: a later end (--lasting counts from now)")
+            raise Refused("not-later", f"{message}; choose a later end (--lasting counts from now)")
         if new_end > old_end:
             _confirm([f"move the end of {election} from {format_time(old_end)} to {format_time(new_end)}"], yes=yes)
             await organiser.extend(session, key, new_end)
@@ -136,7 +136,7 @@ def cancel(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Cancel an election with secret ballots for good, until a trustee has decrypted. It then has no count."""
+    """Cancel an election with secret ballots permanently, without a count. No trustee may have decrypted yet."""
 
     async def work(session: Session, key: AccountKey) -> dict[str, Any]:
         status = await _require_correctable(session, key, CEREMONY, VOTING, CLOSED, CANCELLED)

@@ -45,7 +45,7 @@ class OrganiserOptions:
         """Read the saved links. Raises ConfigError."""
         saved = LinkFiles(self.links or Path(f"{self.name}-links"), self.name, role)
         if must_exist and not saved.batches:
-            advice = "accepted: --links with the folder that `raclette election open` wrote"
+            advice = "set --links to the folder that `raclette election open` wrote"
             raise ConfigError(f"{saved.path(1)} does not exist; {advice}")
         return saved
 
@@ -78,7 +78,7 @@ async def require_phase(session: Session, key: AccountKey, *phases: str) -> dict
     if status["organiser"] != checksum_address(key.address):
         raise Refused("no-organiser", f"the organiser of {session.name} is {status['organiser']}; choose it by --from")
     if status["phase"] not in phases:
-        message = f"{session.name} is in the phase {status['phase']}; accepted: {' or '.join(phases)}"
+        message = f"{session.name} is in the phase {status['phase']}, but this command needs {' or '.join(phases)}"
         raise Refused("wrong-phase", message)
     return status
 
@@ -106,9 +106,9 @@ def find_among(people: dict[tuple[str, str], list[Invitation]], who: str, source
         return matches[0]
     if matches:
         message = f"{who!r} could be {listing(links[0].member for links in matches)}"
-        raise ConfigError(f'{message}; accepted: one person, as "Name <address>"')
+        raise ConfigError(f'{message}; name one person, as "Name <address>"')
     known = [text for links in people.values() for text in (links[0].member.name, links[0].member.email) if text]
-    raise ConfigError(f"{source} has no voter {who!r}; {did_you_mean(who, known)}accepted: a name or address")
+    raise ConfigError(f"{source} has no voter {who!r}; {did_you_mean(who, known)}give a listed name or address")
 
 
 def current_link(history: Sequence[Invitation], roll: dict[str, dict[str, Any]]) -> Invitation | None:
@@ -131,7 +131,7 @@ def earlier_election(source: str, rpc: str) -> EarlierElection:
     first_batch = folder / "voters-1.csv"
     if not (name_match := first_batch.exists() and re.search(r"/elections/([a-z0-9-]+)/vote", read_text(first_batch))):
         raise ConfigError(
-            f"--like {source}: {first_batch} has no links; accepted: an election's name, or its folder of links"
+            f"--like {source}: {first_batch} has no links; give an election's name or its folder of links"
         )
     files = LinkFiles(folder, name_match[1], VOTER)
 

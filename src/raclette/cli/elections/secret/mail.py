@@ -40,7 +40,7 @@ PASSWORD_VARIABLE = "RACLETTE_SMTP_PASSWORD"
 STARTTLS_PORT, IMPLICIT_PORT = 587, 465
 # Headings of the report's lists of people, by JSON key.
 _HEADINGS = {
-    "without_address": "without a usable address; give them slips",
+    "without_address": "without a usable address; give them their printed QR slips",
     "uncertain": "uncertain, since sending was interrupted; ask them, or use --again NAME",
     "remaining": "still to be mailed",
 }
@@ -50,13 +50,13 @@ def _parse_server(address: str, tls: str | None, user: str) -> Server:
     """Parse --server, and read the password. Raises ConfigError."""
     parsed = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
     if parsed is None or int(parsed[2] or 0) > 65535:
-        raise ConfigError(f"--server {address!r} is no mail server; accepted: HOST or HOST:PORT")
+        raise ConfigError(f"--server {address!r} is not a server address; write HOST or HOST:PORT")
     if tls not in (None, "starttls", "implicit"):
         raise ConfigError(f"--tls {tls!r} is unknown; accepted: starttls or implicit")
     port = int(parsed[2] or (IMPLICIT_PORT if tls == "implicit" else STARTTLS_PORT))
     password = user and (os.environ.get(PASSWORD_VARIABLE) or ask(f"Mail password of {user}", is_hidden=True))
     if not (user + password).isascii():
-        raise ConfigError("the mail user or password is not ASCII; accepted: an ASCII one, such as an app password")
+        raise ConfigError("the mail user or password is not ASCII; use ASCII only, for example an app password")
     has_implicit_tls = tls == "implicit" if tls else port == IMPLICIT_PORT
     return Server(parsed[1], port, has_implicit_tls, user, password)
 
@@ -67,7 +67,7 @@ def _load_letter(message: Path | None, language: str | None, remind: bool) -> me
             messages.REMINDER if remind else messages.INVITATION, language or "en", STATIC / "texts"
         )
     if language:
-        raise ConfigError("--language chooses a built-in text, and --message your own; accepted: one of them")
+        raise ConfigError("--language chooses a built-in text, and --message your own; use only one of them")
     return messages.read_letter(message)
 
 
@@ -90,7 +90,7 @@ def _fetch_unused_links(
     status, enrolled = in_session(rpc or first.page, first.link.name, first.link.pin, read)
     links = {account_of(one): one for one in invitations}
     if not any(voter["account"] in links for voter in enrolled):
-        raise ConfigError(f"none of these links is valid in {first.link.name}; accepted: the current invitations")
+        raise ConfigError(f"none of these links is valid in {first.link.name}; give the current invitations")
     unused = {voter["account"] for voter in enrolled if not voter["ballots"]}
     _, _, pinned_chain = first.link.pin.partition("-")
     if not pinned_chain:
@@ -110,7 +110,7 @@ def _links_to_resend(
     for name in names:
         accounts = [account for account in map(account_of, find_among(people, name, source)) if account in unused]
         if not accounts:
-            raise ConfigError(f"--again {name!r}: this link is used, removed or replaced; accepted: an unused one")
+            raise ConfigError(f"--again {name!r}: this link is used, removed or replaced; only unused links are mailed")
         selected[accounts[0]] = unused[accounts[0]]
     return selected
 
@@ -171,12 +171,14 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
 def mail(
     links: Annotated[Path, typer.Argument(help="The page's mail-merge file, or the folder of links.")],
     server: Annotated[str, typer.Option(metavar="HOST[:PORT]", help="Your SMTP server; port 587 by default.")],
-    sender: Annotated[str, typer.Option(help="Your mail address; after a name, in angle brackets.")],
+    sender: Annotated[str, typer.Option(help="Your mail address, alone or in angle brackets after your name.")],
     user: Annotated[str | None, typer.Option(help="The login, if it is not that address.")] = None,
     no_login: Annotated[bool, typer.Option("--no-login", help="For a server that needs no password.")] = False,
-    tls: Annotated[str | None, typer.Option(metavar="MODE", help="starttls, or implicit as on port 465.")] = None,
+    tls: Annotated[
+        str | None, typer.Option(metavar="MODE", help="Encryption: starttls, or implicit (default on port 465).")
+    ] = None,
     message: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Your subject, an empty line, your text.")
+        Path | None, typer.Option(metavar="FILE", help="A file with your subject, an empty line and your text.")
     ] = None,
     language: Annotated[str | None, typer.Option(help="Language of the built-in text, such as de; else en.")] = None,
     remind: Annotated[bool, typer.Option("--remind", help="Remind those who have not voted.")] = False,
@@ -195,14 +197,14 @@ def mail(
     """
     author = member_of(sender)
     if not messages.is_address(author.email):
-        raise ConfigError(f"--sender {sender!r} is no mail address; accepted: an ASCII address, or Name <address>")
+        raise ConfigError(f"--sender {sender!r} is not a mail address; give an ASCII address, or Name <address>")
     author = author._replace(name=unquote(author.name))
     if user and no_login:
-        raise ConfigError(f"--user {user!r} contradicts --no-login; accepted: one of them")
+        raise ConfigError(f"--user {user!r} contradicts --no-login; use only one of them")
     if round_ and not remind:
         raise ConfigError(f"--round {round_} counts reminders; add --remind")
     if not (yes or test or prompts.is_terminal()):
-        raise ConfigError("there is no terminal to ask on; accepted: --test for a test message, or --yes to send all")
+        raise ConfigError("there is no terminal to ask on; add --test for a test message, or --yes to send all")
     letter, invitations = _load_letter(message, language, remind), read_source(links)
     status, unused = _fetch_unused_links(invitations, rpc)
     warn_if_sample(status)

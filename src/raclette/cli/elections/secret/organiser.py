@@ -69,9 +69,9 @@ def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choi
     elif list_flags := choices.options_beyond(Choices()):
         raise ConfigError(f"{list_flags[0]} describes a list; add --voters FILE")
     if not members:
-        raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
+        raise ConfigError("no voters were given; add --voter NAME or --voters FILE")
     if len({member.identity for member in members}) < len(members):
-        raise ConfigError("--voter names a person twice; accepted: each voter once")
+        raise ConfigError("--voter names a person twice; name each voter only once")
     if (weight := sum(member.weight for member in members)) > WEIGHT_MAX:
         raise ConfigError(f"the weights add up to {weight}; accepted: at most {WEIGHT_MAX}")
     return members
@@ -129,7 +129,7 @@ def open_secret(
     for role, saved in files.items():
         if saved.batches and not _batch_matches(saved.batches.get(1, []), people[role], page):
             message = f"{saved.path(1)} has links for other people, weights or another --page"
-            raise ConfigError(f"{message}; accepted: the same as before, another --links, or `election add-voters`")
+            raise ConfigError(f"{message}; repeat the earlier options, or use another --links or `election add-voters`")
     preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
     preview += [f"end: {format_time(closes)}; minimum of ballots: {needed}"]
     preview += [exposure_of([member.weight for member in members])]
@@ -142,14 +142,14 @@ def open_secret(
         if on_chain is not None and on_chain["trustees"][0]["link"] in trustee_accounts and files[VOTER].batches:
             announced = on_chain["title"], [*map(Question.of, on_chain["questions"])]
             if announced != (title, list(questions)):
-                raise Refused("election-exists", f"{options.name} exists with other questions; accepted: another name")
+                raise Refused("election-exists", f"{options.name} exists with other questions; choose another name")
             warn(f"{options.name} is announced already and keeps its end, threshold and minimum")
         elif on_chain is not None or await session.client.call("raclette_query", "election", [options.name]):
             message = f"there is an election {options.name} already; to add voters: raclette election add-voters"
             raise Refused("election-exists", f"{message} {options.name} …")
         elif any(saved.is_finished(1) or len(saved.batches) > 1 for saved in files.values()):
             message = f"{files[VOTER].folder} has the links of an election {options.name} that this chain does not have"
-            raise ConfigError(f"{message}; accepted: another --links for new links, or that election's --rpc")
+            raise ConfigError(f"{message}; use another --links folder for new links, or that election's --rpc")
         for role, saved in files.items():
             if not saved.batches:
                 saved.add(people[role], page)
@@ -204,10 +204,8 @@ def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -
         alike = next((absent[text] for text in member.identity if text in absent), None)
         if alike is not None and member.identity not in known:
             message = f"{member} may be {alike}, who has a link, and would get a second vote"
-            accepted = "the name and address as before, or both if they are two people"
-            raise ConfigError(
-                f"{message}; accepted: {accepted}. To correct a voter, see `raclette election replace --help`"
-            )
+            advice = "write the name and address as before, or list both if they are two people"
+            raise ConfigError(f"{message}; {advice}. To correct a voter, see `raclette election replace --help`")
 
 
 async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, str]]:
@@ -241,7 +239,7 @@ def _warn_of_kept_links(corrections: Sequence[Correction]) -> None:
     for one in corrections:
         if one.is_new_address and one.saved.member.email:
             message = f"{one.member} keeps the link. If it has reached {one.saved.member.email}, use `election replace`"
-            warn(f"{message}; after a bounce, `election mail --again`")
+            warn(f"{message}; if the mail was returned, use `election mail --again`")
 
 
 def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool) -> None:
@@ -310,12 +308,12 @@ def _make_correction(
         member = member._replace(name=" ".join(name.split()))
     if email is not None:
         if email and not is_address(email.strip()):
-            raise ConfigError(f"--email {email!r} is no mail address; accepted: one, such as ann@example.org")
+            raise ConfigError(f"--email {email!r} is not a mail address; give one such as ann@example.org")
         member = member._replace(email=mailbox(email.strip())[1])
     if not any(member.identity):
-        raise ConfigError(f"{current.member} would have neither a name nor a mail address; accepted: at least one")
+        raise ConfigError(f"{current.member} would have neither a name nor a mail address; keep at least one")
     if member.identity != current.member.identity and current_link(files.by_person().get(member.identity, []), roll):
-        raise ConfigError(f"{member} is another voter already; accepted: a different name or address")
+        raise ConfigError(f"{member} is another voter already; give a different name or address")
     return Correction(current, member)
 
 
@@ -360,7 +358,7 @@ def replace(
     options = OrganiserOptions(election, links, sender, rpc, wallet)
     is_correction = (name, email) != (None, None)
     if is_correction and len(voters) > 1:
-        raise ConfigError(f"--name and --email correct one voter, and {len(voters)} are named; accepted: one")
+        raise ConfigError(f"--name and --email correct one voter, and {len(voters)} are named; name only one")
     if keep_link:
         if not is_correction:
             raise ConfigError("--keep-link leaves nothing to change; add --email or --name")

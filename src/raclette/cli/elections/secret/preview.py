@@ -33,5 +33,7 @@ def confirm_links(members: Sequence[Member], terms: Sequence[str] = (), *, yes: 
     print_notes([*(f"  {member}" for member in members), total, *filter(None, terms)])
     if prompts.is_terminal() and not yes:
         typer.confirm(
-            "The ballot cannot be changed later, nor a link that has voted. Make the links?", err=True, abort=True
+            "Later you cannot change the ballot, or replace a link that has voted. Make the links?",
+            err=True,
+            abort=True,
         )

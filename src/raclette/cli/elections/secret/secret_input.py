@@ -36,5 +36,5 @@ def secret_in(path: Path, what: str) -> str:
             if not any(len(word) < 4 for word in line.split()[:-1]):
                 secrets.add(read_secret(line, what))
     if len(secrets) != 1:
-        raise ConfigError(f"{path} has {len(secrets)} secrets; accepted: the {what} on a line of its own")
+        raise ConfigError(f"{path} has {len(secrets)} secrets; it must contain one {what}, on a line of its own")
     return secrets.pop()

@@ -20,9 +20,12 @@ Trustees = Annotated[
     list[str] | None,
     typer.Option("--trustee", help="A trustee's name; repeat the option. With trustees, ballots stay secret."),
 ]
-Threshold = Annotated[int | None, typer.Option(min=1, help="Trustees that can decrypt (default: more than half).")]
+Threshold = Annotated[
+    int | None, typer.Option(min=1, help="Number of trustees needed to decrypt (default: more than half).")
+]
 Links = Annotated[
-    Path | None, typer.Option("--links", metavar="FOLDER", help="The organiser's links (default: ELECTION-links).")
+    Path | None,
+    typer.Option("--links", metavar="FOLDER", help="The organiser's folder of links (default: ELECTION-links)."),
 ]
 Page = Annotated[
     str | None, typer.Option(metavar="URL", help="Address at which voters reach the wallet page; links begin with it.")
@@ -43,7 +46,7 @@ def read_questions(path: Path) -> list[Question]:
     document = read_toml(path)
     tables: Any = document.get("question")
     if list(document) != ["question"] or not isinstance(tables, list) or not all(isinstance(t, dict) for t in tables):
-        raise ConfigError(f"{path}: accepted: a table [[question]] for each question, and nothing else")
+        raise ConfigError(f"{path}: the file must contain a table [[question]] for each question, and nothing else")
     for number, table in enumerate(tables, 1):
         # The default None makes a missing "text" fail the type check.
         for key, value in ({"text": None} | table).items():
@@ -61,14 +64,14 @@ def end_of(lasting: str, until: str | None) -> int:
     if until is None and duration.is_time:
         return now + duration.number
     if until is None or duration.number:
-        raise ConfigError('secret ballots need one end time; accepted: --lasting 7days, or --until "2031-05-17 18:00"')
+        raise ConfigError('secret ballots need one end time, such as --lasting 7days or --until "2031-05-17 18:00"')
     try:
         if ":" not in until:  # a date alone could mean its beginning or its end
             raise ValueError
         end = int(datetime.fromisoformat(until.strip().replace(" UTC", "Z")).timestamp())
     except (ValueError, OverflowError):
         accepted = '"2031-05-17 18:00" in local time, or "2031-05-17 18:00+02:00"'
-        raise ConfigError(f"--until {until!r}: accepted: date and time, such as {accepted}") from None
+        raise ConfigError(f"--until {until!r}: give a date and time, such as {accepted}") from None
     if end <= now:
-        raise ConfigError(f"--until {until!r} has passed; accepted: a time after {format_time(now)}")
+        raise ConfigError(f"--until {until!r} has passed; give a time after {format_time(now)}")
     return end

@@ -76,12 +76,12 @@ def ceremony(
     rpc: Rpc = DEFAULT_RPC,
     json: bool = Json,
 ) -> None:
-    """Make an election's key together with the other trustees, and wait for them. The same command continues.
+    """Make an election's key together with the other trustees. If interrupted, repeat the command.
 
-    It uses the link's node, unless --rpc or RACLETTE_RPC names another.
+    It waits for the other trustees. It uses the link's node, unless --rpc or RACLETTE_RPC names another.
     """
     if str(secret) == "-":
-        raise ConfigError("--secret is -; accepted: a file, in which the command saves your secret")
+        raise ConfigError("--secret cannot be - here; name a file in which the command saves your secret")
     node, invitation = read_link(context, link, TRUSTEE, rpc)
     account, shown = checksum_address(invitation.key.address), set()
 
@@ -96,10 +96,12 @@ def ceremony(
         refuse_cancelled(status := await session.status())
         own_entry = next((one for one in status["trustees"] if one["link"] == account), None)
         if own_entry is None:
-            raise Refused("no-trustee", f"this link is no trustee's in attempt {status['attempt']} of {session.name}")
+            raise Refused(
+                "no-trustee", f"this link belongs to no trustee in attempt {status['attempt']} of {session.name}"
+            )
         # "rounds" counts the rounds that this trustee has completed, so 0 means a first run.
         if not own_entry["rounds"] and secret.exists() and account not in read_text(secret):
-            raise ConfigError(f"{secret} exists and is not for this link; accepted: a new file for each ceremony")
+            raise ConfigError(f"{secret} exists and is not for this link; use a new file for each ceremony")
         warn_unless_proven(invitation.pin, "this link")
         if not own_entry["rounds"]:
             await _confirm_terms(session, status)

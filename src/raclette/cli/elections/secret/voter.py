@@ -98,7 +98,7 @@ def selection_of(typed: Sequence[str], question: Question) -> list[int]:
     else:
         numbers = [number for one in typed for number in _answer_indexes(one, question)]
     if len(set(numbers)) < len(numbers):
-        raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; accepted: each once")
+        raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; name each choice only once")
     if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
         raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {choice_instruction(question)}")
     return sorted(numbers)
@@ -110,7 +110,9 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
         return [selection_of(choices, questions[0])]
     if choices and len(choices) != len(questions):
         message = f"{len(choices)} arguments for {len(questions)} questions"
-        raise Refused("bad-choice", f"{message}; accepted: one for each, with commas between its choices; or none")
+        raise Refused(
+            "bad-choice", f"{message}; give one per question, with commas between choices, or none to be asked"
+        )
     if choices:
         return [selection_of([typed], question) for typed, question in zip(choices, questions, strict=True)]
     selected = []

@@ -59,13 +59,13 @@ def read_members(file: Path, choices: Choices, command: str = "") -> list[Member
     try:
         sheets, notes = read_sheets(read_bytes(file))
         if not sheets:
-            raise TextError("has no voters; accepted: one a row")
+            raise TextError("has no voters; write one voter per row")
         while isinstance(parsed := apply_choices(sheets, choices), Question) or parsed.undecided:
             if not prompts.is_terminal():
                 raise _ambiguity_error(sheets, choices, parsed, command)
             choices = _ask_layout(choices, parsed) if isinstance(parsed, Question) else _ask_rows(choices, parsed)
         if not parsed.kept:
-            raise TextError("has no voters that are not left out; accepted: one a row")
+            raise TextError("has no voters after rows were left out; keep at least one row with a voter")
     except TextError as error:
         raise error.within(str(file)) from None
     count = f"{len(parsed.kept)} voter{'s' * (len(parsed.kept) != 1)}"
@@ -124,7 +124,7 @@ def _ambiguity_error(sheets: Sequence[Sheet], choices: Choices, parsed: Listed |
     problems = [_describe_row(first), *(f"line {entry.row.line}: {_describe_row(entry)}" for entry in others)]
     remedies = ["correct the list"]
     if acceptable := [entry for entry in parsed.undecided if not any(doubt.is_fault for doubt in entry.doubts)]:
-        remedies.append(f"keep those of --accept-lines {_line_ranges(acceptable)} that are voters")
+        remedies.append(f"add --accept-lines {_line_ranges(acceptable)} (list only the lines that are voters)")
     if commands:
         remedies.append(f"run {commands}")
     return TextError("; ".join([*problems, ", or ".join(remedies)]), first.row.line)
@@ -171,7 +171,7 @@ def _ask_rows(choices: Choices, listed: Listed) -> Choices:
     alike = [entry for entry in listed.undecided if [doubt.kind for doubt in entry.doubts] == kinds]
     print_notes(f"line {entry.row.line}: {_describe_row(entry)}" for entry in alike)
     if any(doubt.is_fault for doubt in first.doubts):
-        typer.confirm("Such a row cannot get a link. Continue without?", err=True, abort=True)
+        typer.confirm("Such a row cannot get a link. Continue without these rows?", err=True, abort=True)
         return choices.with_answer(skip_lines=_line_ranges(alike))
     is_together = len(alike) == 1 or typer.confirm(f"Decide these {len(alike)} rows together?", default=True, err=True)
     for entries in [alike] if is_together else [[entry] for entry in alike]:
