@@ -1,4 +1,8 @@
-"""RPC backend of the development chain: accepts transactions and decides when to mine."""
+"""RPC backend of the development chain: accepts transactions and decides when to mine.
+
+It is the asynchronous layer between the RPC methods and `DevChain`, and notifies subscribers of new blocks. If the
+chain is a fork of a remote chain, it also fetches missing state through `DevChain.origin`.
+"""
 
 import asyncio
 import time
@@ -22,10 +26,11 @@ if TYPE_CHECKING:  # a development chain loads no protocol
 
 T = TypeVar("T")
 
-# Blocks mined between two yields: a few milliseconds.
+# Blocks mined before yielding to the event loop; they take a few milliseconds.
 BLOCKS_PER_TURN = 8
-# Empty blocks appended in bulk: at least enough to pay, at most what takes some 0.1 s and fits beside the head's branch
-# (`ChainLimits.side_blocks_max`) when a rollback ends among them.
+# Bounds on the empty blocks that are appended in one step. Below the minimum, the shortcut saves nothing. The maximum
+# takes about 0.1 s, and must fit into `ChainLimits.side_blocks_max`: a rollback into the middle of such blocks keeps
+# the removed ones as a side branch.
 IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
@@ -34,7 +39,7 @@ class Mode(NamedTuple):
 
     automine: bool
     interval: float
-    tells: bool
+    tells: bool  # `DevBackend.logging_enabled`
     impersonated: frozenset[bytes]
     impersonates_all: bool
 
@@ -44,7 +49,7 @@ class DevBackend:
 
     def __init__(self, dev: DevChain, on_block: Callable[[Mined], None] = lambda mined: None) -> None:
         """Serve `dev` and call `on_block` for each new block."""
-        self._stand_on(dev)
+        self._attach(dev)
         # Mine a block for each transaction at once.
         self.automine = True
         # Seconds between timed blocks; 0: off.
@@ -60,10 +65,10 @@ class DevBackend:
         self.on_begin: Callable[[], None] = lambda: None
         self._on_block = on_block
         self._hub = NoticeHub()
-        self._interval: asyncio.Task[None] | None = None
+        self._mining_task: asyncio.Task[None] | None = None
         self._started_at = time.time()
 
-    def _stand_on(self, dev: DevChain) -> None:
+    def _attach(self, dev: DevChain) -> None:
         self.dev, self.view = dev, DevView(dev)
         # Built on demand, so that it does not delay transactions.
         self.index = Index(dev.chain, dev.ledger, dev.store, on_demand=True)
@@ -94,7 +99,7 @@ class DevBackend:
                 while self.automine and self.dev.pool.stats()["pending"]:
                     if not await self.mine(most=1, may_be_empty=False):
                         break
-            except Elsewhere:  # it cannot be executed: the same one may be sent again
+            except Elsewhere:  # the remote node failed; forget the transaction, so that it can be sent again
                 self.dev.pool.discard(transaction.hash)
                 self.dev.keep()
                 raise
@@ -109,7 +114,7 @@ class DevBackend:
         """Call `DevChain.mine` and notify subscribers; return whether a block was made."""
         mined = await self.complete(lambda: self.dev.mine(most=most, may_be_empty=may_be_empty))
         if mined is not None:
-            self._hub.publish(NewHead((), (mined.executed.header,)))
+            self._hub.publish(NewHead((), (mined.executed.header,)))  # (removed, added)
             if self.tells:
                 self._on_block(mined)
         return mined is not None
@@ -120,9 +125,9 @@ class DevBackend:
         return work() if origin is None else await origin.complete(work)
 
     async def mine_many(self, count: int, interval: int = 0) -> None:
-        """Mine `count` blocks, `interval` seconds of the chain's time apart (0: as the clock has them).
+        """Mine `count` blocks whose timestamps are `interval` seconds apart; with 0, the clock decides.
 
-        Long stretches of empty blocks are appended in bulk; subscribers hear of them, `on_block` does not.
+        Long stretches of empty blocks are appended in bulk. Subscribers are notified of those, but `on_block` is not.
         """
         made = 0
         while made < count:
@@ -130,22 +135,24 @@ class DevBackend:
                 self.dev.clock.fixed = self.dev.head.timestamp + interval
             await self.mine()
             made += 1
-            # The last block is an ordinary one, which `on_block` hears of.
-            wanted = min(count - made - 1, IDLE_BLOCKS_PER_TURN)
-            idle = self.dev.mine_idle(wanted, interval) if wanted >= IDLE_BLOCKS_MIN else ()
-            made += len(idle)
-            if idle and self._hub.is_heard(NewHead):
-                self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle)))
-            if idle or made % BLOCKS_PER_TURN == 1:
+            # Leave the last block to `mine`, so that `on_block` is called for it.
+            bulk_count = min(count - made - 1, IDLE_BLOCKS_PER_TURN)
+            idle_headers = self.dev.mine_idle(bulk_count, interval) if bulk_count >= IDLE_BLOCKS_MIN else ()
+            made += len(idle_headers)
+            if idle_headers and self._hub.is_heard(NewHead):  # decode only if there is a subscriber
+                self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle_headers)))
+            if idle_headers or made % BLOCKS_PER_TURN == 1:
                 await asyncio.sleep(0)
 
     def mine_every(self, seconds: float) -> None:
         """Turn automine off and mine a block every `seconds` (0: only on request)."""
         self.automine, self.interval = False, seconds
         self.dev.clock.shares_seconds = 0 < seconds < 1
-        if self._interval is not None:
-            self._interval.cancel()
-        self._interval = asyncio.get_running_loop().create_task(self._tick(seconds)) if seconds else None
+        if self._mining_task is not None:
+            self._mining_task.cancel()
+        self._mining_task = (
+            asyncio.get_running_loop().create_task(self._mine_periodically(seconds)) if seconds else None
+        )
 
     @property
     def mode(self) -> Mode:
@@ -160,7 +167,7 @@ class DevBackend:
         self.automine, self.tells = mode.automine, mode.tells
         self.impersonated, self.impersonates_all = set(mode.impersonated), mode.impersonates_all
 
-    async def _tick(self, seconds: float) -> None:
+    async def _mine_periodically(self, seconds: float) -> None:
         while True:
             await asyncio.sleep(seconds)
             with suppress(Elsewhere):  # retried at the next tick
@@ -170,7 +177,7 @@ class DevBackend:
         """Replace the chain with `dev`."""
         origin = self.dev.origin
         dev.clock.shares_seconds = self.dev.clock.shares_seconds
-        self._stand_on(dev)
+        self._attach(dev)
         self.on_begin()
         self._hub.publish(NewHead((), (dev.head,)))
         if origin is not None:
@@ -183,11 +190,11 @@ class DevBackend:
 
     def close(self) -> None:
         """Stop timed mining and close subscriptions. Idempotent."""
-        if self._interval is not None:
-            self._interval.cancel()
+        if self._mining_task is not None:
+            self._mining_task.cancel()
         self._hub.close()
 
-    # The rest of a host
+    # The rest of the `Backend` interface
 
     def subscribe(self, *kinds: type) -> Subscription:
         return self._hub.subscribe(*kinds)
@@ -199,7 +206,7 @@ class DevBackend:
         raise Refused("no-faucet", "this chain has no faucet; anvil_setBalance gives as much as you like")
 
     async def request_block(self, *, client: str) -> Header:
-        """Make a block for any client; returns the head that it stands on."""
+        """Mine a block for any client, and return the new block's parent."""
         head = self.dev.head
         await self.mine()
         return head

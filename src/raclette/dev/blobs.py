@@ -1,5 +1,8 @@
 """Removal of the sidecar from blob transactions (EIP-4844, EIP-7594); blobs are not stored.
 
+A client sends `type byte | RLP [transaction, version, blobs, commitments, proofs]`, without the version before
+EIP-7594. All that follows the transaction is the *sidecar*, which `DevLedger` strips before decoding.
+
 Counts and commitment hashes are checked. The KZG proofs are not, since that would take seconds.
 """
 
@@ -8,13 +11,14 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import sha256
 
-# In a block: Ethereum's figure since EIP-7691.
+# Maximum blobs in a block, as in EIP-7691.
 BLOBS_MAX = 9
 _BLOB_BYTES = 131_072
+# Size of a KZG commitment or proof.
 _POINT_BYTES = 48
 # Proofs per blob, by wrapper version.
-_PROOFS = {b"": 1, b"\1": 128}
-_HASHES = 10  # index of the blob hashes among a transaction's fields
+_PROOFS_PER_BLOB = {b"": 1, b"\1": 128}
+_HASHES_INDEX = 10  # index of the blob hashes among a transaction's fields
 
 
 def without_blobs(raw: bytes) -> bytes:
@@ -22,21 +26,22 @@ def without_blobs(raw: bytes) -> bytes:
     if raw[:1] != bytes((BLOB,)):
         return raw
     try:
-        body, *rest = rlp.decode_list(raw[1:])
+        body, *sidecar = rlp.decode_list(raw[1:])
         if not isinstance(body, list):
             raise Refused("no-blobs", "missing sidecar in blob transaction")
-        version = b"" if len(rest) == 3 else rlp.as_bytes(rest.pop(0))
-        if len(rest) != 3 or version not in _PROOFS:
+        version = b"" if len(sidecar) == 3 else rlp.as_bytes(sidecar.pop(0))
+        if len(sidecar) != 3 or version not in _PROOFS_PER_BLOB:
             raise DecodeError("rlp-count", "beside a transaction there are blobs, commitments and proofs")
-        blobs, commitments, proofs = map(rlp.as_list, rest)
-        hashes = rlp.as_list(body[_HASHES]) if len(body) > _HASHES else []
-        for each, size in ((blobs, _BLOB_BYTES), (commitments, _POINT_BYTES), (proofs, _POINT_BYTES)):
-            for item in each:
+        blobs, commitments, proofs = map(rlp.as_list, sidecar)
+        hashes = rlp.as_list(body[_HASHES_INDEX]) if len(body) > _HASHES_INDEX else []
+        for items, size in ((blobs, _BLOB_BYTES), (commitments, _POINT_BYTES), (proofs, _POINT_BYTES)):
+            for item in items:
                 rlp.as_bytes(item, size)
-    except DecodeError as wrong:
-        raise Refused(wrong.reason, str(wrong)) from None
-    if not len(hashes) == len(blobs) == len(commitments) == len(proofs) / _PROOFS[version]:
+    except DecodeError as error:
+        raise Refused(error.reason, str(error)) from None
+    if not len(hashes) == len(blobs) == len(commitments) == len(proofs) / _PROOFS_PER_BLOB[version]:
         raise Refused("blob-count", f"{len(hashes)} hashes, {len(blobs)} blobs, {len(proofs)} proofs")
+    # A blob's hash is the SHA-256 of its commitment, with the first byte replaced by the version 1.
     if hashes != [b"\1" + sha256(rlp.as_bytes(commitment))[1:] for commitment in commitments]:
         raise Refused("blob-hash", "a hash of the transaction is not that of its commitment")
     return raw[:1] + rlp.encode(body)

@@ -1,4 +1,7 @@
-"""`testing_buildBlockV1`: builds a block without adopting it, for tests of other clients. Source: execution-apis."""
+"""The RPC method `testing_buildBlockV1`, which builds a block without adding it to the chain.
+
+It serves tests of other Ethereum clients. Source: ethereum/execution-apis.
+"""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -26,11 +29,11 @@ from raclette.rpc.render import header_json, hex_data
 from raclette.rpc.simulation import refusal_message
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
-# Transactions in one such block.
+# Maximum transactions in one request.
 TRANSACTIONS_MAX = 5_000
 # What the engine API calls a header's fields, where it has other names.
-_NAMES = {"miner": "feeRecipient", "mixHash": "prevRandao", "number": "blockNumber", "hash": "blockHash"}
-_FIELDS = (
+_ENGINE_API_NAMES = {"miner": "feeRecipient", "mixHash": "prevRandao", "number": "blockNumber", "hash": "blockHash"}
+_PAYLOAD_FIELDS = (
     *("parentHash", "miner", "stateRoot", "receiptsRoot", "logsBloom", "mixHash", "number", "gasLimit", "gasUsed"),
     *("timestamp", "extraData", "baseFeePerGas", "hash", "blobGasUsed", "excessBlobGas"),
 )
@@ -62,11 +65,11 @@ class Drafting:
         draft = Draft(wanted.timestamp, wanted.beneficiary, extra_data=extra, mix_hash=wanted.random)
         try:
             chosen = None if raws is None else list(map(dev.ledger.decode_signed, raws))
-            block, value = await self._backend.complete(lambda: self._sketch(draft, chosen))
+            block, value = await self._backend.complete(lambda: self._build_with_tips(draft, chosen))
         except Refused as refused:
             raise refusal(refused) from None
-        shown = header_json(block.header)
-        payload = {_NAMES.get(name, name): shown.get(name, "0x0") for name in _FIELDS}
+        header_fields = header_json(block.header)
+        payload = {_ENGINE_API_NAMES.get(name, name): header_fields.get(name, "0x0") for name in _PAYLOAD_FIELDS}
         return {
             "executionPayload": {**payload, "transactions": list(map(hex_data, block.transactions)), "withdrawals": []},
             "blockValue": hex(value),
@@ -75,23 +78,24 @@ class Drafting:
             "shouldOverrideBuilder": False,
         }
 
-    def _sketch(self, draft: Draft, chosen: Sequence[Transaction] | None) -> tuple[Block, int]:
+    def _build_with_tips(self, draft: Draft, chosen: Sequence[Transaction] | None) -> tuple[Block, int]:
         """Return the block and its total tips. Raises RpcError if a chosen transaction cannot be included."""
         dev = self._backend.dev
         block, results, refused = dev.sketch(draft, chosen)
-        base_fee, paid = block.header.base_fee, 0
-        inside = list(map(dev.ledger.decode, block.transactions))
+        base_fee, tips = block.header.base_fee, 0
+        included = list(map(dev.ledger.decode, block.transactions))
         if chosen is not None and refused:
-            unfit, reason = refused[0]
-            account = read_account(dev.state, unfit.sender)
-            earlier = sum(each.sender == unfit.sender for each in inside)
+            rejected, reason = refused[0]
+            account = read_account(dev.state, rejected.sender)
+            # The error reports the nonce that the sender has after its transactions in this block.
+            earlier = sum(each.sender == rejected.sender for each in included)
             account = account._replace(nonce=account.nonce + earlier)
-            raise server_error(refusal_message(Refused(reason), unfit.sender, unfit.detail, account, base_fee))
-        if chosen is not None and len(inside) < len(chosen):
+            raise server_error(refusal_message(Refused(reason), rejected.sender, rejected.detail, account, base_fee))
+        if chosen is not None and len(included) < len(chosen):
             raise server_error("the block has no room for all of them")
-        for each, result in zip(inside, results, strict=True):
-            paid += result.gas_used * (each.detail.price(base_fee) - base_fee)
-        return block, paid
+        for each, result in zip(included, results, strict=True):
+            tips += result.gas_used * (each.detail.price(base_fee) - base_fee)
+        return block, tips
 
     def register(self, table: MethodTable) -> None:
         """Add this method."""
@@ -100,7 +104,7 @@ class Drafting:
             Reads.NODE,
             Parameter("parent", HASH),
             Parameter("attributes", ATTRIBUTES),
-            Parameter("transactions", RAWS, None),
+            Parameter("transactions", RAW_TRANSACTIONS, None),
             Parameter("extraData", DATA, b""),
             returns="object",
         )(self.build)
@@ -118,4 +122,6 @@ def _read_attributes(value: Any) -> Attributes:
 
 
 ATTRIBUTES = Kind("attributes", "`timestamp`, `suggestedFeeRecipient` and `prevRandao`.", _read_attributes, {})
-RAWS = Kind("raw transactions", "An array of signed transactions.", read_list(read_data, TRANSACTIONS_MAX), [])
+RAW_TRANSACTIONS = Kind(
+    "raw transactions", "An array of signed transactions.", read_list(read_data, TRANSACTIONS_MAX), []
+)

@@ -1,4 +1,12 @@
-"""Moves of a development chain's head between branches. Runs of idle blocks are appended and deleted in bulk."""
+"""Moves a development chain's head between branches, when `DevChain` reverts or restores a snapshot.
+
+Two things make that more than `Chain.adopt`:
+
+1. A block may have *inputs* that it does not contain: state edits, a base fee or a PREVRANDAO value set by RPC. The
+   ledger files them under the parent's hash, which sibling blocks share, so they are swapped with the branch.
+2. An *idle run* is a long sequence of empty blocks, which is appended and deleted in bulk. A deleted run and the blocks
+   on top of it are *detached*: the chain no longer holds them, but they can be rebuilt from here.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, TypeAlias
@@ -12,7 +20,8 @@ from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import write_edits, write_random
 from raclette.store.contract import Store
 
-# Twice the side blocks that the chain keeps, so that a scan of the reverted inputs is rare.
+# The saved inputs of reverted blocks are pruned above this count. It is twice the number of side blocks that the chain
+# keeps, so that pruning is rare.
 INPUTS_PRUNED_ABOVE = 4_096
 
 # A deleted idle run, or a block on top of one with its reward.
@@ -20,14 +29,14 @@ Detached: TypeAlias = IdleRun | tuple[Block, Reward]
 
 
 class BlockInputs(NamedTuple):
-    """A block's inputs besides its parent: direct edits, and the random value if it was set."""
+    """What was set for a block by RPC: state edits with the base fee (`by_hand`), and the PREVRANDAO value."""
 
     by_hand: Edits = Edits({})
     random: bytes | None = None
 
 
-def _parent_of(part: Detached) -> bytes:
-    return part.parent.hash if isinstance(part, IdleRun) else part[0].header.parent_hash
+def _parent_of(segment: Detached) -> bytes:
+    return segment.parent.hash if isinstance(segment, IdleRun) else segment[0].header.parent_hash
 
 
 class Branches:
@@ -37,95 +46,103 @@ class Branches:
         self._chain, self._ledger, self._store = chain, ledger, store
         # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
         self._runs: list[tuple[IdleRun, int]] = []
-        # By the hash of the last block.
+        # Detached blocks by their hash, and detached runs by the hash of their last block.
         self._detached: dict[bytes, Detached] = {}
+        # The inputs of reverted blocks, by the block's own hash.
         self._reverted_inputs: dict[bytes, BlockInputs] = {}
 
     def append(self, run: IdleRun) -> Sequence[EncodedHeader]:
-        """Make the last block of `run` the head; the run's parent is the head now."""
+        """Append `run`, whose parent must be the current head, and return its headers."""
         recorder = HashRecorder(self._chain) if run.records_hashes else None
         headers = run.headers(recorder)
-        # A reverted branch may begin with the same blocks.
-        held = self._chain.held_header
-        known = next((at for at, each in enumerate(headers) if held(each.hash) is None), len(headers))
-        if known:
-            self._move_head(headers[known - 1].hash)
-        if known < len(headers):
+        # The chain may still hold the run's first blocks, on a reverted branch. Adopt those, and append the rest.
+        held_header = self._chain.held_header
+        held_count = next((index for index, each in enumerate(headers) if held_header(each.hash) is None), len(headers))
+        if held_count:
+            self._move_head(headers[held_count - 1].hash)
+        if held_count < len(headers):
             self._forget_inputs(self._chain.head.hash)
-            self._chain.append_idle(headers[known:], recorder.changes[known:] if recorder else ())
-            self._runs.append((run, len(headers) - known))
+            self._chain.append_idle(headers[held_count:], recorder.changes[held_count:] if recorder else ())
+            self._runs.append((run, len(headers) - held_count))
         return headers
 
     def travel(self, head: bytes) -> list[Header]:
-        """Make `head` the head. Return the blocks that left the branch, newest first; of an idle run only the last."""
-        missing, known = list[Detached](), head
-        while self._chain.held_header(known) is None and (part := self._detached.get(known)) is not None:
-            missing.append(part)
-            known = _parent_of(part)
-        left = self._detach_runs(self._branch_to(known)[0])
-        for part in reversed(missing):
-            if isinstance(part, IdleRun):
-                left += self._move_head(part.parent.hash)
-                self.append(part)
+        """Make the block with the hash `head` the head, rebuilding its detached ancestors first.
+
+        Returns the removed blocks, newest first. An idle run is represented by its last block alone.
+        """
+        missing, ancestor = list[Detached](), head
+        while self._chain.held_header(ancestor) is None and (segment := self._detached.get(ancestor)) is not None:
+            missing.append(segment)
+            ancestor = _parent_of(segment)
+        common_height, _ = self._branch_to(ancestor)
+        removed = self._detach_runs(common_height)
+        for segment in reversed(missing):
+            if isinstance(segment, IdleRun):
+                removed += self._move_head(segment.parent.hash)
+                self.append(segment)
             else:
-                self._chain.put_back(*part)
-        return left + self._move_head(head)
+                self._chain.put_back(*segment)
+        return removed + self._move_head(head)
 
     def prune(self, heads: Callable[[], Iterable[bytes]]) -> None:
         """Drop what `travel` does not need to reach one of `heads`, which is called only if blocks are detached."""
         needed: dict[bytes, Detached] = {}
         for cursor in heads() if self._detached else ():
-            # A block that the chain holds is kept too: inside a longer run it is deleted without an entry of its own.
+            # Keep an entry even if the chain holds that block again. It may now be inside a longer run, whose deletion
+            # would leave no entry for it.
             while cursor in self._detached and cursor not in needed:
                 needed[cursor] = self._detached[cursor]
                 cursor = _parent_of(needed[cursor])
         self._detached = needed
         if len(self._reverted_inputs) > INPUTS_PRUNED_ABOVE:
-            inputs, held = self._reverted_inputs.items(), self._chain.held_header
-            self._reverted_inputs = {block: each for block, each in inputs if block in needed or held(block)}
+            inputs, held_header = self._reverted_inputs.items(), self._chain.held_header
+            self._reverted_inputs = {block: each for block, each in inputs if block in needed or held_header(block)}
 
-    def _detach_runs(self, fork: int) -> list[Header]:
-        """Delete the idle runs above block `fork` in bulk, and return the blocks that left as `travel` does."""
-        left: list[Header] = []
+    def _detach_runs(self, common_height: int) -> list[Header]:
+        """Delete the idle runs above `common_height` in bulk. Return the removed blocks as `travel` does."""
+        removed: list[Header] = []
         while self._runs:
             run, appended = self._runs[-1]
             last = self._chain.canonical(run.parent.number + run.blocks)
-            if last is None or last.number <= fork:
+            if last is None or last.number <= common_height:
                 break
             self._runs.pop()
-            if last.number - appended >= fork:  # else the run stays in part, as ordinary blocks
-                left += [*self._move_head(last.hash), last]
+            if last.number - appended >= common_height:  # else the run stays in part, as ordinary blocks
+                removed += [*self._move_head(last.hash), last]
                 self._forget_inputs(self._chain.head.hash)
                 self._detached[last.hash] = run
-                self._detached.update((each[0].hash, each) for each in self._chain.remove_idle(appended))
-        return left
+                self._detached.update(
+                    (block.hash, (block, reward)) for block, reward in self._chain.remove_idle(appended)
+                )
+        return removed
 
     def _move_head(self, head: bytes) -> list[Header]:
         """Adopt a known block, and return the blocks that left the branch, newest first."""
         self._switch_inputs(head)
-        left = [executed.header for executed in self._chain.adopt(head).removed]
-        for header in left:
-            # The same block may come again.
+        removed = [executed.header for executed in self._chain.adopt(head).removed]
+        for header in removed:
+            # The same block may be mined again, and must not inherit what was set after it.
             self._forget_inputs(header.hash)
-        return left
+        return removed
 
     def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
-        """Return the number of the last block that `head` shares with the head's branch, and its later blocks."""
-        coming, cursor = list[Header](), self._chain.held_header(head)
+        """Return the height at which `head`'s branch leaves the current one, and its later headers, newest first."""
+        incoming, cursor = list[Header](), self._chain.held_header(head)
         while cursor is not None and not self._chain.is_canonical(cursor):
-            coming.append(cursor)
+            incoming.append(cursor)
             cursor = self._chain.held_header(cursor.parent_hash)
-        return self._chain.head.number if cursor is None else cursor.number, coming
+        return self._chain.head.number if cursor is None else cursor.number, incoming
 
     def _switch_inputs(self, head: bytes) -> None:
         """Save the inputs of blocks that leave and restore those of `head`'s branch, for re-execution."""
-        ledger, (fork, coming) = self._ledger, self._branch_to(head)
-        for header in filter(None, map(self._chain.canonical, range(fork + 1, self._chain.head.number + 1))):
+        ledger, (common_height, incoming) = self._ledger, self._branch_to(head)
+        for header in filter(None, map(self._chain.canonical, range(common_height + 1, self._chain.head.number + 1))):
             parent = header.parent_hash
             inputs = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
             if inputs != BlockInputs():
                 self._reverted_inputs[header.hash] = inputs
-        for header in coming:
+        for header in incoming:
             self._set_inputs(header.parent_hash, self._reverted_inputs.get(header.hash, BlockInputs()))
 
     def _forget_inputs(self, after: bytes) -> None:

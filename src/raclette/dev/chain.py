@@ -1,7 +1,12 @@
-"""Core of the development chain: mining, mempool and direct state edits, without any network I/O.
+"""Core of the development chain: mining, mempool, direct edits and snapshots, without any network I/O.
 
-Direct edits overlay the head's state and are applied at the start of the next block (`ledger`). Each block thus follows
-from its parent and the edits, state roots are correct, and a revert is an ordinary change of head.
+`DevBackend` and the test-only RPC methods call it. A *direct edit* changes the state without a transaction, as
+`anvil_setBalance` does. Edits are visible at once in `DevChain.state`, and `DevLedger` applies them at the start of the
+next block. Each block thus follows from its parent and the edits, state roots are correct, and a revert is an ordinary
+change of head.
+
+A `Moment` holds all that a snapshot restores. A *restore point* (`Point`) also restores the list of snapshots;
+`raclette.testing` uses it to isolate tests.
 """
 
 import json
@@ -53,13 +58,13 @@ from raclette.store.batched_store import BatchedStore
 from raclette.store.contract import Batch, Store, Table
 from raclette.store.memory import MemoryStore
 
-# No state layers are kept, since blocks need no votes. All undo records are, so any block can be restored and any state
-# proven, at some microseconds a row.
+# Blocks are final at once, so no recent states are kept as layers in memory. All undo records are kept, so that the
+# state of any block can be restored or proven. A proof takes some microseconds per row.
 LIMITS = ChainLimits(layers_kept=0, history_depth=HISTORY_ALL, proof_rows_max=10_000_000)
 
 
 class Mined(NamedTuple):
-    """A new block with each transaction's result and console output."""
+    """A new block, with each transaction's result and its lines of `console.log` output (`said`)."""
 
     executed: Executed
     results: Sequence[Result]
@@ -76,7 +81,10 @@ class DevChain:
         clock: DevClock | None = None,
         origin: Origin | None = None,
     ) -> None:
-        """Create or resume the chain; `origin` is for a fork. Raises ConfigError, StoreRefused, StoreDamaged."""
+        """Create the chain, or resume it from its store. Raises ConfigError, StoreRefused, StoreDamaged.
+
+        `origin` is the remote chain's state if this chain is a fork (`--fork`).
+        """
         self.genesis = genesis
         self.clock = clock or DevClock()
         self.coinbase = genesis.coinbase
@@ -90,16 +98,16 @@ class DevChain:
         self.pool = Mempool(self.ledger)
         # Reasons why transactions were dropped from the pool as invalid.
         self.dropped: dict[bytes, str] = {}
-        # Transactions for the next block in place of the pool's.
+        # If set, the next block is built from these transactions instead of the pool's.
         self.offered: Sequence[Transaction] | None = None
         self._on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = self._drop
         # Minimum gas price in wei.
         self.least_price = 0
-        # Count of direct changes, part of the view's version.
+        # Counts changes other than blocks and transactions, so that `DevView.version` changes with them.
         self.edit_count = 0
         self._snapshots = Snapshots()
         # Rollback count. It goes into `extra_data`, so that replacement blocks get new hashes.
-        self._returns = 0
+        self._rollback_count = 0
         # Must precede `Chain.open`, which re-executes a block that a crash interrupted.
         recall(self.ledger, self.store)
         self.chain = Chain.open(
@@ -117,35 +125,37 @@ class DevChain:
         )
         self.chain.flush()
         self._branches = Branches(self.chain, self.ledger, self._writes)
-        shift = self._writes.get(Table.CONSENSUS, SHIFT_KEY)
-        if shift is None:
+        stored_offset = self._writes.get(Table.CONSENSUS, SHIFT_KEY)
+        if stored_offset is None:
             self.clock.set(genesis.timestamp)
         else:
-            self.clock.shift = int(shift)
-        # The stored clock offset.
-        self._shift = None if shift is None else int(shift)
-        # Settings, and hashes of waiting transactions, as the store has them.
-        self._settings = read_settings(self.store)
+            self.clock.shift = int(stored_offset)
+        self._stored_offset_s = None if stored_offset is None else int(stored_offset)
+        self._stored_settings = read_settings(self.store)
         # Tools tell chains apart by this id. It lasts until a reset, also across restarts.
-        self.instance_id: str = self._settings.get("instanceId") or secrets.token_hex(32)
-        self._waiting: dict[bytes, None] = {}
-        self._arrivals = 0
+        self.instance_id: str = self._stored_settings.get("instanceId") or secrets.token_hex(32)
+        # Hashes of the pending transactions that the store has.
+        self._stored_pending: dict[bytes, None] = {}
+        self._arrival_count = 0
         self._resume()
 
     def _resume(self) -> None:
         """Load the stored settings and pending transactions."""
-        settings = self._settings
+        settings = self._stored_settings
         if "coinbase" in settings:
             self.coinbase = bytes.fromhex(settings["coinbase"])
         self.least_price = settings.get("leastPrice", self.least_price)
-        if "step" in settings:  # a stored 0 means that there is none
+        if "step" in settings:  # a stored step of 0 means "follow the clock", unless "sameTime" is set
             self.clock.step = 0 if settings.get("sameTime") else settings["step"] or None
         self.clock.fixed = settings.get("fixed")
         if (gas_limit := settings.get("gasLimit")) is not None:
             self.ledger.choose_gas_limit(gas_limit)
-        self._stand()
+        self._refresh_head()
         waiting = list(read_waiting(self.store))
-        self._waiting, self._arrivals = dict.fromkeys(transaction_hash for transaction_hash, _ in waiting), len(waiting)
+        self._stored_pending, self._arrival_count = (
+            dict.fromkeys(transaction_hash for transaction_hash, _ in waiting),
+            len(waiting),
+        )
         for _, raw in waiting:
             with suppress(Refused):  # it is in a block already
                 self.pool.add(self.ledger.decode(raw), self.state)
@@ -168,45 +178,53 @@ class DevChain:
     # Blocks
 
     def take(self, transaction: Transaction) -> None:
-        """Add a transaction to the pool. Raises Refused.
+        """Add a transaction to the pool, and store it. Raises Refused.
 
-        Two requests that networks refuse are accepted, since Ape and Brownie make them on development chains: the gas
-        of a whole block means the most that a transaction may use, and the price 0 sets the next base fee to 0.
+        Two kinds of transaction that real networks refuse are accepted, because the tools Ape and Brownie send them.
+        One that asks for a whole block's gas gets the maximum per transaction instead. One with a gas price of 0 sets
+        the next base fee to 0.
         """
+        # `detail` has the decoded Ethereum fields.
         if transaction.detail.max_fee < self.least_price:
-            offered = f"gas price {transaction.detail.max_fee}, minimum needed {self.least_price}"
-            raise Refused("underpriced", f"transaction underpriced: {offered}")
-        base_fee, room = self.ledger.terms_after(self.head)
-        if transaction.gas > room:
-            raise Refused("gas-limit", f"exceeds block gas limit: gas {transaction.gas}, limit {room}")
-        if transaction.gas > transaction.prepared.gas and transaction.gas not in (room, self.head.gas_limit):
-            named = transaction.prepared._replace(gas=transaction.gas)
-            raise Refused("gas-per-transaction", explain("gas-per-transaction", named, self.ledger.begins[0].fork))
+            prices = f"gas price {transaction.detail.max_fee}, minimum needed {self.least_price}"
+            raise Refused("underpriced", f"transaction underpriced: {prices}")
+        base_fee, block_gas_limit = self.ledger.terms_after(self.head)
+        if transaction.gas > block_gas_limit:
+            raise Refused("gas-limit", f"exceeds block gas limit: gas {transaction.gas}, limit {block_gas_limit}")
+        # `prepared` is the message for the EVM, whose gas the ledger has capped at the maximum per transaction.
+        if transaction.gas > transaction.prepared.gas and transaction.gas not in (block_gas_limit, self.head.gas_limit):
+            uncapped = transaction.prepared._replace(gas=transaction.gas)
+            raise Refused("gas-per-transaction", explain("gas-per-transaction", uncapped, self.ledger.begins[0].fork))
         with self.restoring_fee():
-            if base_fee and not transaction.detail.max_fee and self._fee is None:
+            if base_fee and not transaction.detail.max_fee and self._chosen_base_fee is None:
                 self.choose_fee(0)
             self.pool.add(transaction, self.state)
-        batch, self._arrivals = Batch(), self._arrivals + 1
-        batch.put(Table.CONSENSUS, WAITING + transaction.hash, self._arrivals.to_bytes(PLACE_BYTES) + transaction.raw)
+        batch, self._arrival_count = Batch(), self._arrival_count + 1
+        batch.put(
+            Table.CONSENSUS, WAITING + transaction.hash, self._arrival_count.to_bytes(PLACE_BYTES) + transaction.raw
+        )
         self._writes.write(batch)
-        self._waiting[transaction.hash] = None
+        self._stored_pending[transaction.hash] = None
 
     @contextmanager
     def restoring_fee(self) -> Iterator[None]:
-        """Undo the base fee 0 that `take` sets if an exception follows, such as a refusal or missing forked state."""
-        head, fee = self.head, self._fee
+        """If the body raises after `take` has set the next base fee to 0, undo that setting."""
+        head, fee = self.head, self._chosen_base_fee
         try:
             yield
         except BaseException:
-            if fee is None and self._fee == 0 and self.head == head:
+            if fee is None and self._chosen_base_fee == 0 and self.head == head:
                 self.choose_fee(None)
             raise
 
     def mine(self, *, most: int = 0, may_be_empty: bool = True) -> Mined | None:
-        """Mine a block with up to `most` transactions (0: all that fit). None if it is empty and may not be."""
+        """Mine a block with up to `most` transactions (0: all that fit).
+
+        Returns None if the block would be empty and `may_be_empty` is false.
+        """
         self.ledger.outcomes.clear()
         timestamp = self.clock.due(self.head.timestamp)
-        extra = int_to_bytes(self._returns)
+        extra = int_to_bytes(self._rollback_count)
         random = self.ledger.randoms.get(self.head.hash) or keccak256(self.head.hash)
         draft = Draft(timestamp, self.coinbase, extra_data=extra, transactions_max=most, mix_hash=random)
         block = self.chain.build(self.head, draft)
@@ -215,37 +233,41 @@ class DevChain:
         self.chain.check(block)
         (executed,) = self.chain.adopt(block.hash).added
         self.clock.passed(timestamp)
-        self._stand()
+        self._refresh_head()
         self.pool.included(executed.transactions, self.state)
         self.keep()
         outcomes = self.ledger.outcomes
         results = [outcomes[each.sender, each.detail.nonce] for each in executed.transactions]
-        return Mined(executed, results, self._listen(executed) if self.ledger.has_said else ())
+        return Mined(executed, results, self._console_output(executed) if self.ledger.has_said else ())
 
     def mine_idle(self, count: int, interval: int = 0) -> Sequence[EncodedHeader]:
-        """Append `count` empty blocks without executing them, `interval` seconds apart (0: as the clock has them).
+        """Append `count` empty blocks without executing them, and return their headers.
 
-        Returns their headers; none, and nothing changes, unless the head shows that such blocks leave the base fee as
-        it is, and the state too, except for the standard history of block hashes.
+        They are `interval` seconds apart; with 0, the clock decides. This shortcut requires that the blocks change
+        neither the base fee nor the state, apart from the history of block hashes (EIP-2935). Unless that is certain,
+        nothing changes and the result is empty.
         """
         head, clock = self.head, self.clock
         parent = self.chain.header(head.parent_hash)
         if parent is None or head.gas_used or self.pool.stats()["pending"]:
             return ()
-        first, step = head.timestamp + interval if interval else clock.due(head.timestamp), interval or clock.step or 1
-        last = first + (count - 1) * step
-        if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last):
+        first_time, step = (
+            head.timestamp + interval if interval else clock.due(head.timestamp),
+            interval or clock.step or 1,
+        )
+        last_time = first_time + (count - 1) * step
+        if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last_time):
             return ()
         records_hashes = self.ledger.runs_system_code(head, self.state)
         is_predictable = has_standard_history(self.state) if records_hashes else parent.state_root == head.state_root
         if (clock.step == 0 and not interval) or not is_predictable:
             return ()
-        run = IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns), records_hashes)
+        run = IdleRun(head, count, first_time, step, self.coinbase, int_to_bytes(self._rollback_count), records_hashes)
         with collector_paused():
             headers = self._branches.append(run)
         if interval:
-            clock.set(last)
-        self._stand()
+            clock.set(last_time)
+        self._refresh_head()
         return headers
 
     def sketch(
@@ -264,7 +286,8 @@ class DevChain:
         results = [self.ledger.outcomes[each.sender, each.detail.nonce] for each in transactions]
         return block, results, refused
 
-    def _listen(self, executed: Executed) -> Sequence[Sequence[str]]:
+    def _console_output(self, executed: Executed) -> Sequence[Sequence[str]]:
+        """Re-execute a block, and return each transaction's `console.log` lines."""
         header, parent = executed.header, executed.header.parent_hash
         context = BlockContext.of(header, lambda number: self.chain.hash_before(parent, number))
         before = self.ledger.changed(self.chain.state(parent), parent)
@@ -296,50 +319,52 @@ class DevChain:
         if code is not None:
             account = account._replace(code_hash=keccak256(code))
         if storage and not account.nonce and account.code_hash == EMPTY_CODE_HASH:
-            account = account._replace(nonce=1)  # only contracts have storage, and theirs begins at 1 (EIP-161)
-        is_nothing = account == (0, 0, EMPTY_CODE_HASH)
-        change = AccountChange(None if is_nothing else account, storage or {}, wiped=is_nothing)
-        mark = self.state.checkpoint()
+            account = account._replace(nonce=1)  # only contracts have storage, and their nonce begins at 1 (EIP-161)
+        is_empty = account == (0, 0, EMPTY_CODE_HASH)  # nonce, balance, code hash
+        change = AccountChange(None if is_empty else account, storage or {}, wiped=is_empty)
+        checkpoint = self.state.checkpoint()
         write_changes(Changes({address: change}, codes), self.state)
-        self._keep_since(mark, self._fee)
+        self._store_edits_since(checkpoint, self._chosen_base_fee)
 
     def put(self, entries: Mapping[bytes, bytes | None]) -> None:
         """Write raw state entries."""
-        mark = self.state.checkpoint()
+        checkpoint = self.state.checkpoint()
         for key, value in entries.items():
             self.state.set(key, value)
-        self._keep_since(mark, self._fee)
+        self._store_edits_since(checkpoint, self._chosen_base_fee)
 
     def move_clock(self, seconds: int) -> int:
         """Move the clock by `seconds`; return its total offset."""
         self.clock.shift += seconds
-        self._keep_clock()
+        self._store_clock()
         return self.clock.shift
 
     def snapshot(self) -> int:
         """Take a snapshot and return its number, counted from 1."""
-        return self._snapshots.add(self._moment())
+        return self._snapshots.add(self._capture_moment())
 
-    def _moment(self) -> Moment:
+    def _capture_moment(self) -> Moment:
         waiting = tuple(filter(None, map(self.pool.get, self.pool.hashes())))
         edits = dict(self.state.changes())
         clock, head = self.clock, self.head.hash
         random, settings = self.ledger.randoms.get(head), self._settings_now()
-        return Moment(head, edits, waiting, clock.now(), clock.fixed, self.coinbase, self._fee, random, settings)
+        return Moment(
+            head, edits, waiting, clock.now(), clock.fixed, self.coinbase, self._chosen_base_fee, random, settings
+        )
 
     def remember(self) -> Point:
         """Return a restore point for `restore`."""
-        return self._snapshots.remember(self._moment())
+        return self._snapshots.remember(self._capture_moment())
 
     def restore(self, point: Point) -> Sequence[Header] | None:
         """Restore a point, even across reverts. Return the removed blocks, newest first; None after a reset."""
         moment = self._snapshots.restore(point)
-        return None if moment is None else self._go(moment)
+        return None if moment is None else self._restore_atomically(moment)
 
     def _settings_now(self) -> Settings:
         return Settings(self.ledger.chain_id, self.ledger.chosen_gas_limit, self.least_price, self.clock.step)
 
-    def _restore(self, settings: Settings) -> None:
+    def _restore_settings(self, settings: Settings) -> None:
         """Set the rules for the next blocks as they were at a snapshot."""
         self.least_price, self.clock.step = settings.least_price, settings.step
         if settings.gas_limit != self.ledger.chosen_gas_limit:
@@ -350,7 +375,7 @@ class DevChain:
     def revert(self, number: int) -> Sequence[Header] | None:
         """Revert to a snapshot and drop later ones. Return the removed blocks, newest first; None if unknown."""
         moment = self._snapshots.revert(number)
-        return None if moment is None else self._go(moment)
+        return None if moment is None else self._restore_atomically(moment)
 
     def reset(self) -> Sequence[Header]:
         """Return to genesis with the current time, and drop all snapshots."""
@@ -359,39 +384,43 @@ class DevChain:
         genesis = self.chain.genesis
         self.clock.shift = 0
         now = max(self.clock.now(), genesis.timestamp)
-        return self._go(Moment(genesis.hash, {}, (), now, None, self.genesis.coinbase))
+        return self._restore_atomically(
+            Moment(genesis.hash, edits={}, waiting=(), now=now, fixed=None, coinbase=self.genesis.coinbase)
+        )
 
     def anew(self) -> "DevChain":
         """Return another chain in memory with the same genesis, clock and settings, as `reset` would leave this one."""
         another = DevChain(self.genesis, clock=self.clock)
-        another._restore(self._settings_now())
+        another._restore_settings(self._settings_now())
         another.reset()
         return another
 
     def snapshots(self) -> dict[str, tuple[int, str]]:
         """Return the head's number and hash for each snapshot id."""
-        found = {}
-        for taken, moment in self._snapshots.moments.items():
+        heads = {}
+        for snapshot_id, moment in self._snapshots.moments.items():
             header = self.chain.header(moment.head)
-            found[hex(taken)] = (0 if header is None else header.number, "0x" + moment.head.hex())
-        return found
+            heads[hex(snapshot_id)] = (0 if header is None else header.number, "0x" + moment.head.hex())
+        return heads
 
     def go_back(self, depth: int) -> Sequence[Header]:
         """Remove the newest `depth` blocks and the edits since. Pending transactions stay."""
         target = self.chain.canonical(self.head.number - depth)
         if target is None or not depth:
             return ()
-        self._returns += 1
+        self._rollback_count += 1
         waiting, clock = tuple(filter(None, map(self.pool.get, self.pool.hashes()))), self.clock
-        return self._go(Moment(target.hash, {}, waiting, clock.now(), clock.fixed, self.coinbase))
+        return self._restore_atomically(Moment(target.hash, {}, waiting, clock.now(), clock.fixed, self.coinbase))
 
-    def _go(self, moment: Moment) -> Sequence[Header]:
-        # Atomic: after a crash, blocks above the base are re-executed and need the edits of the head's branch.
+    def _restore_atomically(self, moment: Moment) -> Sequence[Header]:
+        """Put the chain into the state of `moment`. Return the removed blocks, newest first."""
+        # Head and edits must be stored atomically: after a crash the newest blocks are re-executed, and they need the
+        # edits of their own branch.
         with collector_paused(), self._writes.as_one():
-            return self._go_to(moment)
+            return self._restore_moment(moment)
 
-    def _go_to(self, moment: Moment) -> Sequence[Header]:
-        left = self._branches.travel(moment.head)
+    def _restore_moment(self, moment: Moment) -> Sequence[Header]:
+        removed = self._branches.travel(moment.head)
         self._branches.prune(self._snapshots.heads)
         self.clock.set(moment.now)
         self.clock.fixed = moment.fixed
@@ -399,14 +428,14 @@ class DevChain:
         write_edits(self.ledger, self._writes, moment.head, dict(moment.edits), moment.next_fee)
         write_random(self.ledger, self._writes, moment.head, moment.random)
         if moment.settings is not None:
-            self._restore(moment.settings)
+            self._restore_settings(moment.settings)
         self.empty_pool()
-        self._stand()
+        self._refresh_head()
         for transaction in moment.waiting:
             with suppress(Refused):
                 self.take(transaction)
         self.keep()
-        return left
+        return removed
 
     def empty_pool(self) -> None:
         """Drop all pending transactions."""
@@ -417,11 +446,11 @@ class DevChain:
 
     def choose_fee(self, base_fee: int | None) -> None:
         """Set the next block's base fee in wei per gas (None: by EIP-1559); later ones adjust from there."""
-        self._keep_since(self.state.checkpoint(), base_fee)
+        self._store_edits_since(self.state.checkpoint(), base_fee)
         self.pool.expect(self.head)
 
     def choose_gas_limit(self, gas_limit: int | None) -> None:
-        """Set the gas limit of all blocks from now on. None: as genesis has it."""
+        """Set the gas limit of all blocks from now on. None restores the limit of genesis."""
         self.ledger.choose_gas_limit(gas_limit)
         self.edit_count += 1
         self.pool.expect(self.head)
@@ -432,8 +461,8 @@ class DevChain:
         self.chain.flush()  # contracts can read the id, so old blocks must not be re-executed with the new one
         self.ledger.choose_chain_id(chain_id)
         self.edit_count += 1
-        batch, known = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS) or b""
-        batch.put(Table.CONSENSUS, CHAIN_IDS, known + b",%d" % chain_id)
+        batch, earlier_ids = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS) or b""
+        batch.put(Table.CONSENSUS, CHAIN_IDS, earlier_ids + b",%d" % chain_id)
         self._writes.write(batch)
 
     def choose_random(self, word: bytes) -> None:
@@ -442,28 +471,30 @@ class DevChain:
         write_random(self.ledger, self._writes, self.head.hash, word)
 
     @property
-    def _fee(self) -> int | None:
+    def _chosen_base_fee(self) -> int | None:
         """The next block's base fee, if it was set."""
-        found = self.ledger.by_hand.get(self.head.hash)
-        return None if found is None else found.fee
+        edits = self.ledger.by_hand.get(self.head.hash)
+        return None if edits is None else edits.fee
 
-    def _stand(self) -> None:
+    def _refresh_head(self) -> None:
         """Refresh state, pool and stored clock after a change of the head or its edits."""
         self.state = self.ledger.changed(self.chain.state(self.head.hash), self.head.hash)
-        self.pool.expect(self.head)
-        self._keep_clock()
+        self.pool.expect(self.head)  # re-ranks the pool by the fees of the next block
+        self._store_clock()
 
-    def _keep_since(self, mark: int, fee: int | None) -> None:
-        """Append the state writes since `mark` to the head's direct edits."""
+    def _store_edits_since(self, checkpoint: int, fee: int | None) -> None:
+        """Store the state writes since the checkpoint `checkpoint` as direct edits, with `fee` as the next base fee."""
         self.edit_count += 1
         head, entries = self.head.hash, self.state.changes()
-        known = self.ledger.by_hand.get(head)
-        if known is None or known.entries is not entries:
+        stored = self.ledger.by_hand.get(head)
+        if stored is None or stored.entries is not entries:
             write_edits(self.ledger, self._writes, head, entries, fee)
             return
-        batch, new = Batch(), self.state.changes_since(mark)
-        batch.put(Table.CONSENSUS, part_key(head, known.parts), encode_undo(0 if fee is None else fee + 1, new))
-        self.ledger.by_hand[head] = Edits(entries, fee, known.parts + 1)
+        # The earlier writes to this `self.state` are stored already, so an extra row gets only the new ones. See
+        # `records` for the format.
+        batch, new = Batch(), self.state.changes_since(checkpoint)
+        batch.put(Table.CONSENSUS, part_key(head, stored.parts), encode_undo(0 if fee is None else fee + 1, new))
+        self.ledger.by_hand[head] = Edits(entries, fee, stored.parts + 1)
         self._writes.write(batch)
 
     def keep(self) -> None:
@@ -478,18 +509,18 @@ class DevChain:
             "fixed": self.clock.fixed,
         }
         batch = Batch()
-        if settings != self._settings:
-            self._settings = settings
+        if settings != self._stored_settings:
+            self._stored_settings = settings
             batch.put(Table.CONSENSUS, SETTINGS_KEY, json.dumps(settings).encode())
-        for transaction_hash in [each for each in self._waiting if self.pool.get(each) is None]:
-            del self._waiting[transaction_hash]
+        for transaction_hash in [each for each in self._stored_pending if self.pool.get(each) is None]:
+            del self._stored_pending[transaction_hash]
             batch.delete(Table.CONSENSUS, WAITING + transaction_hash)
         if batch.operations:
             self._writes.write(batch)
 
-    def _keep_clock(self) -> None:
+    def _store_clock(self) -> None:
         """Persist the clock's offset if it changed."""
-        if self.clock.shift != self._shift:
-            self._shift, batch = self.clock.shift, Batch()
-            batch.put(Table.CONSENSUS, SHIFT_KEY, str(self._shift).encode())
+        if self.clock.shift != self._stored_offset_s:
+            self._stored_offset_s, batch = self.clock.shift, Batch()
+            batch.put(Table.CONSENSUS, SHIFT_KEY, str(self._stored_offset_s).encode())
             self._writes.write(batch)

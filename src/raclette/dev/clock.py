@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 
 class DevClock:
-    """Whole seconds since 1970."""
+    """The source of block timestamps, in whole seconds since 1970."""
 
     def __init__(self, wall: Callable[[], float] = time.time) -> None:
         self._wall = wall
@@ -14,7 +14,7 @@ class DevClock:
         self.fixed: int | None = None
         # Fixed seconds between block timestamps; None: follow the clock.
         self.step: int | None = None
-        # Whether blocks may have equal timestamps: timed blocks would otherwise outrun the clock.
+        # Whether blocks may have equal timestamps. Mining several blocks a second would otherwise outrun the clock.
         self.shares_seconds = False
 
     def stop(self) -> None:
@@ -30,12 +30,12 @@ class DevClock:
         """Set the chain's current time."""
         self.shift = seconds - int(self._wall())
 
-    def due(self, parent: int) -> int:
+    def due(self, parent_timestamp: int) -> int:
         """Return the next block's timestamp, later than its parent's unless `shares_seconds` or `step` is 0."""
         if self.fixed is not None:
             return self.fixed
-        earliest = parent if self.shares_seconds else parent + 1
-        return max(self.now(), earliest) if self.step is None else parent + self.step
+        earliest = parent_timestamp if self.shares_seconds else parent_timestamp + 1
+        return max(self.now(), earliest) if self.step is None else parent_timestamp + self.step
 
     def passed(self, timestamp: int) -> None:
         """Record a new block. If its timestamp was set, the clock continues from there."""

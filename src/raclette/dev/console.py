@@ -24,45 +24,46 @@ if TYPE_CHECKING:
     from raclette.ledgers.evm.schedule import Opcode
 
 CONSOLE = bytes(9) + b"console.log"
-# Traced opcodes at most (half a second); later output is lost.
+# Maximum opcodes to trace, which take about half a second. Later output is lost.
 STEPS_MAX = 300_000
-_SAME = {"uint": "uint256", "int": "int256"}
-_FORMAT = re.compile("%[sdiofxO%]")
+_TYPE_ALIASES = {"uint": "uint256", "int": "int256"}
+_PLACEHOLDER = re.compile("%[sdiofxO%]")
 
 
 @cache
-def _forms() -> dict[bytes, tuple[str, ...]]:
+def _types_by_selector() -> dict[bytes, tuple[str, ...]]:
     """Return the argument types by selector. Old library versions hash `uint` instead of `uint256`."""
-    few = [(name,) for name in ("int", "int256", "bytes", *(f"bytes{size}" for size in range(1, 33)))]
-    many = [
+    single_arguments = [(name,) for name in ("int", "int256", "bytes", *(f"bytes{size}" for size in range(1, 33)))]
+    combinations = [
         types
-        for number in ("uint", "uint256")
+        for uint_name in ("uint", "uint256")
         for count in range(5)
-        for types in product((number, "string", "bool", "address"), repeat=count)
+        for types in product((uint_name, "string", "bool", "address"), repeat=count)
     ]
     return {
-        keccak256(f"log({','.join(types)})".encode())[:4]: tuple(_SAME.get(each, each) for each in types)
-        for types in few + many
+        keccak256(f"log({','.join(types)})".encode())[:4]: tuple(_TYPE_ALIASES.get(each, each) for each in types)
+        for types in single_arguments + combinations
     }
 
 
 def read_line(data: bytes) -> str | None:
     """Return the line that a console call prints; None if the data is not such a call."""
-    types = _forms().get(data[:4])
+    types = _types_by_selector().get(data[:4])
     if types is None:
         return None
     try:
         values = decode(types, data[4:])
     except DecodeError:
         return None
-    words = [_written(kind, value) for kind, value in zip(types, values, strict=True)]
+    words = [_format_value(kind, value) for kind, value in zip(types, values, strict=True)]
     if types[:1] == ("string",):
+        # A leading string is a format: its placeholders consume the next values, and the rest are appended.
         rest = iter(words[1:])
-        words = [_FORMAT.sub(lambda found: "%" if found[0] == "%%" else next(rest, found[0]), words[0]), *rest]
+        words = [_PLACEHOLDER.sub(lambda match: "%" if match[0] == "%%" else next(rest, match[0]), words[0]), *rest]
     return " ".join(words)
 
 
-def _written(kind: str, value: Value) -> str:
+def _format_value(kind: str, value: Value) -> str:
     if isinstance(value, bytes):
         return checksum_address(value) if kind == "address" else "0x" + value.hex()
     return str(value).lower() if isinstance(value, bool) else str(value)
@@ -73,7 +74,10 @@ class _StepLimit(RacletteError):
 
 
 class _ConsoleWatcher:
-    """An `ExecutionObserver` that appends console output to `lines`."""
+    """An `ExecutionObserver` that appends console output to `lines`.
+
+    Each opcode consumes one item of `steps`, so the transactions of a block can share one budget.
+    """
 
     def __init__(self, lines: list[str], steps: Iterator[int]) -> None:
         self._lines, self._steps = lines, steps
@@ -101,9 +105,9 @@ def overhear(ledger: "Evm", message: Message, context: BlockContext, state: Stat
 
 def listen(ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter) -> list[list[str]]:
     """Return each transaction's console output, re-executing the block on its parent's state."""
-    steps, said = iter(range(STEPS_MAX)), [list[str]() for _ in messages]
+    steps, outputs = iter(range(STEPS_MAX)), [list[str]() for _ in messages]
     with suppress(_StepLimit, Refused):
-        ledger.advance((), context, state)
-        for message, lines in zip(messages, said, strict=True):
+        ledger.advance((), context, state)  # runs only what precedes the block's transactions
+        for message, lines in zip(messages, outputs, strict=True):
             ledger.try_out(message, context, state, strict=not message.free, watcher=_ConsoleWatcher(lines, steps))
-    return said
+    return outputs

@@ -1,6 +1,9 @@
 """Test-only RPC methods for time, mining, block settings and snapshots.
 
-Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`); Anvil's where they differ.
+`rpc_table` registers them. The handlers' docstrings appear in the RPC reference.
+
+Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`).
+Where these differ, Anvil's behaviour applies.
 """
 
 from typing import Any
@@ -51,7 +54,8 @@ class Controls:
     def increase_time(self, _: Context, seconds: int) -> int:
         """Make the next block at least `seconds` later than the head; return the clock's total offset."""
         now = self._dev.clock.now()
-        # Each block is a second later than its parent at least: many quick ones are ahead of the clock.
+        # Each block is at least a second later than its parent, so after many quick blocks the head is ahead of the
+        # clock. Add that lead.
         seconds += max(0, self._dev.head.timestamp - now)
         if now + seconds > TIME_MAX:
             raise invalid_parameters("invalid argument 0: too late for a block")
@@ -60,13 +64,13 @@ class Controls:
     def set_time(self, _: Context, time: int) -> int:
         """Set the clock, in Unix seconds or milliseconds; return the seconds that it moved forward."""
         seconds = time // 1_000 if time >= MILLISECONDS_MIN else time
-        later = seconds - self._dev.clock.now()
-        self._dev.move_clock(later)
-        return max(0, later)
+        change_s = seconds - self._dev.clock.now()
+        self._dev.move_clock(change_s)
+        return max(0, change_s)
 
     def set_next_timestamp(self, _: Context, timestamp: int) -> None:
         """Set the next block's timestamp in Unix seconds; the clock continues from there."""
-        self._dev.clock.fixed = self._after_head(timestamp)
+        self._dev.clock.fixed = self._check_after_head(timestamp)
         self._dev.keep()
 
     def set_step(self, _: Context, seconds: int) -> None:
@@ -84,7 +88,7 @@ class Controls:
         self._dev.keep()
         return had_one
 
-    def _after_head(self, timestamp: int) -> int:
+    def _check_after_head(self, timestamp: int) -> int:
         last = self._dev.head.timestamp
         if timestamp <= last:
             raise server_error(f"timestamp {timestamp} is not after the newest block's, which is {last}")
@@ -92,19 +96,19 @@ class Controls:
 
     # Blocks
 
-    async def mine_one(self, _: Context, wanted: Wanted) -> str:
+    async def evm_mine(self, _: Context, wanted: Wanted) -> str:
         """Mine the pending transactions now, at the given timestamp if any."""
         if wanted.timestamp is not None:
-            self._dev.clock.fixed = self._after_head(wanted.timestamp)
+            self._dev.clock.fixed = self._check_after_head(wanted.timestamp)
         await self._backend.mine_many(wanted.blocks)
         return "0x0"
 
-    async def mine_and_tell(self, context: Context, wanted: Wanted) -> list[Any]:
+    async def mine_detailed(self, context: Context, wanted: Wanted) -> list[Any]:
         """Mine as `evm_mine` does; return the new blocks with their transactions."""
         before = self._dev.head.number
-        await self.mine_one(context, wanted)
+        await self.evm_mine(context, wanted)
         numbers = range(before + 1, self._dev.head.number + 1)
-        blocks = [await block_by_ref(context, BlockRef(number=number), True) for number in numbers]
+        blocks = [await block_by_ref(context, BlockRef(number=number), full=True) for number in numbers]
         return [orjson.Fragment(block.text) for block in blocks if block is not None]
 
     async def mine(self, _: Context, blocks: int, interval: int) -> None:
@@ -113,7 +117,7 @@ class Controls:
 
     def set_automine(self, _: Context, wanted: bool) -> None:
         """Mine a block for each transaction, or only on request."""
-        self._backend.mine_every(0)
+        self._backend.mine_every(0)  # stops interval mining
         self._backend.automine = wanted
 
     def start_mining(self, context: Context) -> None:
@@ -142,11 +146,11 @@ class Controls:
         self._dev.keep()
         return None if dropped is None else hex_data(transaction_hash)
 
-    def is_dropped(self, context: Context, transaction_hash: bytes) -> bool:
+    def drop_and_confirm(self, context: Context, transaction_hash: bytes) -> bool:
         """Drop a pending transaction; return whether it existed."""
         return self.drop(context, transaction_hash) is not None
 
-    def drop_of(self, _: Context, sender: bytes) -> None:
+    def drop_from_sender(self, _: Context, sender: bytes) -> None:
         """Drop the sender's pending transactions."""
         for transaction in list(map(self._dev.pool.get, self._dev.pool.hashes())):
             if transaction is not None and transaction.sender == sender:
@@ -171,7 +175,7 @@ class Controls:
         self._dev.choose_gas_limit(gas_limit)
         return True
 
-    def choose_price(self, _: Context, price: int) -> None:
+    def set_min_gas_price(self, _: Context, price: int) -> None:
         """Set the minimum gas price in wei."""
         self._dev.least_price = price
         self._dev.keep()
@@ -192,10 +196,10 @@ class Controls:
 
     def revert(self, _: Context, number: int) -> bool:
         """Revert to a snapshot, which stays valid, and drop later ones. Return false if it is unknown."""
-        left = self._dev.revert(number)
-        if left is not None:
-            self._backend.left(left)
-        return left is not None
+        removed = self._dev.revert(number)
+        if removed is not None:
+            self._backend.left(removed)
+        return removed is not None
 
     def rollback(self, _: Context, depth: int) -> None:
         """Remove the newest `depth` blocks."""
@@ -203,13 +207,13 @@ class Controls:
 
     async def reorganise(self, context: Context, depth: int, replacements: list[Replacement]) -> None:
         """Replace the newest `depth` blocks with as many new ones that contain these transactions."""
-        left = self._dev.go_back(self._check_depth(depth))
-        self._backend.left(left)
+        removed = self._dev.go_back(self._check_depth(depth))
+        self._backend.left(removed)
         automine, self._backend.automine = self._backend.automine, False
         try:
             for index in range(depth):
-                for transaction, place in replacements:
-                    if place == index:
+                for transaction, block_index in replacements:
+                    if block_index == index:
                         await self._send(context, transaction)
                 await self._backend.mine()
         finally:
@@ -231,7 +235,7 @@ class Controls:
         return depth
 
     def register(self, table: MethodTable) -> None:
-        """Add these methods."""
+        """Add these methods to the table, each as `TOOL_name` for every tool that is listed."""
 
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
             publish(table, tools, name, handler, *parameters, returns=returns)
@@ -242,7 +246,7 @@ class Controls:
             Parameter("wanted", BOOLEAN),
         )
         seconds, timestamp = Parameter("seconds", TIME), Parameter("timestamp", TIME)
-        block = Parameter("wanted", WANTED, Wanted())
+        mine_options = Parameter("wanted", WANTED, Wanted())
         blocks, interval = Parameter("blocks", BLOCKS, 1), Parameter("interval", TIME, 0)
         amount, number = Parameter("amount", NUMBER), Parameter("number", NUMBER)
         transaction_hash, depth = Parameter("hash", HASH), Parameter("depth", BLOCKS, 1)
@@ -252,8 +256,8 @@ class Controls:
         add("anvil", "setBlockTimestampInterval", self.set_step, seconds)
         add("hardhat", "setBlockTimestampInterval", self.set_step_ms, Parameter("milliseconds", TIME))
         add("anvil", "removeBlockTimestampInterval", self.remove_step, returns="boolean")
-        add("evm", "mine", self.mine_one, block, returns="0x0")
-        add("evm anvil", "mine_detailed", self.mine_and_tell, block, returns="array of blocks")
+        add("evm", "mine", self.evm_mine, mine_options, returns="0x0")
+        add("evm anvil", "mine_detailed", self.mine_detailed, mine_options, returns="array of blocks")
         add("anvil hardhat", "mine", self.mine, blocks, interval)
         add("evm anvil", "setAutomine", self.set_automine, wanted)
         add("anvil hardhat", "getAutomine", self.get_automine, returns="boolean")
@@ -263,13 +267,13 @@ class Controls:
         add("eth", "mining", self.get_automine, returns="boolean")
         add("anvil", "getIntervalMining", self.get_interval, returns="seconds or null")
         add("anvil", "dropTransaction", self.drop, transaction_hash, returns="hash or null")
-        add("hardhat", "dropTransaction", self.is_dropped, transaction_hash, returns="boolean")
+        add("hardhat", "dropTransaction", self.drop_and_confirm, transaction_hash, returns="boolean")
         add("anvil hardhat", "dropAllTransactions", self.drop_all)
-        add("anvil", "removePoolTransactions", self.drop_of, address)
+        add("anvil", "removePoolTransactions", self.drop_from_sender, address)
         add("anvil hardhat", "setCoinbase", self.set_coinbase, address)
         add("anvil hardhat", "setNextBlockBaseFeePerGas", self.choose_fee, amount)
         add("evm anvil", "setBlockGasLimit", self.choose_gas_limit, Parameter("gas", GAS), returns="true")
-        add("anvil hardhat", "setMinGasPrice", self.choose_price, amount)
+        add("anvil hardhat", "setMinGasPrice", self.set_min_gas_price, amount)
         add("anvil", "setChainId", self.choose_chain_id, Parameter("chain id", CHAIN_ID))
         add("anvil hardhat", "setPrevRandao", self.choose_random, Parameter("word", NUMBER))
         add("evm anvil", "snapshot", self.snapshot, returns="number")

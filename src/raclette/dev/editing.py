@@ -1,4 +1,7 @@
-"""Test-only RPC methods that edit accounts and dump or load the state."""
+"""Test-only RPC methods that edit accounts and dump or load the state.
+
+`rpc_table` registers them. The handlers' docstrings appear in the RPC reference.
+"""
 
 from typing import Any
 
@@ -63,12 +66,12 @@ class Editing:
         """Replace the accounts that the dump contains; others stay."""
         try:
             load(packed, self._dev)
-        except Misuse as wrong:
-            raise invalid_parameters(f"invalid argument 0: {wrong}") from None
+        except Misuse as error:
+            raise invalid_parameters(f"invalid argument 0: {error}") from None
         return True
 
     def register(self, table: MethodTable) -> None:
-        """Add these methods."""
+        """Add these methods to the table, each as `TOOL_name` for every tool that is listed."""
 
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
             publish(table, tools, name, handler, *parameters, returns=returns)

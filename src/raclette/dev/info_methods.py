@@ -1,4 +1,8 @@
-"""Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`."""
+"""Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`.
+
+`rpc_table` registers them. A *fork* continues a remote node's chain, whose state is `DevChain.origin`; on other chains,
+`origin` is None. The handlers' docstrings appear in the RPC reference.
+"""
 
 import platform
 from collections.abc import Awaitable, Callable
@@ -29,7 +33,7 @@ from raclette.version import VERSION
 WAY_BACK_MAX = 1_000
 
 
-class Forking(NamedTuple):
+class ForkOptions(NamedTuple):
     """Fork options of `anvil_reset`. None: the current URL, and the latest block."""
 
     url: str | None = None
@@ -77,7 +81,7 @@ class About:
     def metadata(self, context: Context) -> dict[str, Any]:
         """Return the head, the instance id, the snapshots, and `forkedNetwork` for a fork."""
         dev = self._dev
-        found = {
+        result = {
             "clientVersion": self.client_version(context),
             "chainId": dev.ledger.chain_id,
             "instanceId": f"0x{dev.instance_id}",
@@ -87,29 +91,31 @@ class About:
         }
         if dev.origin is not None:
             chain_id, number, block_hash = dev.origin.place[:3]
-            place = {"chainId": chain_id, "forkBlockNumber": number, "forkBlockHash": hex_data(block_hash)}
-            found["forkedNetwork"] = place
-        return found
+            forked_network = {"chainId": chain_id, "forkBlockNumber": number, "forkBlockHash": hex_data(block_hash)}
+            result["forkedNetwork"] = forked_network
+        return result
 
     def set_logging(self, _: Context, wanted: bool) -> None:
         """Turn the printed line for each block on or off."""
         self._backend.tells = wanted
 
-    def listening(self, ask: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+    def _with_console_output(self, handler: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
         """Wrap a call handler so that it also reports the contracts' console output."""
 
-        @wraps(ask)
+        @wraps(handler)
         async def answer(context: Context, *arguments: Any) -> Any:
             ledger = self._dev.ledger
             ledger.asked = None
             try:
-                return await ask(context, *arguments)
+                return await handler(context, *arguments)
             finally:
+                # The ledger records a call that used `console.log`. Trace that call again, on a throwaway overlay of
+                # its state, to collect the output.
                 if ledger.asked is not None and self._backend.tells:
-                    message, surroundings, state = ledger.asked
-                    own = suppose(state, {})
+                    message, block_context, state = ledger.asked
+                    overlay = suppose(state, {})
                     lines = await context.lookup.trace(
-                        context.client, lambda: overhear(ledger, message, surroundings, own)
+                        context.client, lambda: overhear(ledger, message, block_context, overlay)
                     )
                     self._backend.on_words(lines)
 
@@ -122,20 +128,22 @@ class About:
             raise invalid_parameters("invalid argument 0: this chain is not a fork")
         try:
             await origin.turn_to(OtherNode(url, self._tell))
-        except (ConfigError, Elsewhere) as wrong:
-            raise _refusal(wrong) from None
+        except (ConfigError, Elsewhere) as error:
+            raise _rpc_error(error) from None
 
-    async def reset(self, context: Context, wanted: Forking | None) -> None:
+    async def reset(self, context: Context, wanted: ForkOptions | None) -> None:
         """Reset to an empty chain, or to a fork given as `{"forking": {"jsonRpcUrl": …, "blockNumber": …}}`."""
-        if wanted == Forking() and self._dev.origin is None:  # viem sends empty fork options by default
+        if wanted == ForkOptions() and self._dev.origin is None:  # viem sends empty fork options by default
             wanted = None
         dev = self._dev
+        # Neither the old nor the new chain is a fork, so the genesis stays.
         if wanted is None and dev.origin is None:
             if isinstance(dev.store, MemoryStore) and dev.head.number > WAY_BACK_MAX:
                 await self._backend.begin(dev.anew())
                 return
             self._backend.left(dev.reset())
             return
+        # The reset starts, changes or ends a fork, which needs a new genesis.
         if not isinstance(dev.store, MemoryStore):
             raise invalid_parameters("invalid argument 0: a chain in a folder cannot change its fork; start another")
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
@@ -148,15 +156,15 @@ class About:
         block = "latest" if wanted.block is None else wanted.block
         try:
             genesis, origin = await begin(OtherNode(url, self._tell), block, self._plan, tell=self._tell)
-        except (ConfigError, Elsewhere) as wrong:
-            raise _refusal(wrong) from None
+        except (ConfigError, Elsewhere) as error:
+            raise _rpc_error(error) from None
         await self._backend.begin(DevChain(genesis, origin=origin))
 
     def register(self, table: MethodTable) -> None:
         """Add these methods."""
         table.add("web3_clientVersion", Reads.NODE, returns="text")(self.client_version)
-        asked = table.methods["eth_call"]
-        table.methods["eth_call"] = replace(asked, handler=self.listening(asked.handler))
+        eth_call = table.methods["eth_call"]
+        table.methods["eth_call"] = replace(eth_call, handler=self._with_console_output(eth_call.handler))
         publish(table, "anvil", "nodeInfo", self.node_info, returns="object")
         publish(table, "anvil hardhat", "metadata", self.metadata, returns="object")
         publish(table, "anvil hardhat", "setLoggingEnabled", self.set_logging, Parameter("wanted", BOOLEAN))
@@ -164,21 +172,21 @@ class About:
         publish(table, "anvil hardhat", "reset", self.reset, Parameter("options", FORKING, None))
 
 
-def _refusal(wrong: ConfigError | Elsewhere) -> Exception:
-    return refusal(wrong) if isinstance(wrong, Elsewhere) else invalid_parameters(f"invalid argument 0: {wrong}")
+def _rpc_error(error: ConfigError | Elsewhere) -> Exception:
+    return refusal(error) if isinstance(error, Elsewhere) else invalid_parameters(f"invalid argument 0: {error}")
 
 
-def _read_forking(options: Any) -> Forking | None:
+def _read_forking(options: Any) -> ForkOptions | None:
     """Parse the reset options; None means no fork. Raises ValueError."""
     if not options:
         return None
-    wanted = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
-    if not isinstance(wanted, dict):
+    forking = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
+    if not isinstance(forking, dict):
         raise ValueError('accepted: {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
-    fields = read_object(wanted, ("jsonRpcUrl", "blockNumber"))
+    fields = read_object(forking, ("jsonRpcUrl", "blockNumber"))
     url, block = fields.get("jsonRpcUrl"), fields.get("blockNumber")
     number = None if block is None else quantity(block, "forking.blockNumber", high=UINT64_MAX)
-    return Forking(None if url is None else str(url), number)
+    return ForkOptions(None if url is None else str(url), number)
 
 
 FORKING = Kind("forking", "An object with `jsonRpcUrl` and `blockNumber`, alone or under `forking`.", _read_forking, {})

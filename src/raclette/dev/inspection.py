@@ -1,4 +1,4 @@
-"""Opening a stored development chain for inspection."""
+"""Opening a stored development chain as a plain `Chain`, for the `raclette db` commands."""
 
 from pathlib import Path
 
@@ -16,9 +16,15 @@ from raclette.store.contract import Store
 
 
 def open_chain(store: Store, genesis: Genesis, folder: Path) -> Chain:
-    """Open the chain with the direct edits that its blocks depend on. Raises StoreRefused, StoreDamaged."""
+    """Open the chain. Raises StoreRefused, StoreDamaged.
+
+    Its blocks may depend on state edits made by RPC, so those are loaded too. A fork of a remote chain uses only the
+    remote state that is cached in `folder`.
+    """
     place = place_in(genesis)
-    ledger = DevLedger(genesis) if place is None else ForkLedger(genesis, Origin(place, _memory(folder), None))
+    ledger = (
+        DevLedger(genesis) if place is None else ForkLedger(genesis, Origin(place, _open_fork_cache(folder), node=None))
+    )
     block, state = make_genesis_block(genesis, ledger, root_of_state)
     if place is not None:
         block = Block(place.header(block.header))
@@ -26,6 +32,6 @@ def open_chain(store: Store, genesis: Genesis, folder: Path) -> Chain:
     return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 
-def _memory(folder: Path) -> Memory:
+def _open_fork_cache(folder: Path) -> Memory:
     file = folder / "fork.db"
     return Memory(file if file.exists() else None)

@@ -1,4 +1,11 @@
-"""The development chain's EVM ledger, with direct state edits and impersonated senders."""
+"""The development chain's EVM ledger, with direct state edits and impersonated senders.
+
+`DevChain` executes its blocks with `DevLedger`. A *direct edit* changes the state without a transaction, and is applied
+at the start of the next block. An *impersonated* ("stamped") transaction has its sender's address in place of a
+signature. A *machine* is an implementation of the EVM: either "plain" Python, or the faster native one.
+
+In a `Transaction`, `detail` has the decoded Ethereum fields, and `prepared` is the message for the machine.
+"""
 
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Sequence
@@ -43,18 +50,19 @@ DECODED_MAX = 64
 
 @cache
 def load_cached_machine() -> bool:
-    """Load the native EVM if it is compiled at the first call; return whether it was."""
+    """Load the native EVM if it is compiled already, and return whether it is. Only the first call checks."""
     from raclette.ledgers.evm.native.machine import is_compiled
 
-    if found := is_compiled():
+    if compiled := is_compiled():
         best_machine()
-    return found
+    return compiled
 
 
 class LazyMachineFactory:
-    """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds.
+    """Makes Python EVMs until `best_machine` has loaded the native EVM, which may take seconds.
 
-    With a `code_max` it stays with the Python one: the native one has Ethereum's limits compiled in.
+    `code_max` is a custom limit on contract size in bytes, or 0. With such a limit the Python EVM is always used,
+    because the native one has Ethereum's limits compiled in.
     """
 
     # Whether the first use in this process loads the native EVM, if that is compiled already.
@@ -64,33 +72,37 @@ class LazyMachineFactory:
         self._code_max = code_max
 
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine:
-        return self._best(fork, environment, reader)
+        return self._current_factory(fork, environment, reader)
 
     @property
     def is_quick(self) -> bool:
         """Whether the native EVM is in use."""
-        return self._best.is_quick
+        return self._current_factory.is_quick
 
     @property
-    def _best(self) -> MachineFactory:
+    def _current_factory(self) -> MachineFactory:
         if self.loads_on_use:
             load_cached_machine()
+        # `best_machine` is cached, so a filled cache means that it has finished loading.
         return best_machine() if best_machine.cache_info().currsize and not self._code_max else machine_called("plain")
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
-        """Return the current machine's static refusal of the message, if any; this also prepares it."""
-        return flaw(message, fork, self._code_max) if self._code_max else self._best.flaw(message, fork)
+        """Return why the message is invalid in any state, or None. The machine also prepares it for execution."""
+        return flaw(message, fork, self._code_max) if self._code_max else self._current_factory.flaw(message, fork)
 
 
 class Edits(NamedTuple):
-    """Direct edits after a block: state entries and the next base fee. `parts` counts extra rows (`records`)."""
+    """Direct edits after a block: state entries, and the next base fee if it was set.
+
+    `parts` counts the extra rows in which they are stored; see the module `records`.
+    """
 
     entries: Entries
     fee: int | None = None
     parts: int = 0
 
 
-_NOTHING = Edits({})
+_NO_EDITS = Edits({})
 
 
 class DevLedger(Evm):
@@ -109,34 +121,36 @@ class DevLedger(Evm):
             parameters=rules,
             machine=LazyMachineFactory(self.code_max),
         )
-        # Covers blocks made under any earlier limit; `DevChain.take` enforces the current one.
+        # Old blocks may have had any limit, so the ledger accepts the maximum. `DevChain.take` enforces the current
+        # limit.
         self.gas_limit = GAS_LIMIT_MAX
-        # By the hash of the block after which it was done.
+        # Direct edits, by the hash of the block after which they were made.
         self.by_hand: dict[bytes, Edits] = {}
         # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
         self._gas_limit: int | None = None
-        self._usual_gas_max = self.transaction_gas_max
+        self._default_gas_max = self.transaction_gas_max
+        # `begins` lists the chain's hard forks in the order of their activation.
         self._gas_cap = prices_of(self.begins[0].fork).gas_per_transaction
-        # This ledger as it was when the chain had another id: transactions of old blocks are signed for that one.
-        self._former: list[DevLedger] = []
+        # A copy of this ledger for each earlier chain id, to decode the transactions that were signed for that id.
+        self._former_ledgers: list[DevLedger] = []
         # Results by sender and nonce, cleared before each block: receipts lack the reason for a failure.
         self.outcomes: dict[tuple[bytes, int], Result] = {}
         # True if a contract of the newest block called the console.
         self.has_said = False
-        # The last read-only call that did, with its context and state.
+        # The last read-only call that called the console, with its context and state.
         self.asked: tuple[Message, BlockContext, StateReader] | None = None
-        # By their bytes, oldest first: a transaction is decoded again for its receipt, its block and its revert.
+        # A cache by raw bytes, oldest first: a transaction is decoded again for its receipt, its block and its revert.
         self._decoded: OrderedDict[bytes, Transaction] = OrderedDict()
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode a transaction of a block, signed or impersonated."""
-        found = self._decoded.get(raw)
-        if found is None:
-            found = self._decoded[raw] = self._decode(raw)
+        transaction = self._decoded.get(raw)
+        if transaction is None:
+            transaction = self._decoded[raw] = self._decode(raw)
             if len(self._decoded) > DECODED_MAX:
                 self._decoded.popitem(last=False)
-        return found
+        return transaction
 
     def _decode(self, raw: bytes) -> Transaction:
         stamped = read_stamped(raw)
@@ -144,7 +158,7 @@ class DevLedger(Evm):
             try:
                 return super().decode(raw)
             except Refused:
-                for former in self._former:
+                for former in self._former_ledgers:
                     with suppress(Refused):
                         return Evm.decode(former, raw)
                 raise
@@ -156,7 +170,7 @@ class DevLedger(Evm):
     def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
         """Build the message of a signed transaction, with at most the gas that the fork allows (EIP-7825).
 
-        `DevChain.take` decides which transactions may name more.
+        `DevChain.take` decides which transactions may ask for more gas than that.
         """
         message, cap = self.message(sender, detail), self._gas_cap
         return message if cap is None or message.gas <= cap else message._replace(gas=cap)
@@ -169,9 +183,9 @@ class DevLedger(Evm):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Apply the direct edits, then execute the block."""
-        for key, value in self.by_hand.get(context.parent_hash, _NOTHING).entries.items():
+        for key, value in self.by_hand.get(context.parent_hash, _NO_EDITS).entries.items():
             state.set(key, value)
-        execution = super().execute(context, _with_room(transactions), state, strict=strict)
+        execution = super().execute(context, _within_blob_limit(transactions), state, strict=strict)
         if not isinstance(context, SimulatedContext):
             self.has_said = isinstance(state, StateJournal) and state.has_read(CONSOLE)
         return execution
@@ -184,7 +198,10 @@ class DevLedger(Evm):
         return result
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """Execute every call on the native EVM at once, as transactions are: no consensus waits for this event loop."""
+        """Execute a call in the event loop if the native EVM is in use; otherwise return None.
+
+        Even a long call may block the loop here, because no consensus protocol runs in it.
+        """
         return self.call(message, context, state) if self.is_quick else None
 
     def blob_gas_of(self, transactions: Sequence[Transaction]) -> int:
@@ -194,7 +211,7 @@ class DevLedger(Evm):
     def terms_after(self, parent: Header) -> GasTerms:
         """Return the next base fee and gas limit: EIP-1559's unless they were set."""
         terms = super().terms_after(parent)
-        fee = self.by_hand.get(parent.hash, _NOTHING).fee
+        fee = self.by_hand.get(parent.hash, _NO_EDITS).fee
         terms = terms if fee is None else terms._replace(base_fee=fee)
         return terms if self._gas_limit is None else terms._replace(gas_limit=self._gas_limit)
 
@@ -211,34 +228,34 @@ class DevLedger(Evm):
 
     @property
     def chosen_gas_limit(self) -> int | None:
-        """Gas limit of all blocks from now on; None: as genesis has it."""
+        """Gas limit of all blocks from now on; None means the limit of genesis."""
         return self._gas_limit
 
     def choose_chain_id(self, chain_id: int) -> None:
         """Set the chain id for future transactions and contracts."""
-        self._former.append(copy(self))
+        self._former_ledgers.append(copy(self))
         self.chain_id = chain_id
 
     def choose_gas_limit(self, gas_limit: int | None) -> None:
-        """Set the gas limit of all blocks from now on. None: as genesis has it."""
+        """Set the gas limit of all blocks from now on. None means the limit of genesis."""
         self._gas_limit = gas_limit
         if gas_limit is None:
-            self.transaction_gas_max = self._usual_gas_max
+            self.transaction_gas_max = self._default_gas_max
             return
         self.transaction_gas_max = min(gas_limit, prices_of(self.begins[-1].fork).gas_per_transaction or gas_limit)
 
     def environment(self, context: BlockContext) -> Environment:
         """Return the block environment, with PREVRANDAO if it was set."""
-        environment, chosen = super().environment(context), self.randoms.get(context.parent_hash)
-        is_asked = isinstance(context, SimulatedContext) and context.chosen is not None
-        return environment if chosen is None or is_asked else environment._replace(random=chosen)
+        environment, prevrandao = super().environment(context), self.randoms.get(context.parent_hash)
+        request_sets_random = isinstance(context, SimulatedContext) and context.chosen is not None
+        return environment if prevrandao is None or request_sets_random else environment._replace(random=prevrandao)
 
     def changed(self, state: StateReader, block_hash: bytes) -> StateJournal:
         """Return the state after a block with its direct edits applied."""
-        changed = self.journal(state)
-        for key, value in self.by_hand.get(block_hash, _NOTHING).entries.items():
-            changed.set(key, value)
-        return changed
+        edited = self.journal(state)
+        for key, value in self.by_hand.get(block_hash, _NO_EDITS).entries.items():
+            edited.set(key, value)
+        return edited
 
     def journal(self, state: StateReader) -> StateJournal:
         """Return a writable overlay on the state."""
@@ -250,12 +267,12 @@ class DevLedger(Evm):
         return machine if isinstance(context, SimulatedContext) else _RecordingMachine(machine, self.outcomes)
 
 
-def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
+def _within_blob_limit(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
     """Yield transactions until one exceeds the block's blob limit."""
-    room = BLOBS_MAX
+    blobs_left = BLOBS_MAX
     for transaction in transactions:
-        room -= len(transaction.prepared.blobs or ())
-        if room < 0:
+        blobs_left -= len(transaction.prepared.blobs or ())
+        if blobs_left < 0:
             return
         yield transaction
 

@@ -17,9 +17,12 @@ def publish(
     *parameters: Parameter,
     returns: str = "null",
 ) -> None:
-    """Register `TOOL_name` for each of `tools`. An empty result is null for Anvil, true for the others."""
+    """Register `TOOL_name` for each prefix in the space-separated `tools`, such as "anvil hardhat".
+
+    If the handler returns None, the `anvil_` method answers null, and the others answer true.
+    """
     for tool in tools.split():
-        answer = handler if tool == "anvil" else _confirmed(handler)
+        answer = handler if tool == "anvil" else _true_for_none(handler)
         table.add(f"{tool}_{name}", Reads.NODE, *parameters, returns=returns)(answer)
 
 
@@ -28,11 +31,11 @@ def lend_names(table: MethodTable) -> None:
     for method in list(table.methods.values()):
         tool, _, name = method.name.partition("_")
         for other in ("hardhat", "ganache") if tool == "anvil" else ():
-            lent = f"{other}_{name}"
-            table.methods.setdefault(lent, replace(method, name=lent, handler=_confirmed(method.handler)))
+            alias = f"{other}_{name}"
+            table.methods.setdefault(alias, replace(method, name=alias, handler=_true_for_none(method.handler)))
 
 
-def _confirmed(handler: Callable[..., Any]) -> Callable[..., Any]:
+def _true_for_none(handler: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(handler)
     async def answer(*arguments: Any) -> Any:
         result = handler(*arguments)

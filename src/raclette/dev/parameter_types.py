@@ -1,4 +1,7 @@
-"""Parameter types of the test-only RPC methods. Numbers may be hexadecimal, decimal text or JSON numbers."""
+"""Parameter types of the test-only RPC methods. Numbers may be hexadecimal, decimal text or JSON numbers.
+
+A `Kind` is a parameter type. It has a name, a description for the reference, a parser and an example.
+"""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -8,9 +11,10 @@ from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX
 from raclette.rpc.parameter_types import Kind, read_call, read_data, read_object
 
-# What fits into a block's header, with room to go on.
+# The latest timestamp that a request may set. A header has room for the later timestamps of further blocks.
 TIME_MAX = 2**62
-# Blocks made by one request: as many as votes of governors last, and a minute's work if each must be executed.
+# Maximum blocks mined by one request. That covers the voting period of a governance contract, and takes about a minute
+# if each block must be executed.
 BLOCKS_MAX = 100_000
 
 
@@ -28,18 +32,19 @@ class Wanted(NamedTuple):
     blocks: int = 1
 
 
-def _up_to(most: int) -> Callable[[Any], int]:
-    return lambda value: quantity(value, "the number", high=most)
+def _integer_parser(maximum: int) -> Callable[[Any], int]:
+    return lambda value: quantity(value, "the number", high=maximum)
 
 
-def _read_wanted(value: Any) -> Wanted:
+def _read_mine_options(value: Any) -> Wanted:
     """Parse a timestamp, or an object with `timestamp` and `blocks`."""
     if not isinstance(value, dict):
-        return Wanted(_up_to(TIME_MAX)(value))
+        return Wanted(_integer_parser(TIME_MAX)(value))
     fields = read_object(value, ("timestamp", "blocks"))
     timestamp, blocks = fields.get("timestamp"), fields.get("blocks")
     return Wanted(
-        None if timestamp is None else _up_to(TIME_MAX)(timestamp), 1 if blocks is None else _up_to(BLOCKS_MAX)(blocks)
+        None if timestamp is None else _integer_parser(TIME_MAX)(timestamp),
+        1 if blocks is None else _integer_parser(BLOCKS_MAX)(blocks),
     )
 
 
@@ -51,16 +56,19 @@ def _read_replacements(value: Any) -> list[Replacement]:
     if len(pairs) < len(value):
         raise ValueError("not an array of [transaction, block]")
     return [
-        Replacement(read_data(said) if isinstance(said, str) else read_call(said), _up_to(BLOCKS_MAX)(block))
-        for said, block in pairs
+        Replacement(
+            read_data(transaction) if isinstance(transaction, str) else read_call(transaction),
+            _integer_parser(BLOCKS_MAX)(block),
+        )
+        for transaction, block in pairs
     ]
 
 
-NUMBER = Kind("number", "An unsigned integer of up to 256 bits.", _up_to(UINT256_MAX), "0x1")
-TIME = Kind("seconds", "A whole number of seconds.", _up_to(TIME_MAX), 60)
-BLOCKS = Kind("blocks", f"At most {BLOCKS_MAX}.", _up_to(BLOCKS_MAX), 1)
-NONCE = Kind("nonce", "Below 2^64.", _up_to(UINT64_MAX - 1), 7)
-WANTED = Kind("wanted", "A timestamp, or an object with `timestamp` and `blocks`.", _read_wanted, {"blocks": 1})
+NUMBER = Kind("number", "An unsigned integer of up to 256 bits.", _integer_parser(UINT256_MAX), "0x1")
+TIME = Kind("seconds", "A whole number of seconds.", _integer_parser(TIME_MAX), 60)
+BLOCKS = Kind("blocks", f"At most {BLOCKS_MAX}.", _integer_parser(BLOCKS_MAX), 1)
+NONCE = Kind("nonce", "Below 2^64.", _integer_parser(UINT64_MAX - 1), 7)
+WANTED = Kind("wanted", "A timestamp, or an object with `timestamp` and `blocks`.", _read_mine_options, {"blocks": 1})
 CHAIN_ID = Kind(
     "chain id",
     f"From 1 to {CHAIN_ID_MAX}.",

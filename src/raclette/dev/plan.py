@@ -1,4 +1,4 @@
-"""Options of a new development chain, and its genesis."""
+"""The options of a new development chain (`Plan`), and the genesis that `start` and `anvil_reset` build from them."""
 
 import sys
 import time
@@ -31,7 +31,12 @@ BASE_FEE = 10**9
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Options of a new chain. None means the forked chain's value, else the default: now, one gwei, the newest fork."""
+    """Options of a new chain.
+
+    `accounts` test accounts are derived from the mnemonic `phrase` along the BIP-32 `path`, and each gets `ether`
+    ether. A field that is None takes the remote chain's value under `--fork`, and otherwise a default, such as the
+    current time, `BASE_FEE` or the newest hard fork.
+    """
 
     chain_id: int | None = None
     accounts: int = 10
@@ -46,8 +51,12 @@ class Plan:
 
 
 def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
-    """Return the genesis with the `saved` accounts; deterministic if the plan has a time. Raises ConfigError."""
-    known = {} if saved is None else {_address(text): entry for text, entry in saved.accounts.items()}
+    """Return the genesis for a plan. Raises ConfigError.
+
+    `saved` is a parsed state file, whose accounts replace or add to the default ones. The result is deterministic if
+    the plan has a timestamp.
+    """
+    saved_accounts = {} if saved is None else {_checksummed(text): entry for text, entry in saved.accounts.items()}
     parameters = {
         **evm.traits.recommended,
         "fork": plan.hardfork or NEWEST.name.lower(),
@@ -55,9 +64,12 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
         "burnBaseFee": True,
         **({"codeSizeLimit": plan.code_size_limit} if plan.code_size_limit else {}),
     }
+    # Predeployed contracts: the well-known helpers, and the history of block hashes (EIP-2935).
     alloc: dict[str, Any] = {**common_contracts(), **history_alloc(parameters)}
     for key in derive_keys(plan.phrase, plan.accounts, plan.path):
-        entry: Mapping[str, Any] = known.pop(checksum_address(key.address), {"balance": str(plan.ether * ETHER)})
+        entry: Mapping[str, Any] = saved_accounts.pop(
+            checksum_address(key.address), {"balance": str(plan.ether * ETHER)}
+        )
         # Other programs also look for public test keys in this field.
         alloc[checksum_address(key.address)] = {**entry, "privateKey": "0x" + key.secret.hex()}
     now = int(time.time()) if saved is None or saved.time is None else max(int(time.time()), saved.time)
@@ -66,28 +78,28 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
         "evm",
         quantity(plan.chain_id or (saved and saved.chain_id) or CHAIN_ID, "the chain id", low=1, high=CHAIN_ID_MAX),
         ledger_parameters=parameters,
-        alloc=alloc | known,
+        alloc=alloc | saved_accounts,
         timestamp=now if plan.timestamp is None else plan.timestamp,
         gas_limit=plan.gas_limit or GAS_LIMIT_DEFAULT,
         base_fee=BASE_FEE if plan.base_fee is None else quantity(plan.base_fee, "the base fee"),
     )
 
 
-def _address(text: str) -> str:
+def _checksummed(text: str) -> str:
     try:
         return checksum_address(parse_address(text))
-    except ValueError as wrong:
-        raise ConfigError(str(wrong)) from None
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
 
 
 def keys_of(genesis: Genesis) -> list[AccountKey]:
     """Return the keys in genesis' `privateKey` fields (as in Besu), ignoring those that do not fit their account."""
-    found = ((text, _key_in(entry.get("privateKey"))) for text, entry in genesis.alloc.items())
-    return [key for text, key in found if key is not None and key.address == parse_address(text)]
+    candidates = ((text, _parse_key(entry.get("privateKey"))) for text, entry in genesis.alloc.items())
+    return [key for text, key in candidates if key is not None and key.address == parse_address(text)]
 
 
-def _key_in(remark: object) -> AccountKey | None:
+def _parse_key(value: object) -> AccountKey | None:
     try:
-        return AccountKey(parse_hex(str(remark)))
+        return AccountKey(parse_hex(str(value)))
     except (ValueError, Misuse):
         return None

@@ -1,8 +1,10 @@
 """Assembly of a development chain's RPC methods: those of a node plus the test-only ones.
 
-dev = DevChain(make_genesis(Plan()))
-backend = DevBackend(dev)
-server = RpcServer(backend, RpcConfig(port=0, limits=LIMITS), methods_of(backend))
+To serve a chain:
+
+    dev = DevChain(make_genesis(Plan()))
+    backend = DevBackend(dev)
+    server = RpcServer(backend, RpcConfig(port=0, limits=LIMITS), methods_of(backend))
 """
 
 from collections.abc import Callable
@@ -27,21 +29,22 @@ def methods_of(
     """Return the method table. `plan` is for chains made by `anvil_reset`; `tell` gets a forked node's errors."""
     table = method_table()
     signing = Signing(backend, keys_of(backend.dev.genesis))
-    about = About(backend, plan or Plan(), tell)
-    for room in (signing, Controls(backend, signing), Editing(backend), Drafting(backend), about):
-        room.register(table)
+    info = About(backend, plan or Plan(), tell)
+    for group in (signing, Controls(backend, signing), Editing(backend), Drafting(backend), info):
+        group.register(table)
     lend_names(table)
-    own = dict(table.methods)
+    local_methods = dict(table.methods)
 
-    def fit() -> None:
+    def update_forwarding() -> None:
+        """On a fork, wrap the methods so that requests about old blocks go to the remote node; else unwrap them."""
         origin = backend.dev.origin
         if origin is None:
-            table.methods.update(own)
+            table.methods.update(local_methods)
             return
         from raclette.dev.fork.forwarding import Past
 
-        table.methods.update(Past(origin).methods(own))
+        table.methods.update(Past(origin).methods(local_methods))
 
-    backend.on_begin = fit
-    fit()
+    backend.on_begin = update_forwarding
+    update_forwarding()
     return table

@@ -1,4 +1,8 @@
-"""Test-only RPC methods that sign and send for the development accounts and for impersonated ones."""
+"""Test-only RPC methods that sign and send for the development accounts and for impersonated ones.
+
+The chain has the private keys of its development accounts. It has no key for an *impersonated* account, so `stamp`
+encodes such a transaction with the sender's address in place of a signature.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -34,53 +38,58 @@ class Signing:
 
     async def send(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for an account of `eth_accounts`. Omitted nonce, gas and fees are filled in."""
-        self._require(fields)
+        self._check_sender(fields)
         return await self.send_unsigned(context, fields)
 
     async def send_unsigned(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for any account, with or without its key."""
         try:
-            transaction = await self._backend.complete(lambda: self._write(context, fields))
+            transaction = await self._backend.complete(lambda: self._build_transaction(context, fields))
             return hex_data(await self._backend.take(transaction))
         except Refused as refused:
             raise refusal(refused) from None
 
     def sign_only(self, context: Context, fields: dict[str, Any]) -> dict[str, Any]:
         """Sign a transaction without sending it; return its bytes (`raw`) and fields (`tx`)."""
-        self._require(fields)
+        self._check_sender(fields)
         try:
-            transaction = self._write(context, fields)
+            transaction = self._build_transaction(context, fields)
         except Refused as refused:
             raise refusal(refused) from None
         return {"raw": hex_data(transaction.raw), "tx": transaction_json(transaction)}
 
-    def _write(self, context: Context, fields: dict[str, Any]) -> Transaction:
+    def _build_transaction(self, context: Context, fields: dict[str, Any]) -> Transaction:
         """Build a signed or impersonated transaction. Raises RpcError, Refused."""
         view, ledger = context.view, self._backend.dev.ledger
         sender, chain_id = fields.get("from") or next(iter(self._keys)), view.chain_id
         if fields.get("chainId", chain_id) != chain_id:
             raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={chain_id})")
-        tip, fee = bid(view, fields)
+        tip, max_fee = bid(view, fields)
         value, gas = fields.get("value", 0), fields.get("gas")
-        to, data, accesses = fields.get("to"), fields.get("input", b""), fields.get("accessList", ())
+        to, data, access_list = fields.get("to"), fields.get("input", b""), fields.get("accessList", ())
         if gas is None:
             # Default to the most gas that is allowed and affordable; unused gas is refunded.
-            money = ledger.query("balance", [sender], self._backend.dev.state) - value
-            most = min(ledger.transaction_gas_max, money // fee) if fee else ledger.transaction_gas_max
-            gas = max(most, ledger.gas_for(to, data, accesses))
+            spendable = ledger.query("balance", [sender], self._backend.dev.state) - value
+            affordable_gas = (
+                min(ledger.transaction_gas_max, spendable // max_fee) if max_fee else ledger.transaction_gas_max
+            )
+            gas = max(affordable_gas, ledger.gas_for(to, data, access_list))
         nonce = fields.get("nonce", view.next_nonce(sender))
         common = {"chain_id": chain_id, "nonce": nonce, "to": to, "value": value, "data": data, "gas": gas}
-        common |= {"max_fee": fee, "access_list": accesses}
+        common |= {"max_fee": max_fee, "access_list": access_list}
         key = self._keys.get(sender)
         if key is None:
             return ledger.decode(stamp(sender, **common, max_priority_fee=tip))
         if "gasPrice" in fields:
-            return ledger.decode(sign_transaction(key, **common, kind=ACCESS_LIST if accesses else LEGACY))
-        signed = fields.get("authorizationList", ())
-        kind = SET_CODE if signed else DYNAMIC_FEE
-        return ledger.decode(sign_transaction(key, **common, max_priority_fee=tip, authorizations=signed, kind=kind))
+            return ledger.decode(sign_transaction(key, **common, kind=ACCESS_LIST if access_list else LEGACY))
+        authorizations = fields.get("authorizationList", ())
+        kind = SET_CODE if authorizations else DYNAMIC_FEE
+        return ledger.decode(
+            sign_transaction(key, **common, max_priority_fee=tip, authorizations=authorizations, kind=kind)
+        )
 
-    def _require(self, fields: dict[str, Any]) -> None:
+    def _check_sender(self, fields: dict[str, Any]) -> None:
+        """Raise RpcError if the sender neither has a key here nor is impersonated."""
         sender, backend = fields.get("from"), self._backend
         if sender and not backend.impersonates_all and sender not in backend.impersonated | self._keys.keys():
             who = checksum_address(sender)
@@ -104,6 +113,7 @@ class Signing:
         if key is None:
             raise server_error(f"unknown account {checksum_address(address)}: this chain lacks its key")
         signature = key.sign_compact(keccak256(text))
+        # r and s, then v, which is 27 plus the recovery id.
         return hex_data(signature[:64] + bytes((27 + signature[64],)))
 
     def impersonate(self, _: Context, address: bytes) -> None:

@@ -1,4 +1,8 @@
-"""Snapshots and restore points of a development chain."""
+"""Bookkeeping of a development chain's snapshots and restore points. `DevChain` captures and applies them.
+
+A *snapshot* has a number and serves `evm_snapshot` and `evm_revert`; reverting to it drops all later snapshots. A
+*restore point* serves `raclette.testing`. It survives reverts, and also brings back the snapshots of its time.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,8 +18,8 @@ class Settings(NamedTuple):
 
     chain_id: int
     gas_limit: int | None
-    least_price: int
-    # Seconds between the timestamps of two blocks; None: as the clock has them.
+    least_price: int  # minimum gas price in wei
+    # Seconds between the timestamps of two blocks; None: follow the clock.
     step: int | None
 
 
@@ -23,12 +27,12 @@ class Moment(NamedTuple):
     """Snapshot of the chain: its head, and everything that was set for the blocks after it."""
 
     head: bytes
-    edits: Entries
-    waiting: tuple[Transaction, ...]
-    now: int
-    fixed: int | None
+    edits: Entries  # state changes made by RPC since the head
+    waiting: tuple[Transaction, ...]  # the mempool
+    now: int  # the chain's clock, in Unix seconds
+    fixed: int | None  # the next block's timestamp, if it was set
     coinbase: bytes
-    next_fee: int | None = None
+    next_fee: int | None = None  # the next block's base fee, if it was set
     # What PREVRANDAO answers in the next block, if that was set.
     random: bytes | None = None
     # None: keep the current settings.
@@ -48,19 +52,19 @@ class Snapshots:
 
     def __init__(self) -> None:
         self.moments: dict[int, Moment] = {}
-        self._taken = 0
+        self._last_number = 0
         self._points: WeakSet[Point] = WeakSet()
 
     def add(self, moment: Moment) -> int:
         """Keep a snapshot and return its number, counted from 1."""
-        self._taken += 1
-        self.moments[self._taken] = moment
-        return self._taken
+        self._last_number += 1
+        self.moments[self._last_number] = moment
+        return self._last_number
 
     def revert(self, number: int) -> Moment | None:
         """Return a snapshot and drop later ones; None if it is unknown."""
         if number in self.moments:
-            self.moments = {taken: each for taken, each in self.moments.items() if taken <= number}
+            self.moments = {key: each for key, each in self.moments.items() if key <= number}
         return self.moments.get(number)
 
     def remember(self, moment: Moment) -> Point:

@@ -1,4 +1,8 @@
-"""Startup of a development chain: new, from a state file, from its data folder, or as a fork."""
+"""Startup of a development chain: new, from a state file, from its data folder, or as a fork.
+
+`raclette dev` and `raclette.testing` call `start`. A *fork* continues a remote node's chain after the *fork block*. Its
+`Origin` fetches that chain's state on demand and caches it in a file.
+"""
 
 import json
 from collections.abc import Callable
@@ -21,16 +25,18 @@ from raclette.store.contract import Store
 from raclette.store.files import create_file, make_folder
 from raclette.store.text_files import read_bytes, read_text
 
-# Where LevelDB and RocksDB (Ganache), LMDB, MDBX (Reth, Erigon), geth and Nethermind keep theirs. Ours are in `db`.
+# Files and folders that reveal a database of LevelDB or RocksDB (Ganache), LMDB, MDBX (Reth, Erigon), geth or
+# Nethermind. Raclette's own database is in the subfolder `db`.
 _OTHER_DATABASES = ("CURRENT", "LOCK", "data.mdb", "mdbx.dat", "chaindata", "geth", "nethermind_db", "db/mdbx.dat")
-Tell = Callable[[str], None]
+Warn = Callable[[str], None]
 
 
 class StartOptions(NamedTuple):
     """Startup options. `is_chosen`: the user set some field of `plan`.
 
-    `state` is read at startup if it exists and written at exit; `init` is only read. `url` is the node to fork and
-    `block` the fork block: a number, a tag, or None for the latest.
+    `folder` stores the whole chain. `state` and `init` are state files, which have only accounts: `state` is read at
+    startup if it exists and written at exit, while `init` is only read. `url` is the node to fork, and
+    `block` is the fork block: a number, a tag, or None for the latest.
     """
 
     plan: Plan = Plan()
@@ -42,7 +48,7 @@ class StartOptions(NamedTuple):
     block: int | str | None = None
 
 
-async def start(options: StartOptions, tell: Tell = lambda line: None) -> DevChain:
+async def start(options: StartOptions, tell: Warn = lambda line: None) -> DevChain:
     """Open the chain; `tell` gets fork errors. Raises ConfigError, Elsewhere, StoreRefused, StoreDamaged."""
     if options.folder is not None:
         return await _in_folder(options, options.folder, tell)
@@ -57,15 +63,16 @@ async def start(options: StartOptions, tell: Tell = lambda line: None) -> DevCha
                     f"accepted: --init {file}, which only reads it, with --state for a new file"
                 )
             return await _from_state(options, saved, tell)
-        except ConfigError as wrong:
-            raise ConfigError(f"{file}: {wrong}") from None
+        except ConfigError as error:
+            raise ConfigError(f"{file}: {error}") from None
     if options.state is not None and not options.state.absolute().parent.is_dir():
         raise ConfigError(f"{options.state}: there is no folder {options.state.parent}")
-    genesis, origin = await _begin(options, None, tell)
+    genesis, origin = await _new_genesis(options, cache_file=None, tell=tell)
     return DevChain(genesis, origin=origin)
 
 
-async def _begin(options: StartOptions, file: Path | None, tell: Tell) -> tuple[Genesis, Origin | None]:
+async def _new_genesis(options: StartOptions, cache_file: Path | None, tell: Warn) -> tuple[Genesis, Origin | None]:
+    """Return a new chain's genesis, and its origin if it is a fork. `cache_file` replaces the shared cache."""
     if options.url is None:
         if options.block is not None:
             raise ConfigError("--fork-block needs --fork URL")
@@ -76,18 +83,19 @@ async def _begin(options: StartOptions, file: Path | None, tell: Tell) -> tuple[
         )
     node = OtherNode(options.url, tell)
     try:
-        return await begin(node, "latest" if options.block is None else options.block, options.plan, file, tell)
+        return await begin(node, "latest" if options.block is None else options.block, options.plan, cache_file, tell)
     finally:
         await node.close()
 
 
-async def _from_state(options: StartOptions, saved: Saved, tell: Tell) -> DevChain:
-    if saved.genesis is not None:
-        dev = DevChain(saved.genesis, origin=await _go_on(options, saved.genesis, None, tell))
+async def _from_state(options: StartOptions, saved: Saved, tell: Warn) -> DevChain:
+    """Open a chain in memory with the accounts of a state file."""
+    if saved.genesis is not None:  # a fork wrote the file
+        dev = DevChain(saved.genesis, origin=await _reopen_origin(options, saved.genesis, cache_file=None, tell=tell))
     elif options.url is None:
         return DevChain(make_genesis(options.plan, saved))
     else:
-        genesis, origin = await _begin(options, None, tell)
+        genesis, origin = await _new_genesis(options, cache_file=None, tell=tell)
         dev = DevChain(genesis, origin=origin)
     if dev.origin is not None:
         await dev.origin.complete(lambda: restore(saved, dev))
@@ -95,23 +103,24 @@ async def _from_state(options: StartOptions, saved: Saved, tell: Tell) -> DevCha
     return dev
 
 
-async def _in_folder(options: StartOptions, folder: Path, tell: Tell) -> DevChain:
-    file, memory = folder / "genesis.json", folder / "fork.db"
-    if file.exists():
-        genesis = Genesis.from_json(read_text(file))
+async def _in_folder(options: StartOptions, folder: Path, tell: Warn) -> DevChain:
+    """Resume the chain that is stored in `folder`, or create one there."""
+    genesis_file, cache_file = folder / "genesis.json", folder / "fork.db"
+    if genesis_file.exists():
+        genesis = Genesis.from_json(read_text(genesis_file))
         if genesis.protocol != PROTOCOL:
             raise ConfigError(f"{folder} has a network of {genesis.protocol}; name another --folder")
-        if options.is_chosen and not _is_same(options.plan, genesis):
+        if options.is_chosen and not _plan_matches(options.plan, genesis):
             raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
-        origin = await _go_on(options, genesis, memory, tell)
+        origin = await _reopen_origin(options, genesis, cache_file, tell)
     else:
         if other := next((name for name in _OTHER_DATABASES if (folder / name).exists()), ""):
             raise ConfigError(f"{folder} has the database of another program ({other}); name another --folder")
         make_folder(folder)
-        genesis, origin = await _begin(options, memory, tell)
-        create_file(file, json.dumps(genesis.to_json(), indent=1).encode())
+        genesis, origin = await _new_genesis(options, cache_file, tell)
+        create_file(genesis_file, json.dumps(genesis.to_json(), indent=1).encode())
     if origin is None:
-        return _open(genesis, folder, None)
+        return _open(genesis, folder, origin=None)
     # The last blocks are re-executed, which may need state that the cache has lost.
     dev = await origin.complete(lambda: _open(genesis, folder, origin))
     await origin.rest()
@@ -119,41 +128,45 @@ async def _in_folder(options: StartOptions, folder: Path, tell: Tell) -> DevChai
 
 
 def _open(genesis: Genesis, folder: Path, origin: Origin | None) -> DevChain:
+    """Open the chain on the folder's database, and close the database again if that fails."""
     from raclette.store.database import open_store  # a chain in memory needs no RocksDB
 
     with ExitStack() as opened:
 
-        def open_kept(genesis_hash: bytes) -> Store:
+        def open_database(genesis_hash: bytes) -> Store:
             store = open_store(folder / "db", genesis.chain_id, genesis_hash)
             opened.callback(store.close)
             return store
 
-        dev = DevChain(genesis, open_kept, origin=origin)
+        dev = DevChain(genesis, open_database, origin=origin)
         opened.pop_all()
         return dev
 
 
-def _is_same(plan: Plan, genesis: Genesis) -> bool:
-    """Return whether the plan matches the genesis, ignoring values of a forked chain and defaults that change."""
+def _plan_matches(plan: Plan, genesis: Genesis) -> bool:
+    """Return whether the plan describes the stored genesis.
+
+    Values that a fork took from the remote chain are ignored, and so are defaults that change over time.
+    """
     place = place_in(genesis)
     timestamp = genesis.timestamp if plan.timestamp is None else plan.timestamp
     if place is None:
         hardfork = plan.hardfork or genesis.ledger_parameters.get("fork")
         planned = make_genesis(replace(plan, timestamp=timestamp, hardfork=hardfork))
-        return _with_people_alone(planned) == _with_people_alone(genesis)
+        return _with_test_accounts_only(planned) == _with_test_accounts_only(genesis)
     planned = make_genesis(replace(plan, chain_id=plan.chain_id or place.chain_id))
-    rich = [key.address for key in keys_of(planned)] == [key.address for key in keys_of(genesis)]
-    has_limit = plan.code_size_limit in (None, genesis.ledger_parameters.get("codeSizeLimit"))
-    return rich and has_limit and planned.chain_id == genesis.chain_id
+    same_accounts = [key.address for key in keys_of(planned)] == [key.address for key in keys_of(genesis)]
+    same_code_limit = plan.code_size_limit in (None, genesis.ledger_parameters.get("codeSizeLimit"))
+    return same_accounts and same_code_limit and planned.chain_id == genesis.chain_id
 
 
-def _with_people_alone(genesis: Genesis) -> Genesis:
+def _with_test_accounts_only(genesis: Genesis) -> Genesis:
     """Return the genesis without predeployed contracts, which may change between versions."""
-    people = {address: entry for address, entry in genesis.alloc.items() if "privateKey" in entry}
-    return replace(genesis, alloc=people)
+    test_accounts = {address: entry for address, entry in genesis.alloc.items() if "privateKey" in entry}
+    return replace(genesis, alloc=test_accounts)
 
 
-async def _go_on(options: StartOptions, genesis: Genesis, file: Path | None, tell: Tell) -> Origin | None:
+async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Path | None, tell: Warn) -> Origin | None:
     """Reopen the origin of a stored fork; None if the chain is not a fork."""
     place = place_in(genesis)
     if place is None:
@@ -164,8 +177,8 @@ async def _go_on(options: StartOptions, genesis: Genesis, file: Path | None, tel
         raise ConfigError(f"the stored chain continues {place.said}, not {options.block}")
     from raclette.dev.fork.disk_cache import Memory, shared_file
 
-    file = file or shared_file(place.chain_id, place.number, place.hash)
-    origin = Origin(place, Memory(file, tell), OtherNode(options.url, tell) if options.url else None, tell)
+    cache_file = cache_file or shared_file(place.chain_id, place.number, place.hash)
+    origin = Origin(place, Memory(cache_file, tell), OtherNode(options.url, tell) if options.url else None, tell)
     if options.url is not None:
         await origin.check()
         await origin.rest()

@@ -2,8 +2,9 @@
 
     {"format": 1, "time": 1765000000, "accounts": {"0x…": {"balance": "0x…", "nonce": 1, "code": "0x…", …}}}
 
-Files of other programs are read (`foreign_state`) but never overwritten. A forked chain writes format 2: its `genesis`
-and only the changes since, where a zero slot is a cleared one.
+They serve `raclette dev --state`, `anvil_dumpState` and `anvil_loadState`. Files of other programs are read too, but
+never overwritten. A fork of a remote chain (`dev.origin` is set) writes format 2, which has its `genesis` and only the
+local changes. There, a slot with the value zero is one that was cleared locally.
 """
 
 import gzip
@@ -57,34 +58,37 @@ def write(dev: DevChain) -> str:
     for key, value in sorted(dev.entries()):
         if is_slot(key):
             word = rlp.as_bytes(rlp.decode(value)).rjust(32, b"\0")
+            # A slot's key is a prefix byte, the address (20 bytes) and the slot.
             storages.setdefault(key[1:21], {})["0x" + key[21:].hex()] = "0x" + word.hex()
         elif is_account_key(key):
             records[key] = value
+    # The node id of each account in the validator registry.
     nodes = {account: node for node, account in read_roll(dev.state)}
     accounts = {}
     for address, record in records.items():
         account = decode_account(record)
-        # With all four fields, Anvil reads it, too.
-        told: dict[str, Any] = {
+        # Anvil needs all four fields.
+        fields: dict[str, Any] = {
             "balance": hex(account.balance),
             "nonce": account.nonce,
             "code": "0x" + read_code(dev.state, account.code_hash).hex(),
             "storage": storages.get(address, {}),
         }
+        # The account may have registered a name in the ledger's directory.
         if (entry := read_entry(address, dev.state)) is not None:
-            told |= {"name": entry.name, "publicKey": "0x" + entry.public_key.hex()}
+            fields |= {"name": entry.name, "publicKey": "0x" + entry.public_key.hex()}
         if address in nodes:
-            told["node"] = "0x" + nodes[address].hex()
-        accounts[checksum_address(address)] = told
+            fields["node"] = "0x" + nodes[address].hex()
+        accounts[checksum_address(address)] = fields
     if dev.origin is None:
         # A new chain funds these accounts, so emptied ones must be listed.
         for address in map(parse_address, (*dev.genesis.alloc, *common_contracts())):
             if address not in records:
                 accounts[checksum_address(address)] = {"balance": "0x0", "nonce": 0, "code": "0x", "storage": {}}
-    kind: dict[str, Any] = {"format": FORMAT, **_FOR_ANVIL}
+    preamble: dict[str, Any] = {"format": FORMAT, **_FOR_ANVIL}
     if dev.origin is not None:
-        kind = {"format": FORKED_FORMAT, "genesis": dev.genesis.to_json()}
-    return json.dumps(kind | {"time": dev.head.timestamp, "accounts": accounts}, indent=1) + "\n"
+        preamble = {"format": FORKED_FORMAT, "genesis": dev.genesis.to_json()}
+    return json.dumps(preamble | {"time": dev.head.timestamp, "accounts": accounts}, indent=1) + "\n"
 
 
 def fingerprint(state: Path) -> str:
@@ -92,13 +96,17 @@ def fingerprint(state: Path) -> str:
     return sha256(read_bytes(state)).hexdigest() if state.exists() else ""
 
 
-def place_for(state: Path, began: str | None = None) -> Path:
-    """Return `state`, or a numbered sibling if the file is foreign or its fingerprint is no longer `began`."""
-    place, number = state, 0
-    while place.exists() and not (_is_own(place) and began in (None, fingerprint(place))):
+def place_for(state: Path, initial_fingerprint: str | None = None) -> Path:
+    """Return the path to save to, so that nobody else's data is overwritten.
+
+    That is `state`, unless another program wrote that file, or it no longer has its `initial_fingerprint`. A number is
+    then added to the name.
+    """
+    path, number = state, 0
+    while path.exists() and not (_is_own(path) and initial_fingerprint in (None, fingerprint(path))):
         number += 1
-        place = state.with_name(f"{state.stem}-{number}{state.suffix}")
-    return place
+        path = state.with_name(f"{state.stem}-{number}{state.suffix}")
+    return path
 
 
 def _is_own(file: Path) -> bool:
@@ -110,24 +118,24 @@ def _is_own(file: Path) -> bool:
 
 def read(text: str) -> Saved:
     """Parse a state file. Raises ConfigError."""
-    found = parse_state(text)
-    accounts = accounts_in(found)
+    document = parse_state(text)
+    accounts = accounts_in(document)
     if accounts is None:
         raise ConfigError("this is no saved state: it has no accounts")
-    version = found.get("format", FORMAT)
+    version = document.get("format", FORMAT)
     if version not in (FORMAT, FORKED_FORMAT):
         raise ConfigError(f"this state has format {version!r}; this program reads {FORMAT} and {FORKED_FORMAT}")
-    genesis = Genesis.from_json(found.get("genesis", {})) if version == FORKED_FORMAT else None
-    block = found.get("block")
-    time = found.get("time", block.get("timestamp") if isinstance(block, dict) else None)
-    config = found.get("config")
+    genesis = Genesis.from_json(document.get("genesis", {})) if version == FORKED_FORMAT else None
+    block = document.get("block")
+    time = document.get("time", block.get("timestamp") if isinstance(block, dict) else None)
+    config = document.get("config")
     chain_id = config.get("chainId") if isinstance(config, dict) else None
     return Saved(
-        without_history(accounts),
+        without_history(accounts),  # the old chain's block hashes (EIP-2935) do not apply
         None if time is None else quantity(time, "time", high=TIME_MAX),
         genesis,
         None if chain_id is None else quantity(chain_id, "config.chainId", low=1, high=CHAIN_ID_MAX),
-        "format" in found and found.keys() <= _OWN_KEYS and not any(map(found.get, _FOR_ANVIL)),
+        is_own="format" in document and document.keys() <= _OWN_KEYS and not any(map(document.get, _FOR_ANVIL)),
     )
 
 
@@ -144,8 +152,8 @@ def load(packed: bytes, dev: DevChain) -> None:
 def restore(saved: Saved, dev: DevChain) -> None:
     """Replace the accounts that a parsed state contains; others stay. Raises ConfigError."""
     entries: dict[bytes, bytes | None] = dict(dev.ledger.genesis(saved.accounts))
-    if saved.genesis is None:
-        entries |= _emptied(saved.accounts)
+    if saved.genesis is None:  # the file has whole accounts, so their old slots are deleted
+        entries |= _deletions(saved.accounts)
         for address in filter(is_account_key, entries):
             for key in dev.state.keys(slots_of(address)):
                 dev.state.set(key, None)
@@ -153,23 +161,23 @@ def restore(saved: Saved, dev: DevChain) -> None:
         place = place_in(saved.genesis)
         if place is None or dev.origin is None or place.hash != dev.origin.place.hash:
             raise ConfigError(f"this state continues {place and place.said}, and this chain does not")
-        # Contracts may have more storage there than is known here.
+        # A contract may have storage on the remote chain even if the file lists none.
         for address, record in [(key, value) for key, value in entries.items() if is_account_key(key) and value]:
             account = decode_account(record)
             entries[address] = encode_account(account, has_storage=account.code_hash != EMPTY_CODE_HASH)
-        entries |= _emptied(saved.accounts)
+        entries |= _deletions(saved.accounts)
     dev.put(entries)
     if saved.time is not None and saved.time > dev.clock.now():
         dev.move_clock(saved.time - dev.clock.now())
 
 
-def _emptied(accounts: Mapping[str, Any]) -> dict[bytes, None]:
+def _deletions(accounts: Mapping[str, Any]) -> dict[bytes, None]:
     """Return deletions for the zero slots and empty accounts of a state."""
-    found: dict[bytes, None] = {}
+    deletions: dict[bytes, None] = {}
     for text, entry in accounts.items():
         address, storage = parse_address(text), entry.get("storage") or {}
-        found |= {slot_key(address, int(slot, 16)): None for slot, word in storage.items() if not int(word, 16)}
+        deletions |= {slot_key(address, int(slot, 16)): None for slot, word in storage.items() if not int(word, 16)}
         has_code = entry.get("code") not in (None, "", "0x")
         if not (has_code or quantity(entry.get("balance", 0), text) or quantity(entry.get("nonce", 0), text)):
-            found[address] = None
-    return found
+            deletions[address] = None
+    return deletions

@@ -1,4 +1,8 @@
-"""The development chain's implementation of `raclette.node.view.NodeView`."""
+"""Read access to a development chain for the RPC methods. `raclette.node.view.NodeView` documents the interface.
+
+A *direct edit* changes the state without a transaction, as `anvil_setBalance` does. The states returned here include
+the edits made after their block, although only the next block's state root covers them.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -21,7 +25,8 @@ if TYPE_CHECKING:
 class DevView(BlockReads):
     """The read side of a development chain. Every block is final."""
 
-    # Anvil's and Hardhat's suggestion. No tip is needed, but contracts may look at a block's earnings.
+    # The suggested priority fee in wei, as in Anvil and Hardhat. No tip is needed, but contracts may look at a block's
+    # earnings.
     usual_tip = 10**9
     # Tests read `pending` right after a change, so it must never be stale.
     pending_is_exact = True
@@ -39,7 +44,7 @@ class DevView(BlockReads):
         """Chain id of the next block."""
         return self._dev.ledger.chain_id
 
-    # Blocks. Reverted ones stay known for a while; direct edits are covered by the next block's state root.
+    # Blocks. Without validators, there are no finality certificates, validator terms or proposals.
 
     safe = finalized = BlockReads.head
 
@@ -72,10 +77,10 @@ class DevView(BlockReads):
 
     def next_context(self) -> BlockContext:
         dev = self._dev
-        due = dev.clock.due(dev.head.timestamp)
-        context = expected_context(dev.ledger, dev.head, due, dev.coinbase)
-        # A test may have fixed the time at that of the head.
-        return context if dev.clock.fixed is None and dev.clock.step is None else replace(context, timestamp=due)
+        timestamp = dev.clock.due(dev.head.timestamp)
+        context = expected_context(dev.ledger, dev.head, timestamp, dev.coinbase)
+        # A timestamp that a test has set applies exactly, even if it equals the head's.
+        return context if dev.clock.fixed is None and dev.clock.step is None else replace(context, timestamp=timestamp)
 
     def mempool(self) -> dict[str, Any]:
         return dict(self._dev.pool.stats())
@@ -101,9 +106,10 @@ class DevView(BlockReads):
         return None
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
+        """Return a snapshot of the state after a canonical block, or None if there is none."""
         header = self.header(block_hash)
-        found = self._chain.frozen(block_hash) if header and self._chain.is_canonical(header) else None
-        return None if found is None else _Changed(found, block_hash, self._dev.ledger)
+        snapshot = self._chain.frozen(block_hash) if header and self._chain.is_canonical(header) else None
+        return None if snapshot is None else _EditedFrozenState(snapshot, block_hash, self._dev.ledger)
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
         return iter(list(self._dev.entries()))
@@ -139,7 +145,7 @@ class DevView(BlockReads):
         return ()
 
 
-class _Changed(FrozenState):
+class _EditedFrozenState(FrozenState):
     """A frozen state that applies direct edits when read, since they may be newer than the snapshot."""
 
     def __init__(self, frozen: FrozenState, block_hash: bytes, ledger: DevLedger) -> None:

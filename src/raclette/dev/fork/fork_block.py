@@ -1,4 +1,7 @@
-"""The fork block of a forked development chain, stored in genesis as `config.protocol.continues`."""
+"""The *fork block*: the last block of the remote chain that `raclette dev --fork` continues.
+
+It is stored in the genesis as `config.protocol.continues`, and the local genesis block takes its number and hash.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -26,10 +29,10 @@ class Place(NamedTuple):
         """Description for messages."""
         return f"chain {self.chain_id} after block {self.number}"
 
-    def header(self, own: Header) -> Header:
+    def header(self, local: Header) -> Header:
         """Return the local genesis header with this block's number and hashes. The state root is the local one."""
-        own = replace(own, number=self.number, parent_hash=self.parent_hash, gas_used=self.gas_used)
-        return own.known_as(self.hash)
+        local = replace(local, number=self.number, parent_hash=self.parent_hash, gas_used=self.gas_used)
+        return local.known_as(self.hash)  # overrides the hash that the fields would give
 
     def to_json(self) -> dict[str, Any]:
         """Return the JSON form for genesis and saved states."""
@@ -42,22 +45,22 @@ class Place(NamedTuple):
         }
 
     @classmethod
-    def from_json(cls, found: Any) -> "Place":
+    def from_json(cls, fields: Any) -> "Place":
         """Parse the JSON form. Raises ConfigError."""
-        if not isinstance(found, Mapping):
-            raise ConfigError(f"{KEY} is {found!r:.80}; accepted: an object with chainId, number and hash")
+        if not isinstance(fields, Mapping):
+            raise ConfigError(f"{KEY} is {fields!r:.80}; accepted: an object with chainId, number and hash")
         return cls(
-            quantity(found.get("chainId"), f"{KEY}.chainId", high=UINT64_MAX),
-            quantity(found.get("number"), f"{KEY}.number", high=UINT64_MAX),
-            _hash(found, "hash"),
-            _hash(found, "parentHash"),
-            quantity(found.get("gasUsed"), f"{KEY}.gasUsed", high=UINT64_MAX),
+            quantity(fields.get("chainId"), f"{KEY}.chainId", high=UINT64_MAX),
+            quantity(fields.get("number"), f"{KEY}.number", high=UINT64_MAX),
+            _read_hash(fields, "hash"),
+            _read_hash(fields, "parentHash"),
+            quantity(fields.get("gasUsed"), f"{KEY}.gasUsed", high=UINT64_MAX),
         )
 
 
-def _hash(found: Mapping[str, Any], name: str) -> bytes:
+def _read_hash(fields: Mapping[str, Any], name: str) -> bytes:
     try:
-        value = bytes.fromhex(str(found.get(name)).removeprefix("0x"))
+        value = bytes.fromhex(str(fields.get(name)).removeprefix("0x"))
     except ValueError:
         value = b""
     if len(value) != HASH_BYTES:
@@ -67,5 +70,5 @@ def _hash(found: Mapping[str, Any], name: str) -> bytes:
 
 def place_in(genesis: Genesis) -> Place | None:
     """Return the genesis' fork block, or None if the chain is not a fork. Raises ConfigError."""
-    found = genesis.protocol_parameters.get(KEY)
-    return None if found is None else Place.from_json(found)
+    fields = genesis.protocol_parameters.get(KEY)
+    return None if fields is None else Place.from_json(fields)

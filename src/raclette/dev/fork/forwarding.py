@@ -1,7 +1,13 @@
-"""Forwarding of RPC requests about blocks up to the fork block, or about unknown hashes, to the forked node.
+"""Routing of RPC requests on a fork, between the local chain and the remote node whose chain it continues.
 
-Each method declares what it reads (`Method.reads`). A search of history is joined from both chains. All other requests
-run the ordinary handler, which is retried after missing state has been fetched.
+`rpc_table` wraps every method with `Past`. The route depends on what the method declares in `Method.reads`:
+
+1. A lookup (`Reads`) goes to the remote node if it names a block up to the fork block, or an unknown hash. The remote
+   chain may have grown since the fork, so results about its later blocks are discarded.
+2. A search of history (`Finds`) joins the results of both chains.
+3. Any other request runs the ordinary handler, which is retried after missing state has been fetched.
+
+Throughout, `values` are a request's raw JSON parameters, and `arguments` are the parsed ones.
 """
 
 from collections.abc import Mapping, Sequence
@@ -36,14 +42,14 @@ KEPT_BYTES_MAX = 64 * MEBIBYTE
 _LOGS = "eth_getLogs"
 
 # A method and its parameters.
-_Named: TypeAlias = tuple[str, list[Any]]
+_Request: TypeAlias = tuple[str, list[Any]]
 
 
-class _Nothing(Exception):
-    """The remote result is null, which may change and is not cached."""
+class _NoResult(Exception):
+    """The remote result is null, or concerns a block after the fork. Raising keeps it out of the cache."""
 
 
-class _Verbatim(Method):
+class _MethodWithRawValues(Method):
     """A method whose handler also gets the raw request parameters."""
 
     __slots__ = ()
@@ -58,26 +64,28 @@ class Past:
 
     def __init__(self, origin: Origin) -> None:
         self._origin = origin
-        self._first = origin.place.number
-        self._kept: ResultCache[Json] = ResultCache(KEPT_BYTES_MAX, lambda json: len(json.text))
+        self._fork_number = origin.place.number
+        self._cache: ResultCache[Json] = ResultCache(KEPT_BYTES_MAX, lambda json: len(json.text))
 
-    def methods(self, own: Mapping[str, Method]) -> dict[str, Method]:
+    def methods(self, local_methods: Mapping[str, Method]) -> dict[str, Method]:
         """Return the wrapped methods by name."""
-        return {name: self._looking_back(method) for name, method in own.items()}
+        return {name: self._wrap(method) for name, method in local_methods.items()}
 
-    def _looking_back(self, method: Method) -> Method:
+    def _wrap(self, method: Method) -> Method:
         async def answer(context: Context, values: list[Any], *arguments: Any) -> Any:
             try:
                 return await self._answer(method, context, values, arguments)
-            except Elsewhere as wrong:
-                raise refusal(wrong) from None
+            except Elsewhere as error:
+                raise refusal(error) from None
 
-        return _Verbatim(method.name, method.parameters, method.returns, answer, method.example, reads=method.reads)
+        return _MethodWithRawValues(
+            method.name, method.parameters, method.returns, answer, method.example, reads=method.reads
+        )
 
     async def _answer(self, method: Method, context: Context, values: list[Any], arguments: Sequence[Any]) -> Any:
         match method.reads:
             case Reads.NODE | Finds.OWN:
-                return await self._answer_alone(method, context, arguments)
+                return await self._answer_locally(method, context, arguments)
             case Reads.BLOCK | Reads.TRANSACTION | Reads.STATE | Reads.PROOF:
                 return await self._look_up(method, context, values, arguments)
             case Finds.LOGS:
@@ -87,12 +95,12 @@ class Past:
             case Finds.NEWEST_LOGS:
                 return await self._newest_logs(context, *arguments)
             case Finds.FEES:
-                both = await self._fees(context, method, values, *arguments)
-                return both or await self._look_up(method, context, values, arguments)
+                joined = await self._fees(context, method, values, *arguments)
+                return joined or await self._look_up(method, context, values, arguments)
             case Finds.CALLS:
                 first, last = await self._range(context.view, *arguments)
-                if first > self._first:
-                    return await self._answer_alone(method, context, arguments)
+                if first > self._fork_number:
+                    return await self._answer_locally(method, context, arguments)
                 return await self._searches(context, method).calls(values[0], arguments[0], first, last)
             case Finds.OLDER_TRANSACTIONS:
                 return await self._searches(context, method).before(*arguments)
@@ -103,89 +111,100 @@ class Past:
             case undecided:
                 assert_never(undecided)
 
-    async def _answer_alone(self, method: Method, context: Context, arguments: Sequence[Any]) -> Any:
+    async def _answer_locally(self, method: Method, context: Context, arguments: Sequence[Any]) -> Any:
         """Run the ordinary handler; if it lacks a block because that precedes the fork, say so."""
         try:
-            return await self._origin.complete(lambda: _begin(method, context, arguments))
+            return await self._origin.complete(lambda: _run_handler(method, context, arguments))
         except RpcError:
             for ref in arguments:
-                is_named = isinstance(ref, BlockRef) and ref.tag is None
-                if is_named and (number := await self._number(context.view, ref)) < self._first:
+                is_number_or_hash = isinstance(ref, BlockRef) and ref.tag is None
+                if is_number_or_hash and (number := await self._block_number(context.view, ref)) < self._fork_number:
                     raise server_error(
                         f"block {number} precedes the fork, and {method.name} is not forwarded to the forked node; "
-                        f"accepted: a block from {self._first} on"
+                        f"accepted: a block from {self._fork_number} on"
                     ) from None
             raise
 
     async def _look_up(self, method: Method, context: Context, values: list[Any], arguments: Sequence[Any]) -> Any:
         """Answer a request about one block or transaction from the chain that has it."""
-        asked = self._where(method, context.view, values, arguments)
-        if asked is not None:
-            named = _named(method, arguments)
-            answer = await self._ask(method.name, asked, named)
-            if answer is not None or named is None:
+        forwarded = self._values_to_forward(method, context.view, values, arguments)
+        if forwarded is not None:
+            lookup = _lookup_request(method, arguments)
+            answer = await self._ask_remote(method.name, forwarded, lookup)
+            if answer is not None or lookup is None:
                 return answer
-            if method.reads is Reads.BLOCK and method.name != named[0] and await self._ask(*named):
-                return None  # else it is answered here, as for any unknown hash
+            lookup_method, _ = lookup
+            # If the block itself precedes the fork, null is the true answer, as for an index beyond its transactions.
+            # Otherwise the local handler answers, as for any unknown hash.
+            if method.reads is Reads.BLOCK and method.name != lookup_method and await self._ask_remote(*lookup):
+                return None
         if method.reads is Reads.PROOF:
             await self._origin.complete(lambda: self._check_proof(context, *arguments))
-        return await self._origin.complete(lambda: _begin(method, context, arguments))
+        return await self._origin.complete(lambda: _run_handler(method, context, arguments))
 
     def _searches(self, context: Context, method: Method) -> Searches:
         async def remote(values: Sequence[Any]) -> Any:
-            return _plain(await self._ask(method.name, values))
+            return _json_values(await self._ask_remote(method.name, values))
 
         async def local(arguments: Sequence[Any]) -> Any:
-            return _plain(await self._origin.complete(lambda: _begin(method, context, arguments)))
+            return _json_values(await self._origin.complete(lambda: _run_handler(method, context, arguments)))
 
         async def is_shared(transaction: str) -> bool:
-            return await self._ask("eth_getTransactionByHash", [transaction]) is not None
+            return await self._ask_remote("eth_getTransactionByHash", [transaction]) is not None
 
-        return Searches(self._first, remote, local, is_shared)
+        return Searches(self._fork_number, remote, local, is_shared)
 
-    def _where(self, method: Method, view: NodeView, values: list[Any], arguments: Sequence[Any]) -> list[Any] | None:
+    def _values_to_forward(
+        self, method: Method, view: NodeView, values: list[Any], arguments: Sequence[Any]
+    ) -> list[Any] | None:
         """Return the parameters to forward, or None if the request is answered locally."""
-        for place, (parameter, argument) in enumerate(zip(method.parameters, arguments, strict=True)):
+        for index, (parameter, argument) in enumerate(zip(method.parameters, arguments, strict=True)):
             if isinstance(argument, BlockRef):
-                ref = self._before(view, argument, is_state=method.reads is Reads.STATE)
+                ref = self._remote_block_ref(view, argument, is_state=method.reads is Reads.STATE)
                 if ref is not None:
-                    return _with(values, place, ref)
-            elif parameter.kind is HASH and not self._is_ours(view, argument):
+                    return _with_value(values, index, ref)
+            elif parameter.kind is HASH and not self._is_local_hash(view, argument):
                 return values
         return None
 
-    async def _ask(self, name: str, values: Sequence[Any], named: _Named | None = None) -> Json | None:
-        """Return the remote result, or None if it concerns a block after the fork. Raises RpcError, Elsewhere.
+    async def _ask_remote(self, name: str, values: Sequence[Any], lookup: _Request | None = None) -> Json | None:
+        """Return the remote result; None if it is null or concerns a block after the fork. Raises RpcError, Elsewhere.
 
-        `named` looks up the block or transaction that the request names by hash, for results without a block number.
+        Some results have no block number. The extra request `lookup` then fetches the block or transaction that they
+        are about, to find out whether it precedes the fork.
         """
 
-        async def make() -> Json:
+        async def fetch() -> Json:
             answer = await self._origin.ask(name, values)
-            needs_number = named is not None and named != (name, values) and answer is not None
-            if named is not None and needs_number and not _tells_number(answer) and await self._ask(*named) is None:
-                raise _Nothing
+            needs_number = lookup is not None and lookup != (name, values) and answer is not None
+            if (
+                lookup is not None
+                and needs_number
+                and not _has_block_number(answer)
+                and await self._ask_remote(*lookup) is None
+            ):
+                raise _NoResult
             if isinstance(answer, Declined):
                 raise RpcError(answer.code or SERVER_ERROR, plain(answer.message), answer.data)
-            if answer is None or self._is_later(answer):
-                raise _Nothing
+            if answer is None or self._is_after_fork(answer):
+                raise _NoResult
             return Json(orjson.dumps(answer))
 
         try:
-            return await self._kept.recall(orjson.dumps([name, values]), make)
-        except _Nothing:
+            return await self._cache.recall(orjson.dumps([name, values]), fetch)
+        except _NoResult:
             return None
 
-    def _is_later(self, answer: Any) -> bool:
+    def _is_after_fork(self, answer: Any) -> bool:
         """Return whether the result concerns a pending block or one after the fork."""
-        about = _about(answer)
-        number = about.get("blockNumber", about.get("number", 0))
+        fields = _first_object(answer)
+        number = fields.get("blockNumber", fields.get("number", 0))
         try:
-            return number is None or quantity(number, "number") > self._first
+            return number is None or quantity(number, "number") > self._fork_number
         except ConfigError:
             return False
 
-    def _before(self, view: NodeView, ref: BlockRef, *, is_state: bool) -> Any:
+    def _remote_block_ref(self, view: NodeView, ref: BlockRef, *, is_state: bool) -> Any:
         """Return the block parameter for the remote node, or None if the block is local."""
         if ref.hash is not None:
             header = view.header(ref.hash)
@@ -198,70 +217,79 @@ class Past:
             number = ref.number
         else:
             number = 0 if ref.tag == "earliest" else view.head.number
-        return hex(number) if number + is_state <= self._first else None
+        # The fork block itself is remote, but its state is local, since it includes the funded test accounts.
+        return hex(number) if number + is_state <= self._fork_number else None
 
-    def _is_ours(self, view: NodeView, name: bytes) -> bool:
+    def _is_local_hash(self, view: NodeView, item_hash: bytes) -> bool:
         """Return whether a local block or transaction has this hash."""
-        header = view.header(name)
+        header = view.header(item_hash)
         if header is not None:
-            return header.number > self._first
-        return view.locate(name) is not None or view.pooled(name) is not None
+            return header.number > self._fork_number
+        return view.locate(item_hash) is not None or view.pooled(item_hash) is not None
 
     async def _fees(
         self, context: Context, method: Method, values: list[Any], count: int, newest: BlockRef, percentiles: Any
     ) -> Any:
         """Return the fee history of a range that spans the fork block; None for other ranges."""
-        last = await self._number(context.view, newest) if newest.tag != "pending" else context.view.head.number + 1
+        last = (
+            await self._block_number(context.view, newest) if newest.tag != "pending" else context.view.head.number + 1
+        )
         limits = context.limits
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
-        own = last - self._first
-        if not 0 < own < count:
+        local_count = last - self._fork_number
+        if not 0 < local_count < count:
             return None
-        older = await self._ask(method.name, [hex(count - own), hex(self._first), *values[2:]])
+        older = await self._ask_remote(method.name, [hex(count - local_count), hex(self._fork_number), *values[2:]])
         if older is None:
             return None
         history = orjson.loads(older.text)
-        newer: Any = await self._origin.complete(lambda: _begin(method, context, [own, newest, percentiles]))
-        for name, several in newer.items():
-            if name != "oldestBlock" and isinstance(before := history.get(name), list):
+        newer: Any = await self._origin.complete(
+            lambda: _run_handler(method, context, [local_count, newest, percentiles])
+        )
+        for name, local_values in newer.items():
+            if name != "oldestBlock" and isinstance(remote_values := history.get(name), list):
                 # Base fees have one more entry than there are blocks, for the next one.
-                history[name] = (before[:-1] if name.startswith("baseFee") else before) + several
+                history[name] = (remote_values[:-1] if name.startswith("baseFee") else remote_values) + local_values
         return history
 
-    async def _logs(self, context: Context, what: Search) -> Any:
+    async def _logs(self, context: Context, query: Search) -> Any:
         """Return logs of both chains, in order."""
-        own, asked = self._origin.complete, _criteria_json(what.wanted)
-        if what.block_hash is not None:
-            if not self._is_ours(context.view, what.block_hash):
-                asked["blockHash"] = hex_data(what.block_hash)
-                found = await self._ask(_LOGS, [asked], _block_named(what.block_hash))
-                if found is not None:
-                    return found
-            return await own(lambda: search(context, what))
-        first, last = await self._range(context.view, what)
-        if first > self._first:
-            return await own(lambda: search(context, what))
-        older = await self._ask(_LOGS, [asked | {"fromBlock": hex(first), "toBlock": hex(min(last, self._first))}])
-        if last <= self._first:
+        run_locally, criteria = self._origin.complete, _criteria_json(query.wanted)
+        if query.block_hash is not None:
+            if not self._is_local_hash(context.view, query.block_hash):
+                criteria["blockHash"] = hex_data(query.block_hash)
+                logs = await self._ask_remote(_LOGS, [criteria], _block_request(query.block_hash))
+                if logs is not None:
+                    return logs
+            return await run_locally(lambda: search(context, query))
+        first, last = await self._range(context.view, query)
+        if first > self._fork_number:
+            return await run_locally(lambda: search(context, query))
+        older = await self._ask_remote(
+            _LOGS, [criteria | {"fromBlock": hex(first), "toBlock": hex(min(last, self._fork_number))}]
+        )
+        if last <= self._fork_number:
             return older
-        newer: Any = await own(lambda: search(context, what._replace(first=BlockRef(number=self._first + 1))))
+        newer: Any = await run_locally(
+            lambda: search(context, query._replace(first=BlockRef(number=self._fork_number + 1)))
+        )
         return [*(orjson.loads(older.text) if older else ()), *newer]
 
-    async def _newest_logs(self, context: Context, what: Search, options: dict[str, int]) -> list[Any]:
+    async def _newest_logs(self, context: Context, query: Search, options: dict[str, int]) -> list[Any]:
         """Return the newest logs of both chains, from `eth_getLogs`: few nodes have `erigon_getLatestLogs`."""
         logs_max, blocks_max = latest_limits(options)
-        parts = [what]
-        if what.block_hash is None:
-            first = 0 if what.first == LATEST else await self._number(context.view, what.first)
-            last = await self._number(context.view, what.last)
+        parts = [query]
+        if query.block_hash is None:
+            first = 0 if query.first == LATEST else await self._block_number(context.view, query.first)
+            last = await self._block_number(context.view, query.last)
             parts = [
-                *ranges_back(what, max(first, self._first + 1), last),
-                *ranges_back(what, first, min(last, self._first)),
+                *ranges_back(query, max(first, self._fork_number + 1), last),
+                *ranges_back(query, first, min(last, self._fork_number)),
             ]
         blocks: list[list[Any]] = []
         for part in parts:
             try:
-                logs = _plain(await self._logs(context, part)) or []
+                logs = _json_values(await self._logs(context, part)) or []
             except RpcError as error:
                 if part.first.number is None:
                     raise
@@ -272,19 +300,19 @@ class Past:
                 break
         return [log for block in blocks[:blocks_max] for log in block][:logs_max]
 
-    async def _range(self, view: NodeView, what: Any) -> tuple[int, int]:
+    async def _range(self, view: NodeView, query: Any) -> tuple[int, int]:
         """Return the numbers of a search's first and last block. Raises RpcError."""
-        first, last = await self._number(view, what.first), await self._number(view, what.last)
+        first, last = await self._block_number(view, query.first), await self._block_number(view, query.last)
         if first > last:
             raise invalid_parameters("invalid block range params")
         return first, last
 
-    async def _number(self, view: NodeView, ref: BlockRef) -> int:
+    async def _block_number(self, view: NodeView, ref: BlockRef) -> int:
         """Return the number of a block of either chain. Raises RpcError."""
         if ref.number is not None:
             return ref.number
-        if ref.hash and view.header(ref.hash) is None and (block := await self._ask(*_block_named(ref.hash))):
-            return int(_plain(block)["number"], 16)
+        if ref.hash and view.header(ref.hash) is None and (block := await self._ask_remote(*_block_request(ref.hash))):
+            return int(_json_values(block)["number"], 16)
         return 0 if ref.tag == "earliest" else require_header(view, ref).number
 
     def _check_proof(self, context: Context, address: bytes, slots: Sequence[Any], ref: BlockRef) -> None:
@@ -292,60 +320,61 @@ class Past:
         state = cast(ForkedState, context.view.state(require_header(context.view, ref).hash))
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
         if any(state.get(key) is not None and not state.is_own(key) for key in keys):
-            first = f"block {self._first}"
+            first = f"block {self._fork_number}"
             raise server_error(f"this has not changed since {first}, and is in no state root of ours: ask for {first}")
 
 
-async def _begin(method: Method, context: Context, arguments: Sequence[Any]) -> Any:
+async def _run_handler(method: Method, context: Context, arguments: Sequence[Any]) -> Any:
     result = await method.begin(context, list(arguments))
     return await result if isawaitable(result) else result
 
 
-def _plain(result: Any) -> Any:
+def _json_values(result: Any) -> Any:
     """Return a result as plain JSON values."""
     return orjson.loads(result.text if isinstance(result, Json) else orjson.dumps(result))
 
 
-def _search_of(context: Context, name: str) -> Search:
+def _search_of(context: Context, filter_id: str) -> Search:
     """Return the search that a filter describes. Raises RpcError."""
-    found = context.filters.get(name)
-    if not isinstance(found, LogFilter):
+    log_filter = context.filters.get(filter_id)
+    if not isinstance(log_filter, LogFilter):
         raise server_error("filter not found")
-    return found.what
+    return log_filter.what
 
 
 def _criteria_json(wanted: LogCriteria) -> dict[str, Any]:
-    asked = {
+    criteria = {
         "address": sorted(map(hex_data, wanted.addresses)),
         "topics": [sorted(map(hex_data, choice)) or None for choice in wanted.topics],
     }
-    return {key: value for key, value in asked.items() if value}
+    return {key: value for key, value in criteria.items() if value}
 
 
-def _with(values: Sequence[Any], place: int, value: Any) -> list[Any]:
-    return [*values[:place], *[None] * (place - len(values)), value, *values[place + 1 :]]
+def _with_value(values: Sequence[Any], index: int, value: Any) -> list[Any]:
+    """Return the parameters with `value` at `index`, padding omitted ones with None."""
+    return [*values[:index], *[None] * (index - len(values)), value, *values[index + 1 :]]
 
 
-def _named(method: Method, arguments: Sequence[Any]) -> _Named | None:
+def _lookup_request(method: Method, arguments: Sequence[Any]) -> _Request | None:
     """Return the request that looks up the block or transaction named by hash, if any."""
     for parameter, argument in zip(method.parameters, arguments, strict=True):
         if isinstance(argument, BlockRef) and argument.hash is not None:
-            return _block_named(argument.hash)
+            return _block_request(argument.hash)
         if parameter.kind is HASH:
             is_block = method.reads is Reads.BLOCK
-            return _block_named(argument) if is_block else ("eth_getTransactionByHash", ["0x" + argument.hex()])
+            return _block_request(argument) if is_block else ("eth_getTransactionByHash", ["0x" + argument.hex()])
     return None
 
 
-def _block_named(block_hash: bytes) -> _Named:
+def _block_request(block_hash: bytes) -> _Request:
     return "eth_getBlockByHash", ["0x" + block_hash.hex(), False]
 
 
-def _about(answer: Any) -> Mapping[str, Any]:
+def _first_object(answer: Any) -> Mapping[str, Any]:
     """Return the object that has the result's block number: the result itself, or the first of a list."""
     first = answer[0] if isinstance(answer, list) and answer else answer
     return first if isinstance(first, dict) else {}
 
 
-def _tells_number(answer: Any) -> bool:
-    return not _about(answer).keys().isdisjoint(("blockNumber", "number"))
+def _has_block_number(answer: Any) -> bool:
+    return not _first_object(answer).keys().isdisjoint(("blockNumber", "number"))

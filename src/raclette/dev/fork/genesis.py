@@ -1,4 +1,8 @@
-"""Genesis of a forked development chain: fork block, EVM rules and funded accounts."""
+"""Builds the genesis of a development chain that continues a remote chain, for `--fork` and `anvil_reset`.
+
+The *fork block* is the last remote block that the new chain shares. It supplies what the user's options (`Plan`) leave
+open. The enum `Fork` is something else: a hard fork, that is, a version of the EVM's rules.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -23,6 +27,7 @@ from raclette.primitives.keys import parse_address
 TAGS = ("latest", "safe", "finalized", "earliest")
 # Header fields of the fork after Osaka. Source: EIP-7928 and EIP-7843.
 _AMSTERDAM_FIELDS = ("blockAccessListHash", "slotNumber")
+_MAINNET_CHAIN_ID = 1
 # Contracts of an old block expect the rules of its time. Source: ethereum/execution-specs, network upgrades.
 _MAINNET = timetable_of(
     {
@@ -47,66 +52,71 @@ async def begin(
     node: OtherNode,
     block: int | str,
     plan: Plan,
-    file: Path | None = None,
+    cache_file: Path | None = None,
     tell: Callable[[str], None] = lambda line: None,
 ) -> tuple[Genesis, Origin]:
-    """Fork after `block` (a number or one of TAGS). `file` replaces the shared cache. Raises Elsewhere, ConfigError."""
+    """Return the genesis and the remote state of a fork after `block`, which is a number or one of `TAGS`.
+
+    `cache_file` replaces the shared cache of remote state. Raises Elsewhere, ConfigError.
+    """
     from raclette.dev.fork.disk_cache import Memory, shared_file
 
-    chain_id, found = await node.ask_all(
+    chain_id, remote_block = await node.ask_all(
         [("eth_chainId", ()), ("eth_getBlockByNumber", (hex(block) if isinstance(block, int) else block, False))]
     )
 
     def quantity(name: str) -> int:
-        return node.quantity(node.field(found, name))
+        return node.quantity(node.field(remote_block, name))
 
     place = Place(
         node.quantity(chain_id),
         quantity("number"),
-        node.data(node.field(found, "hash"), HASH_BYTES),
-        node.data(node.field(found, "parentHash"), HASH_BYTES),
+        node.data(node.field(remote_block, "hash"), HASH_BYTES),
+        node.data(node.field(remote_block, "parentHash"), HASH_BYTES),
         quantity("gasUsed"),
     )
-    memory = Memory(file or shared_file(place.chain_id, place.number, place.hash), tell)
-    origin = Origin(place, memory, node, tell, is_sure=True)
+    cache = Memory(cache_file or shared_file(place.chain_id, place.number, place.hash), tell)
+    origin = Origin(place, cache, node, tell, is_sure=True)
     timestamp = quantity("timestamp")
-    rules = _MAINNET.at(place.number + 1, timestamp) if place.chain_id == 1 else NEWEST
+    rules = _MAINNET.at(place.number + 1, timestamp) if place.chain_id == _MAINNET_CHAIN_ID else NEWEST
     plan = replace(plan, chain_id=plan.chain_id or place.chain_id, hardfork=plan.hardfork or rules.name.lower())
     genesis = make_genesis(replace(plan, timestamp=timestamp))
     chosen_fork = timetable_of(plan.hardfork).forks[0]
-    if any(found.get(name) is not None for name in _AMSTERDAM_FIELDS):
+    if any(remote_block.get(name) is not None for name in _AMSTERDAM_FIELDS):
         tell(
             f"Block {place.number} has the header of the hard fork Amsterdam, which Raclette does not support. This "
             f"chain runs the rules of {chosen_fork.name.title()}, so gas costs can differ and newer opcodes fail."
         )
-    most = GAS_LIMIT_MAX if chosen_fork >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
-    coinbase = node.data(node.field(found, "miner"), ADDRESS_BYTES)
-    base_fee = quantity("baseFeePerGas") if "baseFeePerGas" in found else 0
+    gas_limit_cap = GAS_LIMIT_MAX if chosen_fork >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
+    coinbase = node.data(node.field(remote_block, "miner"), ADDRESS_BYTES)
+    base_fee = quantity("baseFeePerGas") if "baseFeePerGas" in remote_block else 0
     genesis = replace(
         genesis,
         protocol_parameters={KEY: place.to_json()},
-        alloc=await _rich(genesis.alloc, origin, coinbase),
-        gas_limit=plan.gas_limit or min(max(quantity("gasLimit"), GAS_LIMIT_MIN), most),
+        alloc=await _adapt_alloc(genesis.alloc, origin, coinbase),
+        gas_limit=plan.gas_limit or min(max(quantity("gasLimit"), GAS_LIMIT_MIN), gas_limit_cap),
         base_fee=base_fee if plan.base_fee is None else plan.base_fee,
         coinbase=coinbase,
     )
     return genesis, origin
 
 
-async def _rich(alloc: Mapping[str, Any], origin: Origin, coinbase: bytes) -> dict[str, Any]:
-    """Return the funded accounts with their remote nonces, since lower ones may lead to existing contract addresses.
+async def _adapt_alloc(alloc: Mapping[str, Any], origin: Origin, coinbase: bytes) -> dict[str, Any]:
+    """Return the genesis accounts, adapted to what the remote chain has at their addresses.
 
-    Their code is dropped: on public networks attackers have delegated these well-known accounts.
+    Test accounts take their remote nonce, since a lower one could deploy to the address of an existing contract. They
+    do not take their remote code: on public networks, attackers have delegated these well-known accounts (EIP-7702). A
+    standard contract is predeployed only if the remote chain lacks it.
     """
-    # A contract of block hashes that the forked chain lacks would answer zero for all of that chain's blocks.
+    # Never predeploy the contract of block hashes (EIP-2935): it would answer zero for all remote blocks.
     alloc = {text: entry for text, entry in alloc.items() if text != HISTORY}
     addresses = {text: parse_address(text) for text in alloc}
     await origin.fetch((*addresses.values(), coinbase, HISTORY_ADDRESS))
-    found: dict[str, Any] = {}
+    adapted: dict[str, Any] = {}
     for text, entry in alloc.items():
         record = origin.get(addresses[text])
         if text not in common_contracts():
-            found[text] = {**entry, "nonce": 0 if record is None else decode_account(record).nonce}
+            adapted[text] = {**entry, "nonce": 0 if record is None else decode_account(record).nonce}
         elif record is None:
-            found[text] = entry
-    return found
+            adapted[text] = entry
+    return adapted

@@ -1,4 +1,10 @@
-"""The EVM ledger of a forked development chain."""
+"""The EVM ledger of a development chain that continues a remote chain (`--fork`).
+
+`Origin` has the remote state that was fetched so far, and execution never waits for more. The methods here run those of
+the base class inside `Origin.guessing`, where unfetched keys read as empty. If there were any, `Missing` is raised, and
+the caller fetches them and retries. The exception also lists the executed messages, so that the other keys that they
+need can be prefetched.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -33,16 +39,19 @@ class ForkLedger(DevLedger):
         """Execute a block; nothing is written if state is missing."""
         # The state of a read-only call is already a forked one.
         forked = state if isinstance(context, SimulatedContext) else ForkedState(state, self._origin)
-        with self._origin.guessing() as questions:
-            noted = _note(transactions, questions)
-            execution = super().execute(self._behind(context), noted, forked, strict=strict)
+        with self._origin.guessing() as executed_messages:
+            recorded = _record_messages(transactions, executed_messages)
+            execution = super().execute(self._with_remote_hashes(context), recorded, forked, strict=strict)
         if isinstance(forked, ForkedState) and forked is not state:
             for key, value in forked.changes().items():
                 state.set(key, value)
         return execution
 
     def open_block(self, context: BlockContext, state: StateWriter) -> tuple[Fork, Machine]:
-        """Write the parent's hash before the standard contract does, which would fetch a remote slot in every block."""
+        """Begin a block, after writing the parent's hash into the contract of block hashes (EIP-2935).
+
+        The contract then writes the same value. Without the local value, it would fetch a remote slot in every block.
+        """
         if self.fork_of(context, state) >= Fork.PRAGUE and has_standard_history(state):
             state.set(*history_entry(context.number - 1, context.parent_hash))
             state.set(HISTORY_ADDRESS, encode_account(read_account(state, HISTORY_ADDRESS), has_storage=True))
@@ -52,10 +61,10 @@ class ForkLedger(DevLedger):
         return ForkedState(state, self._origin)
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
-        return self._guess(super().call, message, context, state)
+        return self._run_collecting_misses(super().call, message, context, state)
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """Return None: `call` collects all missing keys in one run."""
+        """Return None to decline this fast path, so that the caller uses `call`, which collects missing keys."""
         return None
 
     def try_out(
@@ -67,7 +76,7 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        return self._guess(super().try_out, message, context, state, strict=strict, watcher=watcher)
+        return self._run_collecting_misses(super().try_out, message, context, state, strict=strict, watcher=watcher)
 
     def play(
         self,
@@ -78,31 +87,32 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        return self._guess(super().play, message, context, state, strict=strict, watcher=watcher)
+        return self._run_collecting_misses(super().play, message, context, state, strict=strict, watcher=watcher)
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
         with self._origin.guessing():
-            return super().advance(messages, self._behind(context), state)
+            return super().advance(messages, self._with_remote_hashes(context), state)
 
-    def _guess(
-        self, answer: Callable[..., Result], message: Message, context: BlockContext, state: StateReader, **how: Any
+    def _run_collecting_misses(
+        self, method: Callable[..., Result], message: Message, context: BlockContext, state: StateReader, **options: Any
     ) -> Result:
-        """Return `answer`'s result for the message, or raise `Missing` with all keys that it lacked."""
-        with self._origin.guessing() as questions:
-            questions.append(message)
-            return answer(message, self._behind(context), state, **how)
+        """Run a `method` of the base class on the message, or raise `Missing` with all keys that it lacked."""
+        with self._origin.guessing() as executed_messages:
+            executed_messages.append(message)
+            return method(message, self._with_remote_hashes(context), state, **options)
 
-    def _behind(self, context: BlockContext) -> BlockContext:
+    def _with_remote_hashes(self, context: BlockContext) -> BlockContext:
         """Return the context with the forked chain's block hashes added."""
-        own, origin = context.block_hash, self._origin
+        local_hash, origin = context.block_hash, self._origin
 
         def block_hash(number: int) -> bytes:
-            return own(number) if number > origin.place.number else origin.block_hash(number) or ZERO_HASH
+            return local_hash(number) if number > origin.place.number else origin.block_hash(number) or ZERO_HASH
 
         return replace(context, block_hash=block_hash)
 
 
-def _note(transactions: Iterable[Transaction], questions: list[Message]) -> Iterator[Transaction]:
+def _record_messages(transactions: Iterable[Transaction], executed_messages: list[Message]) -> Iterator[Transaction]:
+    """Yield the transactions, and append the EVM message of each to `executed_messages` as it is consumed."""
     for transaction in transactions:
-        questions.append(transaction.prepared)
+        executed_messages.append(transaction.prepared)
         yield transaction

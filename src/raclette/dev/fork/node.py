@@ -1,4 +1,4 @@
-"""JSON-RPC client for the forked node, with batching, back-off and validation of responses.
+"""JSON-RPC client for the remote node of `raclette dev --fork`, with batching, back-off and validation of responses.
 
 Its URL may contain a key or password, so messages show only scheme, host and port.
 """
@@ -30,25 +30,25 @@ CONNECT_S, ANSWER_S, SLOW_S = 10.0, 45.0, 5.0
 # Attempts at a busy node, with exponential back-off from PAUSE_S. A requested pause above PAUSE_MAX_S is an error.
 TRIES_MAX = 6
 PAUSE_S, PAUSE_MAX_S = 0.5, 60.0
-# Calls in one request: about as many as public nodes take. Fewer, once one has refused so many.
+# Calls per batch: about as many as public nodes accept. The client lowers its limit when a batch is rejected.
 CALLS_MAX = 100
 ANSWER_BYTES_MAX = 64 * MEBIBYTE
 # Characters of a remote message that are shown.
 WORDS_MAX = 200
-_NO_ADDRESS = "invalid fork URL; expected an RPC address such as http://127.0.0.1:8545"
+_INVALID_URL = "invalid fork URL; expected an RPC address such as http://127.0.0.1:8545"
 _QUANTITY = re.compile("0x[0-9a-fA-F]{1,64}")
 _DATA = re.compile("0x([0-9a-fA-F]{2})*+")
 # How nodes say that they no longer have an old state.
-_GONE = re.compile(
+_STATE_PRUNED = re.compile(
     "missing trie node|archive|prun|no state available|historical state|old (data|state)|state .*(not |un)available|"
     "header not found|no longer kept|distance to target",
     re.IGNORECASE,
 )
-_BUSY = (429, 502, 503, 504)
-_BUSY_CODES = (-32005, 429)
+_BUSY_HTTP_STATUSES = (429, 502, 503, 504)
+_BUSY_RPC_CODES = (-32005, 429)
 _BUSY_WORDS = ("rate limit", "too many requests", "request limit", "throttl", "per second")
-# The same code, -32005, also refuses one question for good: as too many results, or too long a search.
-_ABOUT_QUESTION = re.compile("result|range|response|time ?out|timed out|longer than|execution|blocks", re.IGNORECASE)
+# Nodes also use the code -32005 for a query that is too large or too slow. A retry would not help there.
+_QUERY_TOO_LARGE = re.compile("result|range|response|time ?out|timed out|longer than|execution|blocks", re.IGNORECASE)
 
 
 class Elsewhere(Refused):
@@ -70,11 +70,15 @@ class Declined(NamedTuple):
     @property
     def is_gone(self) -> bool:
         """Whether it reports pruned state. Reverts do not count."""
-        return self.code != EXECUTION_REVERTED and _GONE.search(self.message) is not None
+        return self.code != EXECUTION_REVERTED and _STATE_PRUNED.search(self.message) is not None
 
 
 class _Reply(NamedTuple):
-    """Results in call order (empty if busy, None if the batch was too large), and the requested pause in seconds."""
+    """The outcome of one HTTP request.
+
+    `answers` has the results in call order. It is empty if the node is busy, and None if the node rejected the batch.
+    `pause` is the Retry-After header in seconds.
+    """
 
     answers: Sequence[Any] | None
     pause: float | None = None
@@ -85,7 +89,7 @@ def plain(text: Any) -> str:
     return STEERING.sub(" ", str(text))[:WORDS_MAX]
 
 
-def name_of(url: str) -> str:
+def redact_url(url: str) -> str:
     """Return the URL's scheme, host and port, which are safe to show. Raises ConfigError if it is invalid."""
     try:
         parts = urlsplit(url)
@@ -93,7 +97,7 @@ def name_of(url: str) -> str:
     except ValueError:
         host, port = None, None
     if not host or parts.scheme not in ("http", "https"):
-        raise ConfigError(_NO_ADDRESS)
+        raise ConfigError(_INVALID_URL)
     return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}{'' if port is None else f':{port}'}"
 
 
@@ -103,9 +107,9 @@ class OtherNode:
     def __init__(self, url: str, tell: Callable[[str], None] = lambda line: None) -> None:
         """Validate the URL; `tell` gets the reasons for delays. Raises ConfigError."""
         self.url = url if "://" in url else f"http://{url}"
-        self.name = name_of(self.url)
+        self.name = redact_url(self.url)
         self._tell = tell
-        self._most = CALLS_MAX
+        self._batch_size = CALLS_MAX
         self._http: httpx.AsyncClient | None = None
         logging.getLogger("httpx").setLevel(logging.WARNING)  # at INFO it logs whole URLs
 
@@ -122,22 +126,22 @@ class OtherNode:
         if not isinstance(answer, Declined):
             return answer
         if answer.is_gone:
-            helps = "an archive node has it; or continue a newer block"
-            raise Elsewhere("fork-state-gone", f"{self.name} no longer has the state of that block: {helps}")
+            advice = "an archive node has it; or continue a newer block"
+            raise Elsewhere("fork-state-gone", f"{self.name} no longer has the state of that block: {advice}")
         raise Elsewhere("fork-refused", f"{self.name} declines: {plain(answer.message)}")
 
     def field(self, answer: Any, name: str) -> Any:
         """Return a field of a block object, or None. Raises Elsewhere."""
-        found = self.need(answer)
-        if found is None:
+        block = self.need(answer)
+        if block is None:
             raise Elsewhere("fork-no-block", f"{self.name} has no such block")
-        return found.get(name) if isinstance(found, dict) else None
+        return block.get(name) if isinstance(block, dict) else None
 
     def quantity(self, answer: Any) -> int:
         """Parse a quantity of at most 256 bits. Raises Elsewhere."""
         text = self.need(answer)
         if not isinstance(text, str) or not _QUANTITY.fullmatch(text):
-            raise self._nonsense(text)
+            raise self._invalid_result(text)
         return int(text, 16)
 
     def data(self, answer: Any, size: int | None = None) -> bytes:
@@ -145,10 +149,10 @@ class OtherNode:
         text = self.need(answer)
         data = bytes.fromhex(text[2:]) if isinstance(text, str) and _DATA.fullmatch(text) else None
         if data is None or size not in (None, len(data)):
-            raise self._nonsense(text)
+            raise self._invalid_result(text)
         return data
 
-    def _nonsense(self, answer: Any) -> Elsewhere:
+    def _invalid_result(self, answer: Any) -> Elsewhere:
         return Elsewhere("fork-nonsense", f"{self.name} sent an invalid result: {plain(answer)}")
 
     # Requests
@@ -158,33 +162,37 @@ class OtherNode:
         return (await self.ask_all([(method, parameters)]))[0]
 
     async def ask_all(self, calls: Sequence[Call]) -> list[Any]:
-        """Return each call's result or `Declined`, in order. Raises Elsewhere."""
+        """Return each call's result or `Declined`, in order. Raises Elsewhere.
+
+        The calls go out in batches. A rejected batch is retried at a quarter of its size, and rate-limited calls are
+        retried after a pause. Only attempts without any progress count towards `TRIES_MAX`.
+        """
         results: dict[int, Any] = {}
         tries = 0
         while len(results) < len(calls):
-            part = [index for index in range(len(calls)) if index not in results][: self._most]
-            reply = await self._exchange([calls[index] for index in part])
+            batch = [index for index in range(len(calls)) if index not in results][: self._batch_size]
+            reply = await self._exchange([calls[index] for index in batch])
             if reply.answers is None:
-                self._most = max(1, len(part) // 4)
+                self._batch_size = max(1, len(batch) // 4)
                 continue
-            answers = dict(zip(part, reply.answers, strict=False))
-            fresh = {index: answer for index, answer in answers.items() if not _is_busy(answer)}
-            results |= fresh
-            tries = 0 if fresh else tries + 1
-            if len(fresh) < len(part):
+            answers = dict(zip(batch, reply.answers, strict=False))
+            completed = {index: answer for index, answer in answers.items() if not _is_busy(answer)}
+            results |= completed
+            tries = 0 if completed else tries + 1
+            if len(completed) < len(batch):
                 await self._pause(reply.pause, tries)
         return [results[index] for index in range(len(calls))]
 
-    async def _pause(self, wanted: float | None, tries: int) -> None:
-        # Some nodes want to be asked again at once, and are as busy then.
-        pause = max(wanted or 0, PAUSE_S * 2 ** max(0, tries - 1))
+    async def _pause(self, retry_after_s: float | None, tries: int) -> None:
+        # Wait at least for our own back-off: some nodes ask for an immediate retry, but are then still busy.
+        pause_s = max(retry_after_s or 0, PAUSE_S * 2 ** max(0, tries - 1))
         if tries >= TRIES_MAX:
             raise Elsewhere("fork-busy", f"{self.name} still rate-limits requests after {tries} tries")
-        if pause > PAUSE_MAX_S:
-            raise Elsewhere("fork-busy", f"{self.name} rate-limits requests: retry in {pause:.0f} s")
-        if pause >= 1:
-            self._tell(f"{self.name} rate-limits requests: waiting for {pause:g} s")
-        await asyncio.sleep(pause)
+        if pause_s > PAUSE_MAX_S:
+            raise Elsewhere("fork-busy", f"{self.name} rate-limits requests: retry in {pause_s:.0f} s")
+        if pause_s >= 1:
+            self._tell(f"{self.name} rate-limits requests: waiting for {pause_s:g} s")
+        await asyncio.sleep(pause_s)
 
     async def _exchange(self, calls: Sequence[Call]) -> _Reply:
         """Send one request. Raises Elsewhere for errors that a retry cannot fix."""
@@ -194,34 +202,34 @@ class OtherNode:
         ]
         is_batch = len(calls) > 1
         status, headers, body = await self._post(orjson.dumps(requests if is_batch else requests[0]))
-        if status in _BUSY:
-            return _Reply((), _pause_in(headers))
+        if status in _BUSY_HTTP_STATUSES:
+            return _Reply((), _retry_after_s(headers))
         if status in (401, 403) and not is_batch:
             raise Elsewhere("fork-refused", f"{self.name} refuses us (HTTP {status}): is the key in its address right?")
         try:
             answer = orjson.loads(body)
         except orjson.JSONDecodeError:
             answer = None
-        is_one = isinstance(answer, dict) and answer.keys() & {"result", "error"}
-        if is_one and _is_busy(_result(answer)):
-            return _Reply((), _pause_in(headers))
+        is_single_response = isinstance(answer, dict) and answer.keys() & {"result", "error"}
+        if is_single_response and _is_busy(_result(answer)):
+            return _Reply((), _retry_after_s(headers))
         if is_batch:
-            return _Reply(_in_order(answer, len(calls)), _pause_in(headers))
-        if not is_one:
+            return _Reply(_in_order(answer, len(calls)), _retry_after_s(headers))
+        if not is_single_response:
             what = f"HTTP {status}" if status >= 300 else "no JSON-RPC"
-            words = plain(body[:WORDS_MAX].decode(errors="replace"))
-            raise Elsewhere("fork-refused", f"{self.name} answers {what}: {words}")
+            excerpt = plain(body[:WORDS_MAX].decode(errors="replace"))
+            raise Elsewhere("fork-refused", f"{self.name} answers {what}: {excerpt}")
         return _Reply([_result(answer)])
 
     async def _post(self, content: bytes) -> tuple[int, Mapping[str, str], bytes]:
         import httpx
 
         if self._http is None:
-            trust = httpx.create_ssl_context() if self.url.startswith("https") else False
+            tls_context = httpx.create_ssl_context() if self.url.startswith("https") else False
             headers = {"content-type": "application/json"}
             timeout = httpx.Timeout(ANSWER_S, connect=CONNECT_S)
-            self._http = http_client(self.url, headers=headers, timeout=timeout, verify=trust)
-        slow = asyncio.get_running_loop().call_later(SLOW_S, self._tell, f"{self.name} is slow: waiting for it")
+            self._http = http_client(self.url, headers=headers, timeout=timeout, verify=tls_context)
+        slow_warning = asyncio.get_running_loop().call_later(SLOW_S, self._tell, f"{self.name} is slow: waiting for it")
         try:
             async with asyncio.timeout(ANSWER_S):
                 try:
@@ -232,18 +240,18 @@ class OtherNode:
         except (TimeoutError, httpx.TimeoutException):
             raise Elsewhere("fork-slow", f"{self.name} does not answer: {ANSWER_S:g} s have passed") from None
         except httpx.InvalidURL:
-            raise ConfigError(_NO_ADDRESS) from None
+            raise ConfigError(_INVALID_URL) from None
         except httpx.HTTPError as error:
             why = plain(str(error).replace(self.url, self.name)) or type(error).__name__
             raise Elsewhere("fork-unreachable", f"{self.name} cannot be reached: {why}") from None
         finally:
-            slow.cancel()
+            slow_warning.cancel()
 
     async def _send(self, http: "httpx.AsyncClient", content: bytes) -> tuple[int, Mapping[str, str], bytes]:
         async with http.stream("POST", self.url, content=content) as response:
             body = bytearray()
-            async for part in response.aiter_bytes():
-                body += part
+            async for chunk in response.aiter_bytes():
+                body += chunk
                 if len(body) > ANSWER_BYTES_MAX:
                     raise Elsewhere("fork-refused", f"{self.name} answers more than {ANSWER_BYTES_MAX} bytes")
             return response.status_code, response.headers, bytes(body)
@@ -252,18 +260,18 @@ class OtherNode:
 def _is_busy(answer: Any) -> bool:
     if not isinstance(answer, Declined) or answer.is_revert:
         return False
-    words = answer.message.lower()
-    is_limit = answer.code in _BUSY_CODES and _ABOUT_QUESTION.search(words) is None
-    return is_limit or any(each in words for each in _BUSY_WORDS)
+    message = answer.message.lower()
+    is_limit = answer.code in _BUSY_RPC_CODES and _QUERY_TOO_LARGE.search(message) is None
+    return is_limit or any(each in message for each in _BUSY_WORDS)
 
 
-def _pause_in(headers: Mapping[str, str]) -> float | None:
+def _retry_after_s(headers: Mapping[str, str]) -> float | None:
     """Return the seconds of Retry-After, which is a number or a date."""
-    said = headers.get("retry-after", "").strip()
-    if said.isdecimal():
-        return float(said[:9])
+    value = headers.get("retry-after", "").strip()
+    if value.isdecimal():
+        return float(value[:9])  # nine digits already exceed any acceptable pause
     try:
-        return max(0.0, parsedate_to_datetime(said).timestamp() - time())
+        return max(0.0, parsedate_to_datetime(value).timestamp() - time())
     except (ValueError, OverflowError):
         return None
 

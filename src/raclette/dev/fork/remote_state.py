@@ -1,6 +1,11 @@
-"""Lazily fetched state of the forked chain at the fork block, with the keys and values of the local state.
+"""The state of the remote chain that `--fork` continues, as of the fork block. It is fetched on demand and cached.
 
-Reads never block: an unknown key raises `Missing`, and `Origin.complete` fetches all missed keys and retries the work.
+Reads never block: an unknown key raises `Missing`, and `Origin.complete` fetches the missed keys and retries the work.
+To save round trips, the node is also asked for the access list of each contract call that missed a key, and the keys in
+that list are prefetched.
+
+Keys and values have the format of the local state. An account's key is its address. A slot's key is a prefix byte, the
+address (`key[1:21]`) and the slot (`key[21:]`). In the cache, an empty value means that the remote chain has none.
 """
 
 import asyncio
@@ -29,10 +34,10 @@ if TYPE_CHECKING:  # only a fork needs SQLite
 T = TypeVar("T")
 
 # Key prefix of block hashes, followed by the number (8 bytes). It collides with no state key.
-_BLOCK = b"block "
-# Requests for state that are under way at the same time. What is missed meanwhile goes together with the next.
+_BLOCK_PREFIX = b"block "
+# Maximum concurrent requests for state. Keys that are missed meanwhile are batched into the next request.
 REQUESTS_MAX = 2
-# Calls per request whose access lists are requested, and keys prefetched from them.
+# Limits per request: contract calls whose access lists are requested, and keys prefetched from those lists.
 QUESTIONS_MAX, NAMED_MAX = 100, 1_000
 # Calls remembered so that each access list is requested once.
 _ASKED_MAX = 10_000
@@ -56,8 +61,8 @@ _UNKNOWN: Final = _Unknown()
 
 
 @dataclass(slots=True)
-class _Order:
-    """Keys to fetch in one request, with the calls that need them and the fetching task."""
+class _FetchBatch:
+    """Keys to fetch in one request, the contract calls that need them (`questions`), and the fetching task."""
 
     keys: list[bytes]
     questions: list[Message]
@@ -70,25 +75,30 @@ class Origin:
     def __init__(
         self,
         place: Place,
-        memory: "Memory",
+        cache: "Memory",
         node: OtherNode | None,
         tell: Callable[[str], None] = lambda line: None,
         *,
         is_sure: bool = False,
     ) -> None:
-        """Use `memory`, and `node` if any. `tell` gets errors; `is_sure` skips the check of the node's chain."""
+        """Read from `cache`, and fetch from `node` unless it is None.
+
+        `tell` gets error messages. `is_sure` means that the node is already known to have the right chain.
+        """
         self.place, self.node, self._tell = place, node, tell
-        self._memory = memory
-        self._guesses = local()
-        self._coming: dict[bytes, asyncio.Task[None]] = {}
-        self._ways = asyncio.Semaphore(REQUESTS_MAX)
-        self._open: _Order | None = None
-        self._asked: dict[int, None] = {}
-        self._tells_accesses = True
-        self._checked = node if is_sure else None
+        self._cache = cache
+        # While a thread is inside `guessing`, the attribute `missed` has the keys that it missed.
+        self._per_thread = local()
+        self._tasks_by_key: dict[bytes, asyncio.Task[None]] = {}
+        self._request_slots = asyncio.Semaphore(REQUESTS_MAX)
+        # The batch that still accepts keys, because it has not been sent yet.
+        self._open_batch: _FetchBatch | None = None
+        self._prefetched_calls: dict[int, None] = {}
+        self._supports_access_lists = True
+        self._checked_node = node if is_sure else None
         # True once the fork block is final on the remote chain.
         self._is_final = False
-        # State requests made while it was not.
+        # Counts the state requests that also checked the fork block, because it was not final yet.
         self._checks = 0
 
     async def turn_to(self, node: OtherNode) -> None:
@@ -110,35 +120,37 @@ class Origin:
 
     async def close(self) -> None:
         """Cancel fetches and close connections and cache."""
-        for task in self._coming.values():
+        for task in self._tasks_by_key.values():
             task.cancel()
         await self.rest()
-        self._memory.close()
+        self._cache.close()
 
     # Reading
 
     def get(self, key: bytes) -> bytes | None:
         """Return a state value, or None. Raises Missing."""
         if not (is_account_key(key) or is_slot(key)):
-            return self._memory.known.get(key)
+            return self._cache.known.get(key)
         if is_slot(key) and not self.may_have_storage(key[1:21]):
             return None
-        return self._recall(key) or None
+        return self._read_cache(key) or None
 
     def may_have_storage(self, address: bytes) -> bool:
         """Return whether the account may have storage on the forked chain. Raises Missing."""
-        record = self._recall(address)
+        record = self._read_cache(address)
+        # `[::2]` is (nonce, code hash). An account with neither a nonce nor code has no storage.
         return bool(record) and decode_account(record)[::2] != (0, EMPTY_CODE_HASH)
 
     def block_hash(self, number: int) -> bytes:
         """Return the hash of a block up to the fork block. Raises Missing."""
-        return self.place.hash if number == self.place.number else self._recall(_block_key(number))
+        return self.place.hash if number == self.place.number else self._read_cache(_block_key(number))
 
-    def _recall(self, key: bytes) -> bytes:
-        found = self._memory.known.get(key, _UNKNOWN)
-        if not isinstance(found, _Unknown):
-            return found
-        missed: dict[bytes, None] | None = getattr(self._guesses, "missed", None)
+    def _read_cache(self, key: bytes) -> bytes:
+        """Return a cached value. A miss raises `Missing`, or reads as empty inside `guessing`."""
+        value = self._cache.known.get(key, _UNKNOWN)
+        if not isinstance(value, _Unknown):
+            return value
+        missed: dict[bytes, None] | None = getattr(self._per_thread, "missed", None)
         if missed is None:
             raise Missing((key,))
         missed[key] = None
@@ -146,22 +158,26 @@ class Origin:
 
     @contextmanager
     def guessing(self) -> Iterator[list[Message]]:
-        """Treat unknown keys as empty, then raise `Missing` with all of them. Yields a list for the calls run."""
-        questions: list[Message] = []
-        if getattr(self._guesses, "missed", None) is not None:
-            yield questions
+        """Let unknown keys read as empty in the body, and afterwards raise `Missing` with all of them.
+
+        The caller appends the contract calls that it runs to the yielded list. After a miss, any other exception is
+        discarded, since the empty values may have caused it. If uses are nested, only the outermost raises.
+        """
+        messages: list[Message] = []
+        if getattr(self._per_thread, "missed", None) is not None:
+            yield messages
             return
         missed: dict[bytes, None] = {}
-        self._guesses.missed = missed
+        self._per_thread.missed = missed
         try:
-            yield questions
+            yield messages
         except Exception:
             if not missed:
                 raise
         finally:
-            self._guesses.missed = None
+            self._per_thread.missed = None
         if missed:
-            raise Missing(missed, questions)
+            raise Missing(missed, messages)
 
     # Fetching
 
@@ -174,54 +190,54 @@ class Origin:
             except Missing as missing:
                 await self.fetch(missing.keys, missing.questions)
 
-    async def fetch(self, keys: Iterable[bytes], questions: Sequence[Message] = ()) -> None:
+    async def fetch(self, keys: Iterable[bytes], messages: Sequence[Message] = ()) -> None:
         """Fetch these keys, sharing requests in flight. Raises Elsewhere."""
-        wanted = [key for key in keys if key not in self._memory.known]
-        own = [key for key in wanted if key not in self._coming]
-        if own:
-            task = self._order(own, questions)
-            self._coming |= dict.fromkeys(own, task)
-        tasks = {self._coming[key] for key in wanted}
+        uncached = [key for key in keys if key not in self._cache.known]
+        unrequested = [key for key in uncached if key not in self._tasks_by_key]
+        if unrequested:
+            task = self._enqueue(unrequested, messages)
+            self._tasks_by_key |= dict.fromkeys(unrequested, task)
+        tasks = {self._tasks_by_key[key] for key in uncached}
         if tasks:
             await asyncio.wait(tasks)  # cancelling one waiter does not cancel the shared tasks
         for task in tasks:
             task.result()
 
-    def _order(self, keys: Iterable[bytes], questions: Sequence[Message]) -> asyncio.Task[None]:
+    def _enqueue(self, keys: Iterable[bytes], messages: Sequence[Message]) -> asyncio.Task[None]:
         """Add keys to the next request, which collects them while REQUESTS_MAX others are in flight."""
-        order = self._open
-        if order is None:
-            order = self._open = _Order([], [])
-            order.task = asyncio.create_task(self._deliver(order))
-            order.task.add_done_callback(self._came)
-        order.keys += keys
-        order.questions += questions
-        return order.task
+        batch = self._open_batch
+        if batch is None:
+            batch = self._open_batch = _FetchBatch([], [])
+            batch.task = asyncio.create_task(self._send_batch(batch))
+            batch.task.add_done_callback(self._on_batch_done)
+        batch.keys += keys
+        batch.questions += messages
+        return batch.task
 
-    async def _deliver(self, order: _Order) -> None:
-        async with self._ways:
-            self._open = None
-            await self._bring(order.keys, order.questions)
+    async def _send_batch(self, batch: _FetchBatch) -> None:
+        async with self._request_slots:
+            self._open_batch = None
+            await self._fetch_into_cache(batch.keys, batch.questions)
 
-    def _came(self, done: asyncio.Task[None]) -> None:
-        self._coming = {key: task for key, task in self._coming.items() if task is not done}
-        wrong = None if done.cancelled() else done.exception()
-        if isinstance(wrong, Elsewhere):
-            self._tell(str(wrong))
+    def _on_batch_done(self, done: asyncio.Task[None]) -> None:
+        self._tasks_by_key = {key: task for key, task in self._tasks_by_key.items() if task is not done}
+        error = None if done.cancelled() else done.exception()
+        if isinstance(error, Elsewhere):
+            self._tell(str(error))
 
     async def ask(self, method: str, parameters: Sequence[Any]) -> Any:
         """Call any method of the remote node; the result may be `Declined`. Raises Elsewhere."""
         try:
-            node = await self._need_node()
+            node = await self._require_node()
             answer = await node.ask(method, *parameters)
             if isinstance(answer, Declined) and answer.is_gone:
-                node.need(answer)
-        except Elsewhere as wrong:
-            self._tell(str(wrong))
+                node.need(answer)  # raises
+        except Elsewhere as error:
+            self._tell(str(error))
             raise
         return answer
 
-    async def _need_node(self) -> OtherNode:
+    async def _require_node(self) -> OtherNode:
         if self.node is None:
             raise Elsewhere("fork-alone", f"not all of {self.place.said} is here: --fork URL names a node that has it")
         await self.check()
@@ -230,63 +246,67 @@ class Origin:
     async def check(self) -> None:
         """Check once per node that it has the same chain id and fork block. Raises Elsewhere."""
         node, place = self.node, self.place
-        if node is None or node is self._checked:
+        if node is None or node is self._checked_node:
             return
-        block = ("eth_getBlockByNumber", (hex(place.number), False))
-        answers = await node.ask_all([("eth_chainId", ()), block])
-        found = node.quantity(answers[0])
-        if found != place.chain_id:
-            raise Elsewhere("fork-other-chain", f"{node.name} is of chain {found}; this one continues {place.said}")
-        if node.data(node.field(answers[1], "hash"), HASH_BYTES) != place.hash:
+        block_call = ("eth_getBlockByNumber", (hex(place.number), False))  # False: without full transactions
+        chain_id_answer, block_answer = await node.ask_all([("eth_chainId", ()), block_call])
+        chain_id = node.quantity(chain_id_answer)
+        if chain_id != place.chain_id:
+            raise Elsewhere("fork-other-chain", f"{node.name} is of chain {chain_id}; this one continues {place.said}")
+        if node.data(node.field(block_answer, "hash"), HASH_BYTES) != place.hash:
             raise Elsewhere(
                 "fork-other-chain", f"{node.name} has another block {place.number} than the one continued here"
             )
-        self._checked = node
+        self._checked_node = node
 
-    async def _bring(self, keys: Sequence[bytes], questions: Sequence[Message]) -> None:
-        node = await self._need_node()
-        accesses = [call for question in questions[:QUESTIONS_MAX] for call in self._accesses_of(question)]
+    async def _fetch_into_cache(self, keys: Sequence[bytes], messages: Sequence[Message]) -> None:
+        """Fetch the keys and the calls' access lists, then the further keys in those lists, and cache all values."""
+        node = await self._require_node()
+        access_list_calls = [call for message in messages[:QUESTIONS_MAX] for call in self._access_list_calls(message)]
         calls = [call for key in keys for call in self._calls_for(key)]
-        answers = await self._ask_state(node, [*calls, *accesses])
-        entries = self._entries(node, keys, iter(answers))
-        named = [key for answer in answers[len(calls) :] for key in self._named(node, answer)]
-        more = [key for key in dict.fromkeys(named) if key not in self._memory.known and key not in entries][:NAMED_MAX]
-        if more:
-            answers = await self._ask_state(node, [call for key in more for call in self._calls_for(key)])
-            entries |= self._entries(node, more, iter(answers))
-        await asyncio.to_thread(self._memory.keep, entries.items())
+        answers = await self._ask_state(node, [*calls, *access_list_calls])
+        entries = self._parse_entries(node, keys, iter(answers))
+        listed_keys = [key for answer in answers[len(calls) :] for key in self._access_list_keys(node, answer)]
+        prefetch_keys = [
+            key for key in dict.fromkeys(listed_keys) if key not in self._cache.known and key not in entries
+        ][:NAMED_MAX]
+        if prefetch_keys:
+            answers = await self._ask_state(node, [call for key in prefetch_keys for call in self._calls_for(key)])
+            entries |= self._parse_entries(node, prefetch_keys, iter(answers))
+        await asyncio.to_thread(self._cache.keep, entries.items())
 
     async def _ask_state(self, node: OtherNode, calls: Sequence[Call]) -> list[Any]:
         """Query state by the fork block's number. Raises Elsewhere if a reorganisation replaced that block."""
         if self._is_final:
             return await node.ask_all(calls)
         self._checks += 1
-        # Ask at powers of two only: some nodes never report finality, or take one call at a time.
+        # Ask for the finalized block only in the 1st, 2nd, 4th, 8th... request: some nodes never report finality, or
+        # take one call at a time.
         asks_final = not self._checks & (self._checks - 1)
-        names = ["finalized"] * asks_final + [hex(self.place.number)]
-        found = await node.ask_all([*calls, *(("eth_getBlockByNumber", (name, False)) for name in names)])
-        answers, block, final = found[: len(calls)], found[-1], found[len(calls)] if asks_final else None
+        block_refs = ["finalized"] * asks_final + [hex(self.place.number)]
+        results = await node.ask_all([*calls, *(("eth_getBlockByNumber", (ref, False)) for ref in block_refs)])
+        answers, block, final = results[: len(calls)], results[-1], results[len(calls)] if asks_final else None
         if node.data(node.field(block, "hash"), HASH_BYTES) != self.place.hash:
-            helps = "restart with --fork-block and an older block"
-            raise Elsewhere("fork-replaced", f"{node.name} has another block {self.place.number} by now: {helps}")
+            advice = "restart with --fork-block and an older block"
+            raise Elsewhere("fork-replaced", f"{node.name} has another block {self.place.number} by now: {advice}")
         if isinstance(final, dict):  # some nodes do not support the tag
             self._is_final = node.quantity(final.get("number")) >= self.place.number
         return answers
 
     def _calls_for(self, key: bytes) -> list[Call]:
-        if key.startswith(_BLOCK):
-            return [("eth_getBlockByNumber", (hex(int.from_bytes(key[len(_BLOCK) :])), False))]
+        if key.startswith(_BLOCK_PREFIX):
+            return [("eth_getBlockByNumber", (hex(int.from_bytes(key[len(_BLOCK_PREFIX) :])), False))]
         block = hex(self.place.number)
         if is_slot(key):
             return [("eth_getStorageAt", ("0x" + key[1:21].hex(), "0x" + key[21:].hex(), block))]
         address = "0x" + key.hex()
         return [(method, (address, block)) for method in ("eth_getBalance", "eth_getTransactionCount", "eth_getCode")]
 
-    def _entries(self, node: OtherNode, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
+    def _parse_entries(self, node: OtherNode, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
         """Convert responses to local state entries; absent values are empty. Raises Elsewhere."""
         entries: dict[bytes, bytes] = {}
         for key in keys:
-            if key.startswith(_BLOCK):
+            if key.startswith(_BLOCK_PREFIX):
                 entries[key] = node.data(node.field(next(answers), "hash"), HASH_BYTES)
             elif is_slot(key):
                 word = node.quantity(next(answers))
@@ -298,45 +318,45 @@ class Origin:
                     node.data(next(answers)),
                 )
                 account = AccountRecord(nonce, balance, keccak256(code) if code else EMPTY_CODE_HASH)
-                is_there = account != (0, 0, EMPTY_CODE_HASH)
-                entries[key] = encode_account(account, has_storage=bool(code)) if is_there else b""
+                exists = account != (0, 0, EMPTY_CODE_HASH)
+                entries[key] = encode_account(account, has_storage=bool(code)) if exists else b""
                 entries |= {code_key(account.code_hash): code} if code else {}
         return entries
 
     # Prefetching
 
-    def _accesses_of(self, question: Message) -> list[Call]:
+    def _access_list_calls(self, message: Message) -> list[Call]:
         """Return the `eth_createAccessList` request for a call, unless it is useless or was made before."""
-        if question.to is None or not question.data or not self._tells_accesses:
+        if message.to is None or not message.data or not self._supports_access_lists:
             return []
-        sign = hash((question.sender, question.to, question.value, question.data))
-        if sign in self._asked:
+        call_hash = hash((message.sender, message.to, message.value, message.data))
+        if call_hash in self._prefetched_calls:
             return []
-        if len(self._asked) >= _ASKED_MAX:
-            self._asked.clear()
-        self._asked[sign] = None
+        if len(self._prefetched_calls) >= _ASKED_MAX:
+            self._prefetched_calls.clear()
+        self._prefetched_calls[call_hash] = None
         fields = {
-            "from": "0x" + question.sender.hex(),
-            "to": "0x" + question.to.hex(),
-            "value": hex(question.value),
-            "data": "0x" + question.data.hex(),
+            "from": "0x" + message.sender.hex(),
+            "to": "0x" + message.to.hex(),
+            "value": hex(message.value),
+            "data": "0x" + message.data.hex(),
         }
         return [("eth_createAccessList", (fields, hex(self.place.number)))]
 
-    def _named(self, node: OtherNode, answer: Any) -> list[bytes]:
+    def _access_list_keys(self, node: OtherNode, answer: Any) -> list[bytes]:
         """Return the state keys of an access list response; none after an error."""
         if isinstance(answer, Declined):
-            self._tells_accesses = answer.is_revert or not _NO_SUCH_METHOD.search(answer.message)
+            self._supports_access_lists = answer.is_revert or not _NO_SUCH_METHOD.search(answer.message)
             return []
-        found: list[bytes] = []
+        keys: list[bytes] = []
         try:
             for entry in answer["accessList"]:
                 address = node.data(entry["address"], ADDRESS_BYTES)
-                found += [address, *(slot_key(address, int(slot, 16)) for slot in entry["storageKeys"])]
+                keys += [address, *(slot_key(address, int(slot, 16)) for slot in entry["storageKeys"])]
         except (Elsewhere, KeyError, TypeError, ValueError, OverflowError):  # prefetching is optional
             return []
-        return found
+        return keys
 
 
 def _block_key(number: int) -> bytes:
-    return _BLOCK + number.to_bytes(8)
+    return _BLOCK_PREFIX + number.to_bytes(8)

@@ -1,7 +1,10 @@
-"""Local state as an overlay on the forked chain's state.
+"""The state of a forked development chain: local changes on top of the remote chain's state (`Origin`).
 
-Absent keys fall through, so deletions are stored as tombstones: an empty account or a zero slot. The slots of a remote
-contract cannot be listed, so one extra key stands for all of them and is deleted when its storage is wiped.
+A key without a local value is read from the remote chain. A deletion must therefore be stored as a tombstone: an empty
+account or a zero slot.
+
+To wipe a contract's storage, the ledger deletes every key that `keys` lists for it. Remote slots cannot be listed, so
+`keys` adds one placeholder key for all of them. The tombstone of that key hides all remote slots of the contract.
 """
 
 from raclette.chain.ledger import StateReader
@@ -12,11 +15,11 @@ from raclette.ledgers.bank.directory import is_account_key
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord
 from raclette.ledgers.evm.records import encode_account
 
-NO_ACCOUNT = encode_account(AccountRecord(0, 0, EMPTY_CODE_HASH))
-NO_WORD = b"\0"
-# Followed by an address: all unfetched slots of that account. A value there marks them as deleted.
-_REST = b"\x0crest"
-_ALL_GONE = b"\1"
+ACCOUNT_TOMBSTONE = encode_account(AccountRecord(0, 0, EMPTY_CODE_HASH))
+SLOT_TOMBSTONE = b"\0"
+# Followed by an address: the placeholder key for that account's remote slots.
+_REMOTE_SLOTS = b"\x0crest"
+_REMOTE_SLOTS_TOMBSTONE = b"\1"
 
 
 class ForkedState(StateJournal):
@@ -24,16 +27,17 @@ class ForkedState(StateJournal):
 
     __slots__ = ("_origin",)
 
-    def __init__(self, own: StateReader, origin: Origin) -> None:
-        super().__init__(own)
+    def __init__(self, local: StateReader, origin: Origin) -> None:
+        super().__init__(local)
         self._origin = origin
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value, or None. Raises Missing."""
         value = super().get(key)
         if value is not None:
-            return None if is_void(key, value) else value
-        if is_slot(key) and super().get(_REST + key[1:21]) is not None:
+            return None if is_tombstone(key, value) else value
+        # A slot's key is a prefix byte, the address (20 bytes) and the slot (32 bytes).
+        if is_slot(key) and super().get(_REMOTE_SLOTS + key[1:21]) is not None:
             return None
         return self._origin.get(key)
 
@@ -42,23 +46,26 @@ class ForkedState(StateJournal):
         return super().get(key) is not None
 
     def set(self, key: bytes, value: bytes | None) -> None:
-        """Write; None removes, whatever the other chain has there."""
+        """Write a value. None deletes the key, and hides the remote chain's value too."""
         if not value:
-            value = NO_ACCOUNT if is_account_key(key) else NO_WORD if is_slot(key) else None
-            if key.startswith(_REST):
-                value = _ALL_GONE
+            value = ACCOUNT_TOMBSTONE if is_account_key(key) else SLOT_TOMBSTONE if is_slot(key) else None
+            if key.startswith(_REMOTE_SLOTS):
+                value = _REMOTE_SLOTS_TOMBSTONE
         super().set(key, value)
 
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the local keys; for an account's slots, also the key that stands for its remote ones."""
-        found = [key for key in super().keys(prefix) if not is_void(key, super(ForkedState, self).get(key) or b"")]
+        live_keys = [
+            key for key in super().keys(prefix) if not is_tombstone(key, super(ForkedState, self).get(key) or b"")
+        ]
+        # Does the prefix select all slots of one account?
         if len(prefix) == SLOT_KEY_BYTES - 32 and is_slot(prefix + bytes(32)):
-            rest = _REST + prefix[1:]
-            if super().get(rest) is None and self._origin.may_have_storage(prefix[1:]):
-                found.append(rest)
-        return found
+            placeholder = _REMOTE_SLOTS + prefix[1:]
+            if super().get(placeholder) is None and self._origin.may_have_storage(prefix[1:]):
+                live_keys.append(placeholder)
+        return live_keys
 
 
-def is_void(key: bytes, value: bytes) -> bool:
+def is_tombstone(key: bytes, value: bytes) -> bool:
     """Return whether the value is a tombstone."""
-    return value == NO_ACCOUNT if is_account_key(key) else is_slot(key) and value == NO_WORD
+    return value == ACCOUNT_TOMBSTONE if is_account_key(key) else is_slot(key) and value == SLOT_TOMBSTONE
