@@ -11,8 +11,8 @@ from dev_world import NOW, World
 
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.fork.genesis import begin
-from raclette.dev.fork.node import OtherNode
+from raclette.dev.fork.genesis import create_fork
+from raclette.dev.fork.node import ForkClient
 from raclette.dev.rpc_table import Plan
 from raclette.dev.start import StartOptions, start
 
@@ -32,9 +32,9 @@ def continued(url, file, block="latest", told=None, **plan):
     tell = (told if told is not None else []).append
 
     async def make():
-        node = OtherNode(url, tell)
+        node = ForkClient(url, tell)
         try:
-            return await begin(node, block, Plan(**plan), file, tell)
+            return await create_fork(node, block, Plan(**plan), file, tell)
         finally:
             await node.close()
 

@@ -480,7 +480,7 @@ def test_console_log_is_printed_with_its_transaction(world):
 
 def test_console_log_is_printed_once_for_an_estimate_and_a_call(world):
     said = []
-    world.backend.on_words = said.append
+    world.backend.on_console_log = said.append
     world.ask("anvil_setCode", SOMEBODY, "0x365f5f375f5f365f73000000000000000000636f6e736f6c652e6c6f675afa00")
     data = "0x" + (keccak256(b"log(uint256)")[:4] + encode(["uint256"], [7])).hex()
     for method in ("eth_estimateGas", "eth_call"):

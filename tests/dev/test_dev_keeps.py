@@ -18,9 +18,9 @@ from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.inspection import open_chain
 from raclette.dev.plan import Plan, keys_of, make_genesis
-from raclette.dev.records import BY_HAND
+from raclette.dev.records import EDITS_PREFIX
 from raclette.dev.start import StartOptions, start
-from raclette.dev.state_files import fingerprint, place_for, read, restore, unpack, write
+from raclette.dev.state_files import fingerprint, read, restore, safe_save_path, unpack, write
 from raclette.dev.view import DevView
 from raclette.exams.store import check_store
 from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
@@ -59,7 +59,7 @@ def open_dev(store: MemoryStore) -> DevChain:
 
 def pay(dev: DevChain, nonce: int = 0) -> None:
     raw = sign_transfer(PAYER, chain_id=dev.ledger.chain_id, nonce=nonce, to=b"\x08" * 20, value=5, fee=10**10)
-    dev.take(dev.ledger.decode_signed(raw))
+    dev.add_transaction(dev.ledger.decode_signed(raw))
 
 
 def mine_after_edit(dev: DevChain) -> None:
@@ -169,14 +169,14 @@ def test_dev_folder_keeps_settings_and_waiting_transactions(tmp_path) -> None:
     pay(dev, 2)
     dev.choose_gas_limit(10_000_000)
     dev.coinbase, dev.least_price, dev.clock.step, dev.clock.fixed = b"\x07" * 20, 10**11, 5, 2**33
-    dev.keep()
+    dev.persist()
     before = told(dev)
     assert len(before[0]) == 2
     dev.store.close()
     again = asyncio.run(start(options))
     assert told(again) == before
     again.pool.discard(before[0][1])
-    again.keep()
+    again.persist()
     again.store.close()
     last = asyncio.run(start(options))
     assert list(last.pool.hashes()) == before[0][:1]
@@ -236,13 +236,13 @@ def test_state_file_of_another_program_is_refused_and_stays(text: str, tmp_path:
     found = read_account(dev.state, bytes.fromhex(RICH[2:]))
     assert found is not None
     assert found.balance == 7
-    kept = place_for(file)  # as if the other program had written it meanwhile
+    kept = safe_save_path(file)  # as if the other program had written it meanwhile
     assert kept.name == "state-1.json"
     kept.write_text(write(dev))
-    assert place_for(kept) == kept
+    assert safe_save_path(kept) == kept
     began = fingerprint(kept)
-    assert place_for(kept, began) == kept
-    assert place_for(kept, "").name == "state-1-1.json"  # another development chain has written it meanwhile
+    assert safe_save_path(kept, began) == kept
+    assert safe_save_path(kept, "").name == "state-1-1.json"  # another development chain has written it meanwhile
 
 
 CONTRACT_CODE = "0x5f545f5260205ff3"
@@ -314,7 +314,7 @@ def test_each_state_edit_is_written_incrementally_and_survives_a_restart() -> No
         balances = [read_account(again.state, number.to_bytes(20)).balance for number in (1, 7, 199)]
         assert (balances, again.ledger.terms_after(again.head).base_fee) == ([1, 70, 199], 9)
         again.edit((7).to_bytes(20), balance=70)  # the first after a start writes all into one row
-    assert len(list(store.scan(Table.CONSENSUS, BY_HAND, end_of(BY_HAND)))) == 1
+    assert len(list(store.scan(Table.CONSENSUS, EDITS_PREFIX, end_of(EDITS_PREFIX)))) == 1
 
 
 def test_search_for_logs_decodes_no_header_without_them(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -324,7 +324,7 @@ def test_search_for_logs_decodes_no_header_without_them(monkeypatch: pytest.Monk
     for number in range(300):
         if number == 150:
             call = {"chain_id": dev.ledger.chain_id, "nonce": 0, "to": CONTRACT, "gas": 100_000, "max_fee": 10**10}
-            dev.take(dev.ledger.decode_signed(sign_transaction(PAYER, **call)))
+            dev.add_transaction(dev.ledger.decode_signed(sign_transaction(PAYER, **call)))
         dev.mine()
     decoded: list[bytes] = []
     decode = Header.decode

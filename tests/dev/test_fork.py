@@ -12,8 +12,8 @@ from fork_world import Between, continued, reopened
 from waiting import PATIENCE_S
 
 from raclette.chain.verify import verify_beyond_root
-from raclette.dev.fork.disk_cache import Memory, shared_file
-from raclette.dev.fork.node import Elsewhere
+from raclette.dev.fork.disk_cache import DiskCache, shared_file
+from raclette.dev.fork.node import ForkError
 from raclette.dev.rpc_table import Plan
 from raclette.dev.state_files import write
 from raclette.primitives.errors import ConfigError
@@ -212,7 +212,7 @@ def test_fork_detects_an_upstream_reorganisation(other, between, fork):
 def test_a_node_that_names_no_final_block_is_seldom_asked_for_it(other, between, fork):
     def unknown(calls):
         results = [None if "finalized" in call["params"] else "0x5" for call in calls]
-        results[-1] = {"hash": "0x" + fork.dev.origin.place.hash.hex(), "number": "0x2"}
+        results[-1] = {"hash": "0x" + fork.dev.origin.fork_block.hash.hex(), "number": "0x2"}
         return 200, {}, [{"id": call["id"], "result": result} for call, result in zip(calls, results, strict=True)]
 
     fork.ask("eth_getStorageAt", other.token, "0x0", "latest")  # the account is known then
@@ -304,7 +304,7 @@ def test_a_node_that_takes_few_calls_at_once_gets_them_one_by_one(other, between
 def test_fork_start_errors_are_one_line_without_secrets(between, tmp_path, answer, said):
     between.trouble = lambda calls: answer
     secret = between.url.replace("//", "//me:password@") + "/v3/KEY?token=TOKEN"
-    with pytest.raises(Elsewhere, match=re.escape(said)) as wrong:
+    with pytest.raises(ForkError, match=re.escape(said)) as wrong:
         continued(secret, tmp_path / "memory.db")
     assert str(wrong.value).startswith(between.url)
     assert not [word for word in ("password", "KEY", "TOKEN", "\x1b", "\n") if word in str(wrong.value)]
@@ -335,7 +335,7 @@ def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_
     assert "--fork URL names a node that has it" in again.ask("eth_getBalance", "0x" + "5c" * 20)
     again.close()
     between.trouble = lambda calls: (200, {}, [{"id": index, "result": "0x5"} for index in range(len(calls))])
-    with pytest.raises(Elsewhere, match="is of chain 5; this one continues chain 31337 after block 2"):
+    with pytest.raises(ForkError, match="is of chain 5; this one continues chain 31337 after block 2"):
         reopened(tmp_path, url=secret, folder=tmp_path / "mine")
     with pytest.raises(ConfigError, match="continues chain 31337 after block 2, not 1"):
         reopened(tmp_path, url=secret, folder=tmp_path / "mine", block=1)
@@ -457,14 +457,14 @@ def test_fork_reports_a_slow_upstream_and_times_out(other, between, tmp_path, mo
 def test_fork_cache_is_shared_between_processes_and_evicts_old_files(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     file = shared_file(1, 7, b"\x5b" * 32)
-    first, second = Memory(file), Memory(file)
-    first.keep([(b"a", b"1")])
-    second.keep([(b"b", b"2")])
-    assert Memory(file).known == {b"a": b"1", b"b": b"2"}
+    first, second = DiskCache(file), DiskCache(file)
+    first.add([(b"a", b"1")])
+    second.add([(b"b", b"2")])
+    assert DiskCache(file).known == {b"a": b"1", b"b": b"2"}
     os.utime(file, (1, 1))
     monkeypatch.setattr("raclette.dev.fork.disk_cache.FOLDER_BYTES_MAX", file.stat().st_size + 1)
     newer = shared_file(1, 8, b"\x5c" * 32)
-    Memory(newer).keep([(b"a", b"1")])
+    DiskCache(newer).add([(b"a", b"1")])
     shared_file(1, 9, b"\x5d" * 32)
     assert [each.name for each in file.parent.glob("*.db")] == [newer.name]
 

@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
 from raclette.dev.chain import DevChain, Mined
-from raclette.dev.fork.node import Elsewhere
+from raclette.dev.fork.node import ForkError
 from raclette.dev.view import DevView
 from raclette.live.notices import NoticeHub, Subscription
 from raclette.node.host import Accepted, NewHead
@@ -55,14 +55,14 @@ class DevBackend:
         # Seconds between timed blocks; 0: off.
         self.interval: float = 0
         # Report blocks and console output.
-        self.tells = True
+        self.logging_enabled = True
         # Accounts for which transactions are accepted without a signature.
         self.impersonated: set[bytes] = set()
         self.impersonates_all = False
         # Called with the console output of read-only calls.
-        self.on_words: Callable[[Sequence[str]], None] = lambda lines: None
+        self.on_console_log: Callable[[Sequence[str]], None] = lambda lines: None
         # Called after the chain was replaced.
-        self.on_begin: Callable[[], None] = lambda: None
+        self.on_chain_replaced: Callable[[], None] = lambda: None
         self._on_block = on_block
         self._hub = NoticeHub()
         self._mining_task: asyncio.Task[None] | None = None
@@ -77,7 +77,7 @@ class DevBackend:
 
     async def submit(self, raw: bytes) -> bytes:
         """Submit a raw transaction, mine it under automine, and return its hash. Raises Refused."""
-        return await self.take(self.dev.ledger.decode_signed(raw))
+        return await self.submit_decoded(self.dev.ledger.decode_signed(raw))
 
     async def submit_many(self, raws: list[bytes]) -> list[bytes | Refused]:
         outcomes: list[bytes | Refused] = []
@@ -89,19 +89,19 @@ class DevBackend:
             await asyncio.sleep(0)
         return outcomes
 
-    async def take(self, transaction: Transaction) -> bytes:
+    async def submit_decoded(self, transaction: Transaction) -> bytes:
         """Submit a decoded transaction. Raises Refused."""
         self.dev.dropped.clear()
         with self.dev.restoring_fee():
-            await self.complete(lambda: self.dev.take(transaction))
+            await self.run_fetching(lambda: self.dev.add_transaction(transaction))
             self._hub.publish(Accepted(transaction))
             try:
                 while self.automine and self.dev.pool.stats()["pending"]:
-                    if not await self.mine(most=1, may_be_empty=False):
+                    if not await self.mine(transactions_max=1, may_be_empty=False):
                         break
-            except Elsewhere:  # the remote node failed; forget the transaction, so that it can be sent again
+            except ForkError:  # the remote node failed; forget the transaction, so that it can be sent again
                 self.dev.pool.discard(transaction.hash)
-                self.dev.keep()
+                self.dev.persist()
                 raise
             reason = self.dev.dropped.pop(transaction.hash, None)
             if reason is not None:
@@ -110,19 +110,21 @@ class DevBackend:
 
     # Blocks
 
-    async def mine(self, *, most: int = 0, may_be_empty: bool = True) -> bool:
+    async def mine(self, *, transactions_max: int = 0, may_be_empty: bool = True) -> bool:
         """Call `DevChain.mine` and notify subscribers; return whether a block was made."""
-        mined = await self.complete(lambda: self.dev.mine(most=most, may_be_empty=may_be_empty))
+        mined = await self.run_fetching(
+            lambda: self.dev.mine(transactions_max=transactions_max, may_be_empty=may_be_empty)
+        )
         if mined is not None:
             self._hub.publish(NewHead((), (mined.executed.header,)))  # (removed, added)
-            if self.tells:
+            if self.logging_enabled:
                 self._on_block(mined)
         return mined is not None
 
-    async def complete(self, work: Callable[[], T]) -> T:
-        """Run `work`, fetching missing forked state as needed. Raises Elsewhere."""
+    async def run_fetching(self, work: Callable[[], T]) -> T:
+        """Run `work`, fetching missing forked state as needed. Raises ForkError."""
         origin = self.dev.origin
-        return work() if origin is None else await origin.complete(work)
+        return work() if origin is None else await origin.run_fetching(work)
 
     async def mine_many(self, count: int, interval: int = 0) -> None:
         """Mine `count` blocks whose timestamps are `interval` seconds apart; with 0, the clock decides.
@@ -158,32 +160,32 @@ class DevBackend:
     def mode(self) -> Mode:
         """Settings of the process that a test can change; to restore them, call `restore`."""
         impersonated = frozenset(self.impersonated)
-        return Mode(self.automine, self.interval, self.tells, impersonated, self.impersonates_all)
+        return Mode(self.automine, self.interval, self.logging_enabled, impersonated, self.impersonates_all)
 
     async def restore(self, mode: Mode) -> None:
         """Apply saved settings."""
         if mode.interval != self.interval:
             self.mine_every(mode.interval)
-        self.automine, self.tells = mode.automine, mode.tells
+        self.automine, self.logging_enabled = mode.automine, mode.tells
         self.impersonated, self.impersonates_all = set(mode.impersonated), mode.impersonates_all
 
     async def _mine_periodically(self, seconds: float) -> None:
         while True:
             await asyncio.sleep(seconds)
-            with suppress(Elsewhere):  # retried at the next tick
+            with suppress(ForkError):  # retried at the next tick
                 await self.mine()
 
-    async def begin(self, dev: DevChain) -> None:
+    async def replace_chain(self, dev: DevChain) -> None:
         """Replace the chain with `dev`."""
         origin = self.dev.origin
         dev.clock.shares_seconds = self.dev.clock.shares_seconds
         self._attach(dev)
-        self.on_begin()
+        self.on_chain_replaced()
         self._hub.publish(NewHead((), (dev.head,)))
         if origin is not None:
             await origin.close()
 
-    def left(self, blocks: Sequence[Header]) -> None:
+    def publish_reverted(self, blocks: Sequence[Header]) -> None:
         """Notify subscribers that these blocks were reverted."""
         if blocks:
             self._hub.publish(NewHead(tuple(blocks), ()))

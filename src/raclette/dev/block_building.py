@@ -47,7 +47,7 @@ class Attributes(NamedTuple):
     random: bytes
 
 
-class Drafting:
+class BlockBuilding:
     """Handler of `testing_buildBlockV1`."""
 
     def __init__(self, backend: DevBackend) -> None:
@@ -65,7 +65,7 @@ class Drafting:
         draft = Draft(wanted.timestamp, wanted.beneficiary, extra_data=extra, mix_hash=wanted.random)
         try:
             chosen = None if raws is None else list(map(dev.ledger.decode_signed, raws))
-            block, value = await self._backend.complete(lambda: self._build_with_tips(draft, chosen))
+            block, value = await self._backend.run_fetching(lambda: self._build_with_tips(draft, chosen))
         except Refused as refused:
             raise refusal(refused) from None
         header_fields = header_json(block.header)
@@ -81,7 +81,7 @@ class Drafting:
     def _build_with_tips(self, draft: Draft, chosen: Sequence[Transaction] | None) -> tuple[Block, int]:
         """Return the block and its total tips. Raises RpcError if a chosen transaction cannot be included."""
         dev = self._backend.dev
-        block, results, refused = dev.sketch(draft, chosen)
+        block, results, refused = dev.preview_block(draft, chosen)
         base_fee, tips = block.header.base_fee, 0
         included = list(map(dev.ledger.decode, block.transactions))
         if chosen is not None and refused:

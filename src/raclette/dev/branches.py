@@ -66,7 +66,7 @@ class Branches:
             self._runs.append((run, len(headers) - held_count))
         return headers
 
-    def travel(self, head: bytes) -> list[Header]:
+    def switch_to(self, head: bytes) -> list[Header]:
         """Make the block with the hash `head` the head, rebuilding its detached ancestors first.
 
         Returns the removed blocks, newest first. An idle run is represented by its last block alone.
@@ -86,7 +86,7 @@ class Branches:
         return removed + self._move_head(head)
 
     def prune(self, heads: Callable[[], Iterable[bytes]]) -> None:
-        """Drop what `travel` does not need to reach one of `heads`, which is called only if blocks are detached."""
+        """Drop what `switch_to` does not need to reach one of `heads`, which is called only if blocks are detached."""
         needed: dict[bytes, Detached] = {}
         for cursor in heads() if self._detached else ():
             # Keep an entry even if the chain holds that block again. It may now be inside a longer run, whose deletion
@@ -100,7 +100,7 @@ class Branches:
             self._reverted_inputs = {block: each for block, each in inputs if block in needed or held_header(block)}
 
     def _detach_runs(self, common_height: int) -> list[Header]:
-        """Delete the idle runs above `common_height` in bulk. Return the removed blocks as `travel` does."""
+        """Delete the idle runs above `common_height` in bulk. Return the removed blocks as `switch_to` does."""
         removed: list[Header] = []
         while self._runs:
             run, appended = self._runs[-1]
@@ -139,7 +139,7 @@ class Branches:
         ledger, (common_height, incoming) = self._ledger, self._branch_to(head)
         for header in filter(None, map(self._chain.canonical, range(common_height + 1, self._chain.head.number + 1))):
             parent = header.parent_hash
-            inputs = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
+            inputs = BlockInputs(ledger.edits.get(parent, Edits({})), ledger.randoms.get(parent))
             if inputs != BlockInputs():
                 self._reverted_inputs[header.hash] = inputs
         for header in incoming:

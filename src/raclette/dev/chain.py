@@ -26,21 +26,21 @@ from raclette.chain.trie.bulk import root_of_state
 from raclette.chain.undo import encode_undo
 from raclette.dev.branches import Branches
 from raclette.dev.clock import DevClock
-from raclette.dev.console import listen
+from raclette.dev.console import block_output
 from raclette.dev.fork.ledger import ForkLedger
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.idle_blocks import IdleRun
 from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import (
-    CHAIN_IDS,
-    PLACE_BYTES,
+    ARRIVAL_NUMBER_BYTES,
+    CHAIN_IDS_KEY,
+    CLOCK_OFFSET_KEY,
+    PENDING_PREFIX,
     SETTINGS_KEY,
-    SHIFT_KEY,
-    WAITING,
+    load_block_inputs,
     part_key,
     read_settings,
     read_waiting,
-    recall,
     write_edits,
     write_random,
 )
@@ -92,7 +92,7 @@ class DevChain:
         self.ledger = DevLedger(genesis) if origin is None else ForkLedger(genesis, origin)
         block, state = make_genesis_block(genesis, self.ledger, root_of_state)
         if origin is not None:
-            block = Block(origin.place.header(block.header))
+            block = Block(origin.fork_block.header(block.header))
         self.store = open_store(block.hash)
         self._writes = BatchedStore(self.store)
         self.pool = Mempool(self.ledger)
@@ -109,7 +109,7 @@ class DevChain:
         # Rollback count. It goes into `extra_data`, so that replacement blocks get new hashes.
         self._rollback_count = 0
         # Must precede `Chain.open`, which re-executes a block that a crash interrupted.
-        recall(self.ledger, self.store)
+        load_block_inputs(self.ledger, self.store)
         self.chain = Chain.open(
             self._writes,
             block,
@@ -125,11 +125,11 @@ class DevChain:
         )
         self.chain.flush()
         self._branches = Branches(self.chain, self.ledger, self._writes)
-        stored_offset = self._writes.get(Table.CONSENSUS, SHIFT_KEY)
+        stored_offset = self._writes.get(Table.CONSENSUS, CLOCK_OFFSET_KEY)
         if stored_offset is None:
             self.clock.set(genesis.timestamp)
         else:
-            self.clock.shift = int(stored_offset)
+            self.clock.offset_s = int(stored_offset)
         self._stored_offset_s = None if stored_offset is None else int(stored_offset)
         self._stored_settings = read_settings(self.store)
         # Tools tell chains apart by this id. It lasts until a reset, also across restarts.
@@ -159,7 +159,7 @@ class DevChain:
         for _, raw in waiting:
             with suppress(Refused):  # it is in a block already
                 self.pool.add(self.ledger.decode(raw), self.state)
-        self.keep()
+        self.persist()
 
     # Reading
 
@@ -177,7 +177,7 @@ class DevChain:
 
     # Blocks
 
-    def take(self, transaction: Transaction) -> None:
+    def add_transaction(self, transaction: Transaction) -> None:
         """Add a transaction to the pool, and store it. Raises Refused.
 
         Two kinds of transaction that real networks refuse are accepted, because the tools Ape and Brownie send them.
@@ -201,14 +201,16 @@ class DevChain:
             self.pool.add(transaction, self.state)
         batch, self._arrival_count = Batch(), self._arrival_count + 1
         batch.put(
-            Table.CONSENSUS, WAITING + transaction.hash, self._arrival_count.to_bytes(PLACE_BYTES) + transaction.raw
+            Table.CONSENSUS,
+            PENDING_PREFIX + transaction.hash,
+            self._arrival_count.to_bytes(ARRIVAL_NUMBER_BYTES) + transaction.raw,
         )
         self._writes.write(batch)
         self._stored_pending[transaction.hash] = None
 
     @contextmanager
     def restoring_fee(self) -> Iterator[None]:
-        """If the body raises after `take` has set the next base fee to 0, undo that setting."""
+        """If the body raises after `add_transaction` has set the next base fee to 0, undo that setting."""
         head, fee = self.head, self._chosen_base_fee
         try:
             yield
@@ -217,28 +219,28 @@ class DevChain:
                 self.choose_fee(None)
             raise
 
-    def mine(self, *, most: int = 0, may_be_empty: bool = True) -> Mined | None:
-        """Mine a block with up to `most` transactions (0: all that fit).
+    def mine(self, *, transactions_max: int = 0, may_be_empty: bool = True) -> Mined | None:
+        """Mine a block with up to `transactions_max` transactions (0: all that fit).
 
         Returns None if the block would be empty and `may_be_empty` is false.
         """
         self.ledger.outcomes.clear()
-        timestamp = self.clock.due(self.head.timestamp)
+        timestamp = self.clock.next_timestamp(self.head.timestamp)
         extra = int_to_bytes(self._rollback_count)
         random = self.ledger.randoms.get(self.head.hash) or keccak256(self.head.hash)
-        draft = Draft(timestamp, self.coinbase, extra_data=extra, transactions_max=most, mix_hash=random)
+        draft = Draft(timestamp, self.coinbase, extra_data=extra, transactions_max=transactions_max, mix_hash=random)
         block = self.chain.build(self.head, draft)
         if not (block.transactions or may_be_empty):
             return None
         self.chain.check(block)
         (executed,) = self.chain.adopt(block.hash).added
-        self.clock.passed(timestamp)
+        self.clock.on_block_mined(timestamp)
         self._refresh_head()
         self.pool.included(executed.transactions, self.state)
-        self.keep()
+        self.persist()
         outcomes = self.ledger.outcomes
         results = [outcomes[each.sender, each.detail.nonce] for each in executed.transactions]
-        return Mined(executed, results, self._console_output(executed) if self.ledger.has_said else ())
+        return Mined(executed, results, self._console_output(executed) if self.ledger.used_console else ())
 
     def mine_idle(self, count: int, interval: int = 0) -> Sequence[EncodedHeader]:
         """Append `count` empty blocks without executing them, and return their headers.
@@ -252,7 +254,7 @@ class DevChain:
         if parent is None or head.gas_used or self.pool.stats()["pending"]:
             return ()
         first_time, step = (
-            head.timestamp + interval if interval else clock.due(head.timestamp),
+            head.timestamp + interval if interval else clock.next_timestamp(head.timestamp),
             interval or clock.step or 1,
         )
         last_time = first_time + (count - 1) * step
@@ -270,7 +272,7 @@ class DevChain:
         self._refresh_head()
         return headers
 
-    def sketch(
+    def preview_block(
         self, draft: Draft, chosen: Sequence[Transaction] | None
     ) -> tuple[Block, Sequence[Result], Sequence[tuple[Transaction, str]]]:
         """Build a block without adopting it; return it, its results, and the refused transactions with reasons."""
@@ -290,8 +292,8 @@ class DevChain:
         """Re-execute a block, and return each transaction's `console.log` lines."""
         header, parent = executed.header, executed.header.parent_hash
         context = BlockContext.of(header, lambda number: self.chain.hash_before(parent, number))
-        before = self.ledger.changed(self.chain.state(parent), parent)
-        return listen(self.ledger, context, [each.prepared for each in executed.transactions], before)
+        before = self.ledger.with_edits(self.chain.state(parent), parent)
+        return block_output(self.ledger, context, [each.prepared for each in executed.transactions], before)
 
     def _drop(self, refused: Sequence[tuple[Transaction, str]]) -> None:
         self.dropped = {transaction.hash: reason for transaction, reason in refused}
@@ -335,9 +337,9 @@ class DevChain:
 
     def move_clock(self, seconds: int) -> int:
         """Move the clock by `seconds`; return its total offset."""
-        self.clock.shift += seconds
+        self.clock.offset_s += seconds
         self._store_clock()
-        return self.clock.shift
+        return self.clock.offset_s
 
     def snapshot(self) -> int:
         """Take a snapshot and return its number, counted from 1."""
@@ -382,13 +384,13 @@ class DevChain:
         self.instance_id = secrets.token_hex(32)
         self._snapshots.clear()
         genesis = self.chain.genesis
-        self.clock.shift = 0
+        self.clock.offset_s = 0
         now = max(self.clock.now(), genesis.timestamp)
         return self._restore_atomically(
             Moment(genesis.hash, edits={}, waiting=(), now=now, fixed=None, coinbase=self.genesis.coinbase)
         )
 
-    def anew(self) -> "DevChain":
+    def reset_copy(self) -> "DevChain":
         """Return another chain in memory with the same genesis, clock and settings, as `reset` would leave this one."""
         another = DevChain(self.genesis, clock=self.clock)
         another._restore_settings(self._settings_now())
@@ -420,7 +422,7 @@ class DevChain:
             return self._restore_moment(moment)
 
     def _restore_moment(self, moment: Moment) -> Sequence[Header]:
-        removed = self._branches.travel(moment.head)
+        removed = self._branches.switch_to(moment.head)
         self._branches.prune(self._snapshots.heads)
         self.clock.set(moment.now)
         self.clock.fixed = moment.fixed
@@ -433,8 +435,8 @@ class DevChain:
         self._refresh_head()
         for transaction in moment.waiting:
             with suppress(Refused):
-                self.take(transaction)
-        self.keep()
+                self.add_transaction(transaction)
+        self.persist()
         return removed
 
     def empty_pool(self) -> None:
@@ -442,7 +444,7 @@ class DevChain:
         self.edit_count += 1
         self.pool = Mempool(self.ledger)
         self.pool.expect(self.head)
-        self.keep()
+        self.persist()
 
     def choose_fee(self, base_fee: int | None) -> None:
         """Set the next block's base fee in wei per gas (None: by EIP-1559); later ones adjust from there."""
@@ -454,15 +456,15 @@ class DevChain:
         self.ledger.choose_gas_limit(gas_limit)
         self.edit_count += 1
         self.pool.expect(self.head)
-        self.keep()
+        self.persist()
 
     def choose_chain_id(self, chain_id: int) -> None:
         """Set the chain id of future blocks. Old transactions stay valid."""
         self.chain.flush()  # contracts can read the id, so old blocks must not be re-executed with the new one
         self.ledger.choose_chain_id(chain_id)
         self.edit_count += 1
-        batch, earlier_ids = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS) or b""
-        batch.put(Table.CONSENSUS, CHAIN_IDS, earlier_ids + b",%d" % chain_id)
+        batch, earlier_ids = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS_KEY) or b""
+        batch.put(Table.CONSENSUS, CHAIN_IDS_KEY, earlier_ids + b",%d" % chain_id)
         self._writes.write(batch)
 
     def choose_random(self, word: bytes) -> None:
@@ -473,12 +475,12 @@ class DevChain:
     @property
     def _chosen_base_fee(self) -> int | None:
         """The next block's base fee, if it was set."""
-        edits = self.ledger.by_hand.get(self.head.hash)
+        edits = self.ledger.edits.get(self.head.hash)
         return None if edits is None else edits.fee
 
     def _refresh_head(self) -> None:
         """Refresh state, pool and stored clock after a change of the head or its edits."""
-        self.state = self.ledger.changed(self.chain.state(self.head.hash), self.head.hash)
+        self.state = self.ledger.with_edits(self.chain.state(self.head.hash), self.head.hash)
         self.pool.expect(self.head)  # re-ranks the pool by the fees of the next block
         self._store_clock()
 
@@ -486,7 +488,7 @@ class DevChain:
         """Store the state writes since the checkpoint `checkpoint` as direct edits, with `fee` as the next base fee."""
         self.edit_count += 1
         head, entries = self.head.hash, self.state.changes()
-        stored = self.ledger.by_hand.get(head)
+        stored = self.ledger.edits.get(head)
         if stored is None or stored.entries is not entries:
             write_edits(self.ledger, self._writes, head, entries, fee)
             return
@@ -494,10 +496,10 @@ class DevChain:
         # `records` for the format.
         batch, new = Batch(), self.state.changes_since(checkpoint)
         batch.put(Table.CONSENSUS, part_key(head, stored.parts), encode_undo(0 if fee is None else fee + 1, new))
-        self.ledger.by_hand[head] = Edits(entries, fee, stored.parts + 1)
+        self.ledger.edits[head] = Edits(entries, fee, stored.parts + 1)
         self._writes.write(batch)
 
-    def keep(self) -> None:
+    def persist(self) -> None:
         """Persist settings and pool removals. Call after changing `coinbase`, `least_price`, `clock` or `pool`."""
         settings = {
             "coinbase": self.coinbase.hex(),
@@ -514,13 +516,13 @@ class DevChain:
             batch.put(Table.CONSENSUS, SETTINGS_KEY, json.dumps(settings).encode())
         for transaction_hash in [each for each in self._stored_pending if self.pool.get(each) is None]:
             del self._stored_pending[transaction_hash]
-            batch.delete(Table.CONSENSUS, WAITING + transaction_hash)
+            batch.delete(Table.CONSENSUS, PENDING_PREFIX + transaction_hash)
         if batch.operations:
             self._writes.write(batch)
 
     def _store_clock(self) -> None:
         """Persist the clock's offset if it changed."""
-        if self.clock.shift != self._stored_offset_s:
-            self._stored_offset_s, batch = self.clock.shift, Batch()
-            batch.put(Table.CONSENSUS, SHIFT_KEY, str(self._stored_offset_s).encode())
+        if self.clock.offset_s != self._stored_offset_s:
+            self._stored_offset_s, batch = self.clock.offset_s, Batch()
+            batch.put(Table.CONSENSUS, CLOCK_OFFSET_KEY, str(self._stored_offset_s).encode())
             self._writes.write(batch)

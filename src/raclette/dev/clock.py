@@ -9,7 +9,7 @@ class DevClock:
 
     def __init__(self, wall: Callable[[], float] = time.time) -> None:
         self._wall = wall
-        self.shift = 0
+        self.offset_s = 0
         # The next block's timestamp, if it was set.
         self.fixed: int | None = None
         # Fixed seconds between block timestamps; None: follow the clock.
@@ -24,20 +24,20 @@ class DevClock:
 
     def now(self) -> int:
         """Return the chain's current time."""
-        return int(self._wall()) + self.shift
+        return int(self._wall()) + self.offset_s
 
     def set(self, seconds: int) -> None:
         """Set the chain's current time."""
-        self.shift = seconds - int(self._wall())
+        self.offset_s = seconds - int(self._wall())
 
-    def due(self, parent_timestamp: int) -> int:
+    def next_timestamp(self, parent_timestamp: int) -> int:
         """Return the next block's timestamp, later than its parent's unless `shares_seconds` or `step` is 0."""
         if self.fixed is not None:
             return self.fixed
         earliest = parent_timestamp if self.shares_seconds else parent_timestamp + 1
         return max(self.now(), earliest) if self.step is None else parent_timestamp + self.step
 
-    def passed(self, timestamp: int) -> None:
+    def on_block_mined(self, timestamp: int) -> None:
         """Record a new block. If its timestamp was set, the clock continues from there."""
         if self.fixed is not None:
             self.fixed = None

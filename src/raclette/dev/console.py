@@ -95,7 +95,7 @@ class _ConsoleWatcher:
         """Do nothing."""
 
 
-def overhear(ledger: "Evm", message: Message, context: BlockContext, state: StateWriter) -> list[str]:
+def call_output(ledger: "Evm", message: Message, context: BlockContext, state: StateWriter) -> list[str]:
     """Return the console output of a read-only call."""
     lines: list[str] = []
     with suppress(_StepLimit, Refused):
@@ -103,7 +103,9 @@ def overhear(ledger: "Evm", message: Message, context: BlockContext, state: Stat
     return lines
 
 
-def listen(ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter) -> list[list[str]]:
+def block_output(
+    ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter
+) -> list[list[str]]:
     """Return each transaction's console output, re-executing the block on its parent's state."""
     steps, outputs = iter(range(STEPS_MAX)), [list[str]() for _ in messages]
     with suppress(_StepLimit, Refused):

@@ -12,18 +12,18 @@ import orjson
 
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
-from raclette.dev.method_prefixes import publish
+from raclette.dev.method_prefixes import register_prefixed
 from raclette.dev.parameter_types import (
     BLOCKS,
     CHAIN_ID,
     GAS,
+    MINE_OPTIONS,
     NUMBER,
     REPLACEMENTS,
     TIME,
     TIME_MAX,
-    WANTED,
+    MineOptions,
     Replacement,
-    Wanted,
 )
 from raclette.dev.signing import Signing
 from raclette.primitives.errors import Refused
@@ -71,12 +71,12 @@ class Controls:
     def set_next_timestamp(self, _: Context, timestamp: int) -> None:
         """Set the next block's timestamp in Unix seconds; the clock continues from there."""
         self._dev.clock.fixed = self._check_after_head(timestamp)
-        self._dev.keep()
+        self._dev.persist()
 
     def set_step(self, _: Context, seconds: int) -> None:
         """Fix the seconds between block timestamps; with 0, all get their parent's."""
         self._dev.clock.step = seconds
-        self._dev.keep()
+        self._dev.persist()
 
     def set_step_ms(self, context: Context, milliseconds: int) -> None:
         """Fix the milliseconds between block timestamps."""
@@ -85,7 +85,7 @@ class Controls:
     def remove_step(self, _: Context) -> bool:
         """Let timestamps follow the clock again; return whether an interval was set."""
         had_one, self._dev.clock.step = self._dev.clock.step is not None, None
-        self._dev.keep()
+        self._dev.persist()
         return had_one
 
     def _check_after_head(self, timestamp: int) -> int:
@@ -96,14 +96,14 @@ class Controls:
 
     # Blocks
 
-    async def evm_mine(self, _: Context, wanted: Wanted) -> str:
+    async def evm_mine(self, _: Context, wanted: MineOptions) -> str:
         """Mine the pending transactions now, at the given timestamp if any."""
         if wanted.timestamp is not None:
             self._dev.clock.fixed = self._check_after_head(wanted.timestamp)
         await self._backend.mine_many(wanted.blocks)
         return "0x0"
 
-    async def mine_detailed(self, context: Context, wanted: Wanted) -> list[Any]:
+    async def mine_detailed(self, context: Context, wanted: MineOptions) -> list[Any]:
         """Mine as `evm_mine` does; return the new blocks with their transactions."""
         before = self._dev.head.number
         await self.evm_mine(context, wanted)
@@ -143,7 +143,7 @@ class Controls:
     def drop(self, _: Context, transaction_hash: bytes) -> str | None:
         """Drop a pending transaction; return its hash, or null if there is none."""
         dropped = self._dev.pool.discard(transaction_hash)
-        self._dev.keep()
+        self._dev.persist()
         return None if dropped is None else hex_data(transaction_hash)
 
     def drop_and_confirm(self, context: Context, transaction_hash: bytes) -> bool:
@@ -155,7 +155,7 @@ class Controls:
         for transaction in list(map(self._dev.pool.get, self._dev.pool.hashes())):
             if transaction is not None and transaction.sender == sender:
                 self._dev.pool.discard(transaction.hash)
-        self._dev.keep()
+        self._dev.persist()
 
     def drop_all(self, _: Context) -> None:
         """Drop all pending transactions."""
@@ -164,7 +164,7 @@ class Controls:
     def set_coinbase(self, _: Context, address: bytes) -> None:
         """Set the beneficiary of the next blocks."""
         self._dev.coinbase = address
-        self._dev.keep()
+        self._dev.persist()
 
     def choose_fee(self, _: Context, base_fee: int) -> None:
         """Set the next block's base fee in wei per gas; later ones adjust from there."""
@@ -178,7 +178,7 @@ class Controls:
     def set_min_gas_price(self, _: Context, price: int) -> None:
         """Set the minimum gas price in wei."""
         self._dev.least_price = price
-        self._dev.keep()
+        self._dev.persist()
 
     def choose_chain_id(self, _: Context, chain_id: int) -> None:
         """Set the chain id. Transactions signed for another one are refused."""
@@ -198,17 +198,17 @@ class Controls:
         """Revert to a snapshot, which stays valid, and drop later ones. Return false if it is unknown."""
         removed = self._dev.revert(number)
         if removed is not None:
-            self._backend.left(removed)
+            self._backend.publish_reverted(removed)
         return removed is not None
 
     def rollback(self, _: Context, depth: int) -> None:
         """Remove the newest `depth` blocks."""
-        self._backend.left(self._dev.go_back(self._check_depth(depth)))
+        self._backend.publish_reverted(self._dev.go_back(self._check_depth(depth)))
 
     async def reorganise(self, context: Context, depth: int, replacements: list[Replacement]) -> None:
         """Replace the newest `depth` blocks with as many new ones that contain these transactions."""
         removed = self._dev.go_back(self._check_depth(depth))
-        self._backend.left(removed)
+        self._backend.publish_reverted(removed)
         automine, self._backend.automine = self._backend.automine, False
         try:
             for index in range(depth):
@@ -238,7 +238,7 @@ class Controls:
         """Add these methods to the table, each as `TOOL_name` for every tool that is listed."""
 
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
-            publish(table, tools, name, handler, *parameters, returns=returns)
+            register_prefixed(table, tools, name, handler, *parameters, returns=returns)
 
         address, seconds, wanted = (
             Parameter("address", ADDRESS),
@@ -246,7 +246,7 @@ class Controls:
             Parameter("wanted", BOOLEAN),
         )
         seconds, timestamp = Parameter("seconds", TIME), Parameter("timestamp", TIME)
-        mine_options = Parameter("wanted", WANTED, Wanted())
+        mine_options = Parameter("wanted", MINE_OPTIONS, MineOptions())
         blocks, interval = Parameter("blocks", BLOCKS, 1), Parameter("interval", TIME, 0)
         amount, number = Parameter("amount", NUMBER), Parameter("number", NUMBER)
         transaction_hash, depth = Parameter("hash", HASH), Parameter("depth", BLOCKS, 1)

@@ -7,10 +7,10 @@ from typing import Any
 
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
-from raclette.dev.method_prefixes import publish
+from raclette.dev.method_prefixes import register_prefixed
 from raclette.dev.parameter_types import ANYTHING, NONCE, NUMBER
 from raclette.dev.state_files import dump, load
-from raclette.dev.tokens import set_allowance, set_holding
+from raclette.dev.tokens import set_allowance, set_token_balance
 from raclette.ledgers.evm.records import read_account
 from raclette.primitives.errors import Misuse
 from raclette.rpc.errors import invalid_parameters
@@ -50,9 +50,9 @@ class Editing:
         self._dev.edit(address, storage={slot: word})
         return True
 
-    def set_holding(self, _: Context, owner: bytes, token: bytes, amount: int) -> None:
+    def set_token_balance(self, _: Context, owner: bytes, token: bytes, amount: int) -> None:
         """Set an ERC-20 balance."""
-        set_holding(self._dev, self._backend.view.next_context(), token, owner, amount)
+        set_token_balance(self._dev, self._backend.view.next_context(), token, owner, amount)
 
     def set_allowance(self, _: Context, owner: bytes, spender: bytes, token: bytes, amount: int) -> None:
         """Set an ERC-20 allowance."""
@@ -74,7 +74,7 @@ class Editing:
         """Add these methods to the table, each as `TOOL_name` for every tool that is listed."""
 
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
-            publish(table, tools, name, handler, *parameters, returns=returns)
+            register_prefixed(table, tools, name, handler, *parameters, returns=returns)
 
         address, amount = Parameter("address", ADDRESS), Parameter("amount", NUMBER)
         nonce, code = Parameter("nonce", NONCE), Parameter("code", DATA)
@@ -90,7 +90,7 @@ class Editing:
         add("evm", "setAccountNonce", self.set_nonce, address, nonce)
         add("evm", "setAccountCode", self.set_code, address, code)
         add("evm", "setAccountStorageAt", self.set_storage, address, slot, word, returns="true")
-        add(both, "dealERC20", self.set_holding, owner, token, amount)
+        add(both, "dealERC20", self.set_token_balance, owner, token, amount)
         add("anvil", "setERC20Allowance", self.set_allowance, owner, spender, token, amount)
         add(both, "dumpState", self.dump_state, Parameter("options", ANYTHING, None), returns="data")
         add(both, "loadState", self.load_state, Parameter("state", DATA), returns="true")

@@ -14,10 +14,10 @@ from raclette.chain.genesis import UINT64_MAX, quantity
 from raclette.chain.next_block_fees import terms_after
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
-from raclette.dev.console import overhear
-from raclette.dev.fork.genesis import begin
-from raclette.dev.fork.node import Elsewhere, OtherNode
-from raclette.dev.method_prefixes import publish
+from raclette.dev.console import call_output
+from raclette.dev.fork.genesis import create_fork
+from raclette.dev.fork.node import ForkClient, ForkError
+from raclette.dev.method_prefixes import register_prefixed
 from raclette.dev.plan import Plan, make_genesis
 from raclette.ledgers.evm.overrides import suppose
 from raclette.primitives.errors import ConfigError
@@ -40,11 +40,11 @@ class ForkOptions(NamedTuple):
     block: int | None = None
 
 
-class About:
-    """Handlers of these methods. `plan` is for chains made by a reset; `tell` gets a forked node's errors."""
+class InfoMethods:
+    """Handlers of these methods. `plan` is for chains made by a reset; `warn` gets a forked node's errors."""
 
-    def __init__(self, backend: DevBackend, plan: Plan, tell: Callable[[str], None]) -> None:
-        self._backend, self._plan, self._tell = backend, plan, tell
+    def __init__(self, backend: DevBackend, plan: Plan, warn: Callable[[str], None]) -> None:
+        self._backend, self._plan, self._warn = backend, plan, warn
 
     @property
     def _dev(self) -> DevChain:
@@ -73,7 +73,7 @@ class About:
             },
             "forkConfig": {
                 "forkUrl": None if origin is None or origin.node is None else origin.node.name,
-                "forkBlockNumber": None if origin is None else origin.place.number,
+                "forkBlockNumber": None if origin is None else origin.fork_block.number,
                 "forkRetryBackoff": None,
             },
         }
@@ -90,14 +90,14 @@ class About:
             "snapshots": dev.snapshots(),
         }
         if dev.origin is not None:
-            chain_id, number, block_hash = dev.origin.place[:3]
+            chain_id, number, block_hash = dev.origin.fork_block[:3]
             forked_network = {"chainId": chain_id, "forkBlockNumber": number, "forkBlockHash": hex_data(block_hash)}
             result["forkedNetwork"] = forked_network
         return result
 
     def set_logging(self, _: Context, wanted: bool) -> None:
         """Turn the printed line for each block on or off."""
-        self._backend.tells = wanted
+        self._backend.logging_enabled = wanted
 
     def _with_console_output(self, handler: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
         """Wrap a call handler so that it also reports the contracts' console output."""
@@ -105,19 +105,19 @@ class About:
         @wraps(handler)
         async def answer(context: Context, *arguments: Any) -> Any:
             ledger = self._dev.ledger
-            ledger.asked = None
+            ledger.console_call = None
             try:
                 return await handler(context, *arguments)
             finally:
                 # The ledger records a call that used `console.log`. Trace that call again, on a throwaway overlay of
                 # its state, to collect the output.
-                if ledger.asked is not None and self._backend.tells:
-                    message, block_context, state = ledger.asked
+                if ledger.console_call is not None and self._backend.logging_enabled:
+                    message, block_context, state = ledger.console_call
                     overlay = suppose(state, {})
                     lines = await context.lookup.trace(
-                        context.client, lambda: overhear(ledger, message, block_context, overlay)
+                        context.client, lambda: call_output(ledger, message, block_context, overlay)
                     )
-                    self._backend.on_words(lines)
+                    self._backend.on_console_log(lines)
 
         return answer
 
@@ -127,8 +127,8 @@ class About:
         if origin is None:
             raise invalid_parameters("invalid argument 0: this chain is not a fork")
         try:
-            await origin.turn_to(OtherNode(url, self._tell))
-        except (ConfigError, Elsewhere) as error:
+            await origin.switch_node(ForkClient(url, self._warn))
+        except (ConfigError, ForkError) as error:
             raise _rpc_error(error) from None
 
     async def reset(self, context: Context, wanted: ForkOptions | None) -> None:
@@ -139,41 +139,41 @@ class About:
         # Neither the old nor the new chain is a fork, so the genesis stays.
         if wanted is None and dev.origin is None:
             if isinstance(dev.store, MemoryStore) and dev.head.number > WAY_BACK_MAX:
-                await self._backend.begin(dev.anew())
+                await self._backend.replace_chain(dev.reset_copy())
                 return
-            self._backend.left(dev.reset())
+            self._backend.publish_reverted(dev.reset())
             return
         # The reset starts, changes or ends a fork, which needs a new genesis.
         if not isinstance(dev.store, MemoryStore):
             raise invalid_parameters("invalid argument 0: a chain in a folder cannot change its fork; start another")
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
         if wanted is None:
-            await self._backend.begin(DevChain(make_genesis(plan)))
+            await self._backend.replace_chain(DevChain(make_genesis(plan)))
             return
         url = wanted.url or (dev.origin and dev.origin.node and dev.origin.node.url)
         if not url:
             raise invalid_parameters("invalid argument 0: forking.jsonRpcUrl is missing")
         block = "latest" if wanted.block is None else wanted.block
         try:
-            genesis, origin = await begin(OtherNode(url, self._tell), block, self._plan, tell=self._tell)
-        except (ConfigError, Elsewhere) as error:
+            genesis, origin = await create_fork(ForkClient(url, self._warn), block, self._plan, warn=self._warn)
+        except (ConfigError, ForkError) as error:
             raise _rpc_error(error) from None
-        await self._backend.begin(DevChain(genesis, origin=origin))
+        await self._backend.replace_chain(DevChain(genesis, origin=origin))
 
     def register(self, table: MethodTable) -> None:
         """Add these methods."""
         table.add("web3_clientVersion", Reads.NODE, returns="text")(self.client_version)
         eth_call = table.methods["eth_call"]
         table.methods["eth_call"] = replace(eth_call, handler=self._with_console_output(eth_call.handler))
-        publish(table, "anvil", "nodeInfo", self.node_info, returns="object")
-        publish(table, "anvil hardhat", "metadata", self.metadata, returns="object")
-        publish(table, "anvil hardhat", "setLoggingEnabled", self.set_logging, Parameter("wanted", BOOLEAN))
-        publish(table, "anvil", "setRpcUrl", self.set_url, Parameter("url", TEXT))
-        publish(table, "anvil hardhat", "reset", self.reset, Parameter("options", FORKING, None))
+        register_prefixed(table, "anvil", "nodeInfo", self.node_info, returns="object")
+        register_prefixed(table, "anvil hardhat", "metadata", self.metadata, returns="object")
+        register_prefixed(table, "anvil hardhat", "setLoggingEnabled", self.set_logging, Parameter("wanted", BOOLEAN))
+        register_prefixed(table, "anvil", "setRpcUrl", self.set_url, Parameter("url", TEXT))
+        register_prefixed(table, "anvil hardhat", "reset", self.reset, Parameter("options", FORKING, None))
 
 
-def _rpc_error(error: ConfigError | Elsewhere) -> Exception:
-    return refusal(error) if isinstance(error, Elsewhere) else invalid_parameters(f"invalid argument 0: {error}")
+def _rpc_error(error: ConfigError | ForkError) -> Exception:
+    return refusal(error) if isinstance(error, ForkError) else invalid_parameters(f"invalid argument 0: {error}")
 
 
 def _read_forking(options: Any) -> ForkOptions | None:

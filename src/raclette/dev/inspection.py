@@ -6,12 +6,12 @@ from raclette.chain.block import Block
 from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
-from raclette.dev.fork.disk_cache import Memory
-from raclette.dev.fork.fork_block import place_in
+from raclette.dev.fork.disk_cache import DiskCache
+from raclette.dev.fork.fork_block import fork_block_of
 from raclette.dev.fork.ledger import ForkLedger
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.ledger import DevLedger
-from raclette.dev.records import recall
+from raclette.dev.records import load_block_inputs
 from raclette.store.contract import Store
 
 
@@ -21,17 +21,19 @@ def open_chain(store: Store, genesis: Genesis, folder: Path) -> Chain:
     Its blocks may depend on state edits made by RPC, so those are loaded too. A fork of a remote chain uses only the
     remote state that is cached in `folder`.
     """
-    place = place_in(genesis)
+    fork_block = fork_block_of(genesis)
     ledger = (
-        DevLedger(genesis) if place is None else ForkLedger(genesis, Origin(place, _open_fork_cache(folder), node=None))
+        DevLedger(genesis)
+        if fork_block is None
+        else ForkLedger(genesis, Origin(fork_block, _open_fork_cache(folder), node=None))
     )
     block, state = make_genesis_block(genesis, ledger, root_of_state)
-    if place is not None:
-        block = Block(place.header(block.header))
-    recall(ledger, store)
+    if fork_block is not None:
+        block = Block(fork_block.header(block.header))
+    load_block_inputs(ledger, store)
     return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 
-def _open_fork_cache(folder: Path) -> Memory:
+def _open_fork_cache(folder: Path) -> DiskCache:
     file = folder / "fork.db"
-    return Memory(file if file.exists() else None)
+    return DiskCache(file if file.exists() else None)

@@ -121,11 +121,11 @@ class DevLedger(Evm):
             parameters=rules,
             machine=LazyMachineFactory(self.code_max),
         )
-        # Old blocks may have had any limit, so the ledger accepts the maximum. `DevChain.take` enforces the current
-        # limit.
+        # Old blocks may have had any limit, so the ledger accepts the maximum. `DevChain.add_transaction` enforces the
+        # current limit.
         self.gas_limit = GAS_LIMIT_MAX
         # Direct edits, by the hash of the block after which they were made.
-        self.by_hand: dict[bytes, Edits] = {}
+        self.edits: dict[bytes, Edits] = {}
         # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
         self._gas_limit: int | None = None
@@ -137,9 +137,9 @@ class DevLedger(Evm):
         # Results by sender and nonce, cleared before each block: receipts lack the reason for a failure.
         self.outcomes: dict[tuple[bytes, int], Result] = {}
         # True if a contract of the newest block called the console.
-        self.has_said = False
+        self.used_console = False
         # The last read-only call that called the console, with its context and state.
-        self.asked: tuple[Message, BlockContext, StateReader] | None = None
+        self.console_call: tuple[Message, BlockContext, StateReader] | None = None
         # A cache by raw bytes, oldest first: a transaction is decoded again for its receipt, its block and its revert.
         self._decoded: OrderedDict[bytes, Transaction] = OrderedDict()
 
@@ -170,7 +170,7 @@ class DevLedger(Evm):
     def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
         """Build the message of a signed transaction, with at most the gas that the fork allows (EIP-7825).
 
-        `DevChain.take` decides which transactions may ask for more gas than that.
+        `DevChain.add_transaction` decides which transactions may ask for more gas than that.
         """
         message, cap = self.message(sender, detail), self._gas_cap
         return message if cap is None or message.gas <= cap else message._replace(gas=cap)
@@ -183,18 +183,18 @@ class DevLedger(Evm):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Apply the direct edits, then execute the block."""
-        for key, value in self.by_hand.get(context.parent_hash, _NO_EDITS).entries.items():
+        for key, value in self.edits.get(context.parent_hash, _NO_EDITS).entries.items():
             state.set(key, value)
         execution = super().execute(context, _within_blob_limit(transactions), state, strict=strict)
         if not isinstance(context, SimulatedContext):
-            self.has_said = isinstance(state, StateJournal) and state.has_read(CONSOLE)
+            self.used_console = isinstance(state, StateJournal) and state.has_read(CONSOLE)
         return execution
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
         """Execute a read-only call and remember it if it used the console."""
         result = super().call(message, context, state)
         if isinstance(state, StateJournal) and state.has_read(CONSOLE):
-            self.asked = message, context, state
+            self.console_call = message, context, state
         return result
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
@@ -211,13 +211,13 @@ class DevLedger(Evm):
     def terms_after(self, parent: Header) -> GasTerms:
         """Return the next base fee and gas limit: EIP-1559's unless they were set."""
         terms = super().terms_after(parent)
-        fee = self.by_hand.get(parent.hash, _NO_EDITS).fee
+        fee = self.edits.get(parent.hash, _NO_EDITS).fee
         terms = terms if fee is None else terms._replace(base_fee=fee)
         return terms if self._gas_limit is None else terms._replace(gas_limit=self._gas_limit)
 
     def stays_idle(self, head: Header, number: int, timestamp: int) -> bool:
         """Return whether empty blocks after `head`, up to that number and time, keep its fee, gas limit and fork."""
-        is_edited = head.hash in self.by_hand or head.hash in self.randoms
+        is_edited = head.hash in self.edits or head.hash in self.randoms
         same_fork = self._forks.at(number, timestamp) == self._forks.at(head.number, head.timestamp)
         return not is_edited and same_fork and self.terms_after(head) == (head.base_fee, head.gas_limit)
 
@@ -250,10 +250,10 @@ class DevLedger(Evm):
         request_sets_random = isinstance(context, SimulatedContext) and context.chosen is not None
         return environment if prevrandao is None or request_sets_random else environment._replace(random=prevrandao)
 
-    def changed(self, state: StateReader, block_hash: bytes) -> StateJournal:
+    def with_edits(self, state: StateReader, block_hash: bytes) -> StateJournal:
         """Return the state after a block with its direct edits applied."""
         edited = self.journal(state)
-        for key, value in self.by_hand.get(block_hash, _NO_EDITS).entries.items():
+        for key, value in self.edits.get(block_hash, _NO_EDITS).entries.items():
             edited.set(key, value)
         return edited
 

@@ -9,7 +9,7 @@ from typing import Any
 from raclette.rpc.table import MethodTable, Parameter, Reads
 
 
-def publish(
+def register_prefixed(
     table: MethodTable,
     tools: str,
     name: str,
@@ -26,7 +26,7 @@ def publish(
         table.add(f"{tool}_{name}", Reads.NODE, *parameters, returns=returns)(answer)
 
 
-def lend_names(table: MethodTable) -> None:
+def add_aliases(table: MethodTable) -> None:
     """Alias all `anvil_*` methods as `hardhat_*` and `ganache_*`, which viem's test client uses in those modes."""
     for method in list(table.methods.values()):
         tool, _, name = method.name.partition("_")

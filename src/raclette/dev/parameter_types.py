@@ -25,7 +25,7 @@ class Replacement(NamedTuple):
     block: int
 
 
-class Wanted(NamedTuple):
+class MineOptions(NamedTuple):
     """The options of `evm_mine`."""
 
     timestamp: int | None = None
@@ -36,13 +36,13 @@ def _integer_parser(maximum: int) -> Callable[[Any], int]:
     return lambda value: quantity(value, "the number", high=maximum)
 
 
-def _read_mine_options(value: Any) -> Wanted:
+def _read_mine_options(value: Any) -> MineOptions:
     """Parse a timestamp, or an object with `timestamp` and `blocks`."""
     if not isinstance(value, dict):
-        return Wanted(_integer_parser(TIME_MAX)(value))
+        return MineOptions(_integer_parser(TIME_MAX)(value))
     fields = read_object(value, ("timestamp", "blocks"))
     timestamp, blocks = fields.get("timestamp"), fields.get("blocks")
-    return Wanted(
+    return MineOptions(
         None if timestamp is None else _integer_parser(TIME_MAX)(timestamp),
         1 if blocks is None else _integer_parser(BLOCKS_MAX)(blocks),
     )
@@ -68,7 +68,9 @@ NUMBER = Kind("number", "An unsigned integer of up to 256 bits.", _integer_parse
 TIME = Kind("seconds", "A whole number of seconds.", _integer_parser(TIME_MAX), 60)
 BLOCKS = Kind("blocks", f"At most {BLOCKS_MAX}.", _integer_parser(BLOCKS_MAX), 1)
 NONCE = Kind("nonce", "Below 2^64.", _integer_parser(UINT64_MAX - 1), 7)
-WANTED = Kind("wanted", "A timestamp, or an object with `timestamp` and `blocks`.", _read_mine_options, {"blocks": 1})
+MINE_OPTIONS = Kind(
+    "wanted", "A timestamp, or an object with `timestamp` and `blocks`.", _read_mine_options, {"blocks": 1}
+)
 CHAIN_ID = Kind(
     "chain id",
     f"From 1 to {CHAIN_ID_MAX}.",

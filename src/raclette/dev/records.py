@@ -20,35 +20,35 @@ from raclette.store.contract import Batch, Reader, Store, Table
 # Followed by a block's hash: the direct edits after that block. The value reuses the format of an undo record, which
 # holds a block reward and state entries. Here the reward is the next base fee plus 1, or 0 if no fee was set. Further
 # edits after the same block go into extra rows (*parts*), whose keys end in a 4-byte index.
-BY_HAND = b"dev/by-hand/"
+EDITS_PREFIX = b"dev/by-hand/"
 # The clock's offset in seconds.
-SHIFT_KEY = b"dev/shift"
+CLOCK_OFFSET_KEY = b"dev/shift"
 # Followed by a block's hash: the PREVRANDAO value of the next block, if it was set.
-RANDOM = b"dev/random/"
+RANDOM_PREFIX = b"dev/random/"
 # Chain ids that were set since genesis, the newest last.
-CHAIN_IDS = b"dev/chain-ids"
+CHAIN_IDS_KEY = b"dev/chain-ids"
 # Coinbase, gas limit and the other settings for the next blocks, as JSON.
 SETTINGS_KEY = b"dev/settings"
 # Followed by a pending transaction's hash: its number in the order of arrival, then its raw bytes.
-WAITING = b"dev/waiting/"
-PLACE_BYTES = 8
+PENDING_PREFIX = b"dev/waiting/"
+ARRIVAL_NUMBER_BYTES = 8
 
 
 def part_key(block_hash: bytes, part: int) -> bytes:
     """Return the key of the extra row of edits number `part` (from 0) after this block."""
-    return BY_HAND + block_hash + part.to_bytes(4)
+    return EDITS_PREFIX + block_hash + part.to_bytes(4)
 
 
 def write_edits(ledger: DevLedger, store: Store, block_hash: bytes, entries: Changes, fee: int | None) -> None:
     """Replace the direct edits and the next base fee after the block with this hash."""
-    batch, former = Batch(), ledger.by_hand.get(block_hash)
+    batch, former = Batch(), ledger.edits.get(block_hash)
     for part in range(0 if former is None else former.parts):
         batch.delete(Table.CONSENSUS, part_key(block_hash, part))
     if entries or fee is not None:
-        ledger.by_hand[block_hash] = Edits(entries, fee)
-        batch.put(Table.CONSENSUS, BY_HAND + block_hash, encode_undo(0 if fee is None else fee + 1, entries))
-    elif ledger.by_hand.pop(block_hash, None) is not None:
-        batch.delete(Table.CONSENSUS, BY_HAND + block_hash)
+        ledger.edits[block_hash] = Edits(entries, fee)
+        batch.put(Table.CONSENSUS, EDITS_PREFIX + block_hash, encode_undo(0 if fee is None else fee + 1, entries))
+    elif ledger.edits.pop(block_hash, None) is not None:
+        batch.delete(Table.CONSENSUS, EDITS_PREFIX + block_hash)
     if batch.operations:
         store.write(batch)
 
@@ -58,34 +58,37 @@ def write_random(ledger: DevLedger, store: Store, block_hash: bytes, prevrandao:
     batch = Batch()
     if prevrandao is not None:
         ledger.randoms[block_hash] = prevrandao
-        batch.put(Table.CONSENSUS, RANDOM + block_hash, prevrandao)
+        batch.put(Table.CONSENSUS, RANDOM_PREFIX + block_hash, prevrandao)
     elif ledger.randoms.pop(block_hash, None) is not None:
-        batch.delete(Table.CONSENSUS, RANDOM + block_hash)
+        batch.delete(Table.CONSENSUS, RANDOM_PREFIX + block_hash)
     if batch.operations:
         store.write(batch)
 
 
-def recall(ledger: DevLedger, reader: Reader) -> None:
+def load_block_inputs(ledger: DevLedger, reader: Reader) -> None:
     """Load edits, chain ids and random values into the ledger, for re-executing blocks. Raises StoreDamaged."""
-    for key, value in reader.scan(Table.CONSENSUS, BY_HAND, end_of(BY_HAND)):
+    for key, value in reader.scan(Table.CONSENSUS, EDITS_PREFIX, end_of(EDITS_PREFIX)):
         try:
             reward_field, entries = decode_undo(value)
             fee_plus_one = own_part(reward_field)  # the reward field as an integer
         except DecodeError as error:
             raise StoreDamaged(f"table consensus, key {key.hex()}: {error}") from None
-        block_hash, part = key[len(BY_HAND) : len(BY_HAND) + HASH_BYTES], key[len(BY_HAND) + HASH_BYTES :]
+        block_hash, part = (
+            key[len(EDITS_PREFIX) : len(EDITS_PREFIX) + HASH_BYTES],
+            key[len(EDITS_PREFIX) + HASH_BYTES :],
+        )
         # The scan is in key order, so a block's first row is loaded before its extra rows.
         if part:
-            all_entries = ledger.by_hand[block_hash].entries
+            all_entries = ledger.edits[block_hash].entries
             all_entries.update(entries)
             entries = all_entries
-        ledger.by_hand[block_hash] = Edits(
+        ledger.edits[block_hash] = Edits(
             entries, fee_plus_one - 1 if fee_plus_one else None, int.from_bytes(part) + 1 if part else 0
         )
-    for chain_id in filter(None, (reader.get(Table.CONSENSUS, CHAIN_IDS) or b"").split(b",")):
+    for chain_id in filter(None, (reader.get(Table.CONSENSUS, CHAIN_IDS_KEY) or b"").split(b",")):
         ledger.choose_chain_id(int(chain_id))
-    for key, prevrandao in reader.scan(Table.CONSENSUS, RANDOM, end_of(RANDOM)):
-        ledger.randoms[key.removeprefix(RANDOM)] = prevrandao
+    for key, prevrandao in reader.scan(Table.CONSENSUS, RANDOM_PREFIX, end_of(RANDOM_PREFIX)):
+        ledger.randoms[key.removeprefix(RANDOM_PREFIX)] = prevrandao
 
 
 def read_settings(reader: Reader) -> Mapping[str, Any]:
@@ -100,6 +103,6 @@ def read_settings(reader: Reader) -> Mapping[str, Any]:
 
 def read_waiting(reader: Reader) -> Iterator[tuple[bytes, bytes]]:
     """Yield (hash, raw bytes) of the stored pending transactions in order of arrival."""
-    rows = reader.scan(Table.CONSENSUS, WAITING, end_of(WAITING))
-    for key, value in sorted(rows, key=lambda row: row[1][:PLACE_BYTES]):
-        yield key.removeprefix(WAITING), value[PLACE_BYTES:]
+    rows = reader.scan(Table.CONSENSUS, PENDING_PREFIX, end_of(PENDING_PREFIX))
+    for key, value in sorted(rows, key=lambda row: row[1][:ARRIVAL_NUMBER_BYTES]):
+        yield key.removeprefix(PENDING_PREFIX), value[ARRIVAL_NUMBER_BYTES:]

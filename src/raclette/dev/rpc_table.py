@@ -10,11 +10,11 @@ To serve a chain:
 from collections.abc import Callable
 
 from raclette.dev.backend import DevBackend
-from raclette.dev.block_building import Drafting
+from raclette.dev.block_building import BlockBuilding
 from raclette.dev.controls import Controls
 from raclette.dev.editing import Editing
-from raclette.dev.info_methods import About
-from raclette.dev.method_prefixes import lend_names
+from raclette.dev.info_methods import InfoMethods
+from raclette.dev.method_prefixes import add_aliases
 from raclette.dev.plan import LIMITS, Plan, keys_of, make_genesis
 from raclette.dev.signing import Signing
 from raclette.rpc.methods import method_table
@@ -24,15 +24,15 @@ __all__ = ["LIMITS", "Plan", "keys_of", "make_genesis", "methods_of"]
 
 
 def methods_of(
-    backend: DevBackend, plan: Plan | None = None, tell: Callable[[str], None] = lambda line: None
+    backend: DevBackend, plan: Plan | None = None, warn: Callable[[str], None] = lambda line: None
 ) -> MethodTable:
-    """Return the method table. `plan` is for chains made by `anvil_reset`; `tell` gets a forked node's errors."""
+    """Return the method table. `plan` is for chains made by `anvil_reset`; `warn` gets a forked node's errors."""
     table = method_table()
     signing = Signing(backend, keys_of(backend.dev.genesis))
-    info = About(backend, plan or Plan(), tell)
-    for group in (signing, Controls(backend, signing), Editing(backend), Drafting(backend), info):
+    info = InfoMethods(backend, plan or Plan(), warn)
+    for group in (signing, Controls(backend, signing), Editing(backend), BlockBuilding(backend), info):
         group.register(table)
-    lend_names(table)
+    add_aliases(table)
     local_methods = dict(table.methods)
 
     def update_forwarding() -> None:
@@ -41,10 +41,10 @@ def methods_of(
         if origin is None:
             table.methods.update(local_methods)
             return
-        from raclette.dev.fork.forwarding import Past
+        from raclette.dev.fork.forwarding import Forwarder
 
-        table.methods.update(Past(origin).methods(local_methods))
+        table.methods.update(Forwarder(origin).methods(local_methods))
 
-    backend.on_begin = update_forwarding
+    backend.on_chain_replaced = update_forwarding
     update_forwarding()
     return table

@@ -12,7 +12,7 @@ from raclette.chain.impersonation import stamp
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, sign_transaction
 from raclette.dev.backend import DevBackend
-from raclette.dev.method_prefixes import publish
+from raclette.dev.method_prefixes import register_prefixed
 from raclette.dev.parameter_types import ANYTHING
 from raclette.dev.typed_data import encode_typed
 from raclette.primitives.errors import Refused
@@ -44,8 +44,8 @@ class Signing:
     async def send_unsigned(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for any account, with or without its key."""
         try:
-            transaction = await self._backend.complete(lambda: self._build_transaction(context, fields))
-            return hex_data(await self._backend.take(transaction))
+            transaction = await self._backend.run_fetching(lambda: self._build_transaction(context, fields))
+            return hex_data(await self._backend.submit_decoded(transaction))
         except Refused as refused:
             raise refusal(refused) from None
 
@@ -144,9 +144,9 @@ class Signing:
         for name in ("eth_signTypedData", "eth_signTypedData_v3", "eth_signTypedData_v4"):
             add(name, Reads.NODE, address, Parameter("typed", ANYTHING), returns="data")(self.sign_typed)
         both, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
-        publish(table, both, "impersonateAccount", self.impersonate, address)
-        publish(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
+        register_prefixed(table, both, "impersonateAccount", self.impersonate, address)
+        register_prefixed(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
         # Ganache's names. Brownie uses the first for any chain that it has not started itself.
         add("evm_unlockUnknownAccount", Reads.NODE, address, returns="null")(self.impersonate)
         add("evm_lockUnknownAccount", Reads.NODE, address, returns="null")(self.stop_impersonating)
-        publish(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)
+        register_prefixed(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)

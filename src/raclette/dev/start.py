@@ -14,9 +14,9 @@ from typing import NamedTuple
 from raclette.chain.genesis import Genesis
 from raclette.deploy.foreign_state import unpack
 from raclette.dev.chain import DevChain
-from raclette.dev.fork.fork_block import place_in
-from raclette.dev.fork.genesis import begin
-from raclette.dev.fork.node import OtherNode
+from raclette.dev.fork.fork_block import fork_block_of
+from raclette.dev.fork.genesis import create_fork
+from raclette.dev.fork.node import ForkClient
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import PROTOCOL, Plan, keys_of, make_genesis
 from raclette.dev.state_files import Saved, read, restore
@@ -48,10 +48,10 @@ class StartOptions(NamedTuple):
     block: int | str | None = None
 
 
-async def start(options: StartOptions, tell: Warn = lambda line: None) -> DevChain:
-    """Open the chain; `tell` gets fork errors. Raises ConfigError, Elsewhere, StoreRefused, StoreDamaged."""
+async def start(options: StartOptions, warn: Warn = lambda line: None) -> DevChain:
+    """Open the chain; `warn` gets fork errors. Raises ConfigError, ForkError, StoreRefused, StoreDamaged."""
     if options.folder is not None:
-        return await _in_folder(options, options.folder, tell)
+        return await _in_folder(options, options.folder, warn)
     file = options.state if options.state is not None and options.state.exists() else options.init
     if file is not None:
         data = read_bytes(file)
@@ -62,16 +62,16 @@ async def start(options: StartOptions, tell: Warn = lambda line: None) -> DevCha
                     "another program keeps this file, and would not find its own data in it again; "
                     f"accepted: --init {file}, which only reads it, with --state for a new file"
                 )
-            return await _from_state(options, saved, tell)
+            return await _from_state(options, saved, warn)
         except ConfigError as error:
             raise ConfigError(f"{file}: {error}") from None
     if options.state is not None and not options.state.absolute().parent.is_dir():
         raise ConfigError(f"{options.state}: there is no folder {options.state.parent}")
-    genesis, origin = await _new_genesis(options, cache_file=None, tell=tell)
+    genesis, origin = await _new_genesis(options, cache_file=None, warn=warn)
     return DevChain(genesis, origin=origin)
 
 
-async def _new_genesis(options: StartOptions, cache_file: Path | None, tell: Warn) -> tuple[Genesis, Origin | None]:
+async def _new_genesis(options: StartOptions, cache_file: Path | None, warn: Warn) -> tuple[Genesis, Origin | None]:
     """Return a new chain's genesis, and its origin if it is a fork. `cache_file` replaces the shared cache."""
     if options.url is None:
         if options.block is not None:
@@ -81,29 +81,31 @@ async def _new_genesis(options: StartOptions, cache_file: Path | None, tell: War
         raise ConfigError(
             "--timestamp cannot be used with --fork, which keeps the forked chain's time; use evm_setTime"
         )
-    node = OtherNode(options.url, tell)
+    node = ForkClient(options.url, warn)
     try:
-        return await begin(node, "latest" if options.block is None else options.block, options.plan, cache_file, tell)
+        return await create_fork(
+            node, "latest" if options.block is None else options.block, options.plan, cache_file, warn
+        )
     finally:
         await node.close()
 
 
-async def _from_state(options: StartOptions, saved: Saved, tell: Warn) -> DevChain:
+async def _from_state(options: StartOptions, saved: Saved, warn: Warn) -> DevChain:
     """Open a chain in memory with the accounts of a state file."""
     if saved.genesis is not None:  # a fork wrote the file
-        dev = DevChain(saved.genesis, origin=await _reopen_origin(options, saved.genesis, cache_file=None, tell=tell))
+        dev = DevChain(saved.genesis, origin=await _reopen_origin(options, saved.genesis, cache_file=None, warn=warn))
     elif options.url is None:
         return DevChain(make_genesis(options.plan, saved))
     else:
-        genesis, origin = await _new_genesis(options, cache_file=None, tell=tell)
+        genesis, origin = await _new_genesis(options, cache_file=None, warn=warn)
         dev = DevChain(genesis, origin=origin)
     if dev.origin is not None:
-        await dev.origin.complete(lambda: restore(saved, dev))
-        await dev.origin.rest()
+        await dev.origin.run_fetching(lambda: restore(saved, dev))
+        await dev.origin.disconnect()
     return dev
 
 
-async def _in_folder(options: StartOptions, folder: Path, tell: Warn) -> DevChain:
+async def _in_folder(options: StartOptions, folder: Path, warn: Warn) -> DevChain:
     """Resume the chain that is stored in `folder`, or create one there."""
     genesis_file, cache_file = folder / "genesis.json", folder / "fork.db"
     if genesis_file.exists():
@@ -112,18 +114,18 @@ async def _in_folder(options: StartOptions, folder: Path, tell: Warn) -> DevChai
             raise ConfigError(f"{folder} has a network of {genesis.protocol}; name another --folder")
         if options.is_chosen and not _plan_matches(options.plan, genesis):
             raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
-        origin = await _reopen_origin(options, genesis, cache_file, tell)
+        origin = await _reopen_origin(options, genesis, cache_file, warn)
     else:
         if other := next((name for name in _OTHER_DATABASES if (folder / name).exists()), ""):
             raise ConfigError(f"{folder} has the database of another program ({other}); name another --folder")
         make_folder(folder)
-        genesis, origin = await _new_genesis(options, cache_file, tell)
+        genesis, origin = await _new_genesis(options, cache_file, warn)
         create_file(genesis_file, json.dumps(genesis.to_json(), indent=1).encode())
     if origin is None:
         return _open(genesis, folder, origin=None)
     # The last blocks are re-executed, which may need state that the cache has lost.
-    dev = await origin.complete(lambda: _open(genesis, folder, origin))
-    await origin.rest()
+    dev = await origin.run_fetching(lambda: _open(genesis, folder, origin))
+    await origin.disconnect()
     return dev
 
 
@@ -148,13 +150,13 @@ def _plan_matches(plan: Plan, genesis: Genesis) -> bool:
 
     Values that a fork took from the remote chain are ignored, and so are defaults that change over time.
     """
-    place = place_in(genesis)
+    fork_block = fork_block_of(genesis)
     timestamp = genesis.timestamp if plan.timestamp is None else plan.timestamp
-    if place is None:
+    if fork_block is None:
         hardfork = plan.hardfork or genesis.ledger_parameters.get("fork")
         planned = make_genesis(replace(plan, timestamp=timestamp, hardfork=hardfork))
         return _with_test_accounts_only(planned) == _with_test_accounts_only(genesis)
-    planned = make_genesis(replace(plan, chain_id=plan.chain_id or place.chain_id))
+    planned = make_genesis(replace(plan, chain_id=plan.chain_id or fork_block.chain_id))
     same_accounts = [key.address for key in keys_of(planned)] == [key.address for key in keys_of(genesis)]
     same_code_limit = plan.code_size_limit in (None, genesis.ledger_parameters.get("codeSizeLimit"))
     return same_accounts and same_code_limit and planned.chain_id == genesis.chain_id
@@ -166,20 +168,22 @@ def _with_test_accounts_only(genesis: Genesis) -> Genesis:
     return replace(genesis, alloc=test_accounts)
 
 
-async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Path | None, tell: Warn) -> Origin | None:
+async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Path | None, warn: Warn) -> Origin | None:
     """Reopen the origin of a stored fork; None if the chain is not a fork."""
-    place = place_in(genesis)
-    if place is None:
+    fork_block = fork_block_of(genesis)
+    if fork_block is None:
         if options.url is not None:
             raise ConfigError("the stored chain is not a fork: --fork is for new chains")
         return None
-    if options.block not in (None, place.number):
-        raise ConfigError(f"the stored chain continues {place.said}, not {options.block}")
-    from raclette.dev.fork.disk_cache import Memory, shared_file
+    if options.block not in (None, fork_block.number):
+        raise ConfigError(f"the stored chain continues {fork_block.description}, not {options.block}")
+    from raclette.dev.fork.disk_cache import DiskCache, shared_file
 
-    cache_file = cache_file or shared_file(place.chain_id, place.number, place.hash)
-    origin = Origin(place, Memory(cache_file, tell), OtherNode(options.url, tell) if options.url else None, tell)
+    cache_file = cache_file or shared_file(fork_block.chain_id, fork_block.number, fork_block.hash)
+    origin = Origin(
+        fork_block, DiskCache(cache_file, warn), ForkClient(options.url, warn) if options.url else None, warn
+    )
     if options.url is not None:
         await origin.check()
-        await origin.rest()
+        await origin.disconnect()
     return origin

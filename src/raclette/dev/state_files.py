@@ -20,7 +20,7 @@ from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.chain.validator_registry import read_roll
 from raclette.deploy.foreign_state import accounts_in, parse_state, unpack
 from raclette.dev.chain import DevChain
-from raclette.dev.fork.fork_block import place_in
+from raclette.dev.fork.fork_block import fork_block_of
 from raclette.dev.parameter_types import TIME_MAX
 from raclette.ledgers.bank.directory import is_account_key, read_entry
 from raclette.ledgers.evm.block_hashes import without_history
@@ -96,7 +96,7 @@ def fingerprint(state: Path) -> str:
     return sha256(read_bytes(state)).hexdigest() if state.exists() else ""
 
 
-def place_for(state: Path, initial_fingerprint: str | None = None) -> Path:
+def safe_save_path(state: Path, initial_fingerprint: str | None = None) -> Path:
     """Return the path to save to, so that nobody else's data is overwritten.
 
     That is `state`, unless another program wrote that file, or it no longer has its `initial_fingerprint`. A number is
@@ -158,9 +158,9 @@ def restore(saved: Saved, dev: DevChain) -> None:
             for key in dev.state.keys(slots_of(address)):
                 dev.state.set(key, None)
     else:
-        place = place_in(saved.genesis)
-        if place is None or dev.origin is None or place.hash != dev.origin.place.hash:
-            raise ConfigError(f"this state continues {place and place.said}, and this chain does not")
+        fork_block = fork_block_of(saved.genesis)
+        if fork_block is None or dev.origin is None or fork_block.hash != dev.origin.fork_block.hash:
+            raise ConfigError(f"this state continues {fork_block and fork_block.description}, and this chain does not")
         # A contract may have storage on the remote chain even if the file lists none.
         for address, record in [(key, value) for key, value in entries.items() if is_account_key(key) and value]:
             account = decode_account(record)

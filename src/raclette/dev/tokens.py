@@ -26,7 +26,7 @@ _WORD_BITS = 256
 _PROBE = int.from_bytes(b"raclette")
 
 
-def set_holding(dev: DevChain, context: BlockContext, token: bytes, owner: bytes, amount: int) -> None:
+def set_token_balance(dev: DevChain, context: BlockContext, token: bytes, owner: bytes, amount: int) -> None:
     """Set a token balance. Raises RpcError if the contract does not keep it in a plain slot."""
     _set_getter_result(dev, context, token, _encode_call("balanceOf(address)", owner), amount)
 

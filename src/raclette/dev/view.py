@@ -73,11 +73,17 @@ class DevView(BlockReads):
     def version(self) -> object:
         """Value that changes with the head, the pool, the clock and all direct edits."""
         dev = self._dev
-        return self.head.hash, dev.pool.version, dev.edit_count, dev.clock.due(dev.head.timestamp), dev.coinbase
+        return (
+            self.head.hash,
+            dev.pool.version,
+            dev.edit_count,
+            dev.clock.next_timestamp(dev.head.timestamp),
+            dev.coinbase,
+        )
 
     def next_context(self) -> BlockContext:
         dev = self._dev
-        timestamp = dev.clock.due(dev.head.timestamp)
+        timestamp = dev.clock.next_timestamp(dev.head.timestamp)
         context = expected_context(dev.ledger, dev.head, timestamp, dev.coinbase)
         # A timestamp that a test has set applies exactly, even if it equals the head's.
         return context if dev.clock.fixed is None and dev.clock.step is None else replace(context, timestamp=timestamp)
@@ -99,7 +105,7 @@ class DevView(BlockReads):
             return self._dev.state
         header = self.header(block_hash)
         state = self._chain.state_or_none(block_hash) if header and self._chain.is_canonical(header) else None
-        return None if state is None else self._dev.ledger.changed(state, block_hash)
+        return None if state is None else self._dev.ledger.with_edits(state, block_hash)
 
     def past(self, block_hash: bytes) -> PastState | None:
         """Return None: `state` and `frozen` serve old states too."""
@@ -153,4 +159,4 @@ class _EditedFrozenState(FrozenState):
         self._frozen, self._hash, self._ledger = frozen, block_hash, ledger
 
     def state(self) -> StateReader:
-        return self._ledger.changed(self._frozen.state(), self._hash)
+        return self._ledger.with_edits(self._frozen.state(), self._hash)

@@ -2,7 +2,7 @@
 
 `testing.Chain` is the public wrapper of this class. `DevChain` holds the blocks and the state, and `DevBackend` mines
 and serves the RPC methods. A *forked* chain continues the chain of a remote node, `dev.origin`, and fetches state from
-it on demand; `Elsewhere` is the error for a failure of that node.
+it on demand; `ForkError` is the error for a failure of that node.
 """
 
 import asyncio
@@ -65,7 +65,7 @@ class InProcessChain:
     """An in-process development chain with serialised access. Its clock is stopped and moves only on request."""
 
     def __init__(self, options: StartOptions) -> None:
-        """Start the chain. Raises ConfigError, and Elsewhere if the forked node is unreachable."""
+        """Start the chain. Raises ConfigError, and ForkError if the forked node is unreachable."""
         self._loop = asyncio.new_event_loop()
         finalize(self, self._loop.close)  # also without `close`
         # Serialises requests and direct access from several threads.
@@ -82,8 +82,11 @@ class InProcessChain:
         self._feed = Feed(self.backend, LoopTimeBudget())
         self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
         table = methods_of(self.backend)
-        # The backend calls `on_begin` when a reset has replaced the chain. Extend it to stop the new chain's clock.
-        self._original_on_begin, self.backend.on_begin = self.backend.on_begin, self._on_chain_replaced
+        # A reset can replace the chain. Extend the backend's callback to stop the new chain's clock.
+        self._original_on_replaced, self.backend.on_chain_replaced = (
+            self.backend.on_chain_replaced,
+            self._on_chain_replaced,
+        )
         self._methods = table.methods
         self._dispatcher = Dispatcher(table, LIMITS)
         self.backend.impersonates_all = True  # any account may send without its key
@@ -95,7 +98,7 @@ class InProcessChain:
         return self.backend.dev
 
     def _on_chain_replaced(self) -> None:
-        self._original_on_begin()
+        self._original_on_replaced()
         self.dev.clock.stop()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
@@ -132,10 +135,10 @@ class InProcessChain:
             print(line)  # pytest shows it for failed tests
 
     def complete(self, work: Callable[[], T]) -> T:
-        """Run `work`, fetching missing forked state as needed. Raises Elsewhere."""
+        """Run `work`, fetching missing forked state as needed. Raises ForkError."""
         with self._lock:
             self.before_use()
-            return work() if self.dev.origin is None else self.run(self.backend.complete(work))
+            return work() if self.dev.origin is None else self.run(self.backend.run_fetching(work))
 
     # Snapshots
 
@@ -150,7 +153,7 @@ class InProcessChain:
             reverted_blocks = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
             if reverted_blocks is None:
                 raise Misuse("the chain was reset meanwhile: it cannot be restored")
-            self.backend.left(reverted_blocks)  # notifies subscribers
+            self.backend.publish_reverted(reverted_blocks)
             if mark.mode != self.backend.mode:
                 self.run(self.backend.restore(mark.mode))
 
@@ -191,7 +194,7 @@ class InProcessChain:
             if origin is None:
                 sent_hash = await self._signing.send_unsigned(self._context, fields)
             else:
-                sent_hash = await origin.complete(lambda: self._signing.send_unsigned(self._context, fields))
+                sent_hash = await origin.run_fetching(lambda: self._signing.send_unsigned(self._context, fields))
             outcome = self._outcome_of(sent_hash)
             if outcome is None:  # automine is off
                 await self.backend.mine()

@@ -112,7 +112,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     def revert_to_snapshot(self, snapshot: int) -> None:
         """Revert to a snapshot, which stays valid."""
         # `left` tells subscribers which blocks were reverted.
-        self._silent.backend.left(self._dev.revert(snapshot) or ())
+        self._silent.backend.publish_reverted(self._dev.revert(snapshot) or ())
 
     def reset_to_genesis(self) -> None:
         snapshot, keys = self._beginning

@@ -120,7 +120,7 @@ class Screen:
 def ready_event(chain: DevChain, url: str) -> dict[str, Any]:
     """Return the first line of --json."""
     keys = [{"address": checksum_address(key.address), "key": hex_data(key.secret)} for key in keys_of(chain.genesis)]
-    fork_fields = {} if chain.origin is None else {"continues": chain.origin.place.to_json()}
+    fork_fields = {} if chain.origin is None else {"continues": chain.origin.fork_block.to_json()}
     return {
         "event": "ready",
         "rpc": url,
@@ -163,7 +163,7 @@ def print_banner(chain: DevChain, url: str, block_time: float | None) -> None:
 def _about_origin(origin: Origin) -> list[str]:
     node = "what is already here" if origin.node is None else origin.node.name
     return [
-        f"It continues {origin.place.said}, from {node}.",
+        f"It continues {origin.fork_block.description}, from {node}.",
         "Its state roots are its own: they hold what changes here, not that chain's state.",
     ]
 

@@ -23,13 +23,13 @@ _LOCK_TIMEOUT_S = 5.0
 _CREATE_TABLE = "create table if not exists entries (key blob primary key, value blob not null, sum integer not null)"
 
 
-class Memory:
+class DiskCache:
     """A key-value cache. Callers read `known`, which has all entries in memory; the file keeps them for later runs."""
 
-    def __init__(self, file: Path | None, tell: Callable[[str], None] = lambda line: None) -> None:
-        """Load `file`, or cache in memory only if it is None. `tell` gets file errors."""
+    def __init__(self, file: Path | None, warn: Callable[[str], None] = lambda line: None) -> None:
+        """Load `file`, or cache in memory only if it is None. `warn` gets file errors."""
         self.known: dict[bytes, bytes] = {}
-        self._file, self._tell = file, tell
+        self._file, self._warn = file, warn
         self._database: sqlite3.Connection | None = None
         self._write_lock = RLock()
         if file is not None:
@@ -51,7 +51,7 @@ class Memory:
         self.known = loaded
         file.touch()  # marks it as recently used
 
-    def keep(self, entries: Iterable[tuple[bytes, bytes]]) -> None:
+    def add(self, entries: Iterable[tuple[bytes, bytes]]) -> None:
         """Add entries. Thread-safe."""
         rows = [(key, value, crc32(key + value)) for key, value in entries]
         self.known.update((key, value) for key, value, _ in rows)
@@ -71,7 +71,7 @@ class Memory:
         # An OperationalError, such as a locked file or a full disk, does not mean that the contents are bad.
         is_damaged = isinstance(error, sqlite3.DatabaseError) and not isinstance(error, sqlite3.OperationalError)
         problem = "is damaged and left out; delete it" if is_damaged else "cannot be used"
-        self._tell(f"{self._file} {problem} ({error})")
+        self._warn(f"{self._file} {problem} ({error})")
 
     def close(self) -> None:
         """Close the file. Idempotent."""

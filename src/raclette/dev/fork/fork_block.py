@@ -15,7 +15,7 @@ from raclette.primitives.hashing import HASH_BYTES
 KEY = "continues"
 
 
-class Place(NamedTuple):
+class ForkBlock(NamedTuple):
     """A block of the forked chain."""
 
     chain_id: int
@@ -25,7 +25,7 @@ class Place(NamedTuple):
     gas_used: int = 0
 
     @property
-    def said(self) -> str:
+    def description(self) -> str:
         """Description for messages."""
         return f"chain {self.chain_id} after block {self.number}"
 
@@ -45,7 +45,7 @@ class Place(NamedTuple):
         }
 
     @classmethod
-    def from_json(cls, fields: Any) -> "Place":
+    def from_json(cls, fields: Any) -> "ForkBlock":
         """Parse the JSON form. Raises ConfigError."""
         if not isinstance(fields, Mapping):
             raise ConfigError(f"{KEY} is {fields!r:.80}; accepted: an object with chainId, number and hash")
@@ -68,7 +68,7 @@ def _read_hash(fields: Mapping[str, Any], name: str) -> bytes:
     return value
 
 
-def place_in(genesis: Genesis) -> Place | None:
+def fork_block_of(genesis: Genesis) -> ForkBlock | None:
     """Return the genesis' fork block, or None if the chain is not a fork. Raises ConfigError."""
     fields = genesis.protocol_parameters.get(KEY)
-    return None if fields is None else Place.from_json(fields)
+    return None if fields is None else ForkBlock.from_json(fields)

@@ -1,6 +1,6 @@
 """Routing of RPC requests on a fork, between the local chain and the remote node whose chain it continues.
 
-`rpc_table` wraps every method with `Past`. The route depends on what the method declares in `Method.reads`:
+`rpc_table` wraps every method with `Forwarder`. The route depends on what the method declares in `Method.reads`:
 
 1. A lookup (`Reads`) goes to the remote node if it names a block up to the fork block, or an unknown hash. The remote
    chain may have grown since the fork, so results about its later blocks are discarded.
@@ -20,9 +20,9 @@ import orjson
 
 from raclette.chain.genesis import quantity
 from raclette.chain.storage_keys import slot_key
-from raclette.dev.fork.node import Declined, Elsewhere, plain
+from raclette.dev.fork.node import ErrorResponse, ForkError, sanitise
 from raclette.dev.fork.remote_state import Origin
-from raclette.dev.fork.searches import Searches, ranges_back
+from raclette.dev.fork.searches import Searches, ranges_newest_first
 from raclette.dev.fork.state import ForkedState
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError
@@ -59,12 +59,12 @@ class _MethodWithRawValues(Method):
         return [values or [], *super().read(values)]
 
 
-class Past:
+class Forwarder:
     """Wrapper of RPC methods that forwards requests about pre-fork history."""
 
     def __init__(self, origin: Origin) -> None:
         self._origin = origin
-        self._fork_number = origin.place.number
+        self._fork_number = origin.fork_block.number
         self._cache: ResultCache[Json] = ResultCache(KEPT_BYTES_MAX, lambda json: len(json.text))
 
     def methods(self, local_methods: Mapping[str, Method]) -> dict[str, Method]:
@@ -75,7 +75,7 @@ class Past:
         async def answer(context: Context, values: list[Any], *arguments: Any) -> Any:
             try:
                 return await self._answer(method, context, values, arguments)
-            except Elsewhere as error:
+            except ForkError as error:
                 raise refusal(error) from None
 
         return _MethodWithRawValues(
@@ -114,7 +114,7 @@ class Past:
     async def _answer_locally(self, method: Method, context: Context, arguments: Sequence[Any]) -> Any:
         """Run the ordinary handler; if it lacks a block because that precedes the fork, say so."""
         try:
-            return await self._origin.complete(lambda: _run_handler(method, context, arguments))
+            return await self._origin.run_fetching(lambda: _run_handler(method, context, arguments))
         except RpcError:
             for ref in arguments:
                 is_number_or_hash = isinstance(ref, BlockRef) and ref.tag is None
@@ -139,15 +139,15 @@ class Past:
             if method.reads is Reads.BLOCK and method.name != lookup_method and await self._ask_remote(*lookup):
                 return None
         if method.reads is Reads.PROOF:
-            await self._origin.complete(lambda: self._check_proof(context, *arguments))
-        return await self._origin.complete(lambda: _run_handler(method, context, arguments))
+            await self._origin.run_fetching(lambda: self._check_proof(context, *arguments))
+        return await self._origin.run_fetching(lambda: _run_handler(method, context, arguments))
 
     def _searches(self, context: Context, method: Method) -> Searches:
         async def remote(values: Sequence[Any]) -> Any:
             return _json_values(await self._ask_remote(method.name, values))
 
         async def local(arguments: Sequence[Any]) -> Any:
-            return _json_values(await self._origin.complete(lambda: _run_handler(method, context, arguments)))
+            return _json_values(await self._origin.run_fetching(lambda: _run_handler(method, context, arguments)))
 
         async def is_shared(transaction: str) -> bool:
             return await self._ask_remote("eth_getTransactionByHash", [transaction]) is not None
@@ -168,7 +168,7 @@ class Past:
         return None
 
     async def _ask_remote(self, name: str, values: Sequence[Any], lookup: _Request | None = None) -> Json | None:
-        """Return the remote result; None if it is null or concerns a block after the fork. Raises RpcError, Elsewhere.
+        """Return the remote result; None if it is null or concerns a block after the fork. Raises RpcError, ForkError.
 
         Some results have no block number. The extra request `lookup` then fetches the block or transaction that they
         are about, to find out whether it precedes the fork.
@@ -184,8 +184,8 @@ class Past:
                 and await self._ask_remote(*lookup) is None
             ):
                 raise _NoResult
-            if isinstance(answer, Declined):
-                raise RpcError(answer.code or SERVER_ERROR, plain(answer.message), answer.data)
+            if isinstance(answer, ErrorResponse):
+                raise RpcError(answer.code or SERVER_ERROR, sanitise(answer.message), answer.data)
             if answer is None or self._is_after_fork(answer):
                 raise _NoResult
             return Json(orjson.dumps(answer))
@@ -243,7 +243,7 @@ class Past:
         if older is None:
             return None
         history = orjson.loads(older.text)
-        newer: Any = await self._origin.complete(
+        newer: Any = await self._origin.run_fetching(
             lambda: _run_handler(method, context, [local_count, newest, percentiles])
         )
         for name, local_values in newer.items():
@@ -254,7 +254,7 @@ class Past:
 
     async def _logs(self, context: Context, query: Search) -> Any:
         """Return logs of both chains, in order."""
-        run_locally, criteria = self._origin.complete, _criteria_json(query.wanted)
+        run_locally, criteria = self._origin.run_fetching, _criteria_json(query.wanted)
         if query.block_hash is not None:
             if not self._is_local_hash(context.view, query.block_hash):
                 criteria["blockHash"] = hex_data(query.block_hash)
@@ -283,8 +283,8 @@ class Past:
             first = 0 if query.first == LATEST else await self._block_number(context.view, query.first)
             last = await self._block_number(context.view, query.last)
             parts = [
-                *ranges_back(query, max(first, self._fork_number + 1), last),
-                *ranges_back(query, first, min(last, self._fork_number)),
+                *ranges_newest_first(query, max(first, self._fork_number + 1), last),
+                *ranges_newest_first(query, first, min(last, self._fork_number)),
             ]
         blocks: list[list[Any]] = []
         for part in parts:
@@ -319,7 +319,7 @@ class Past:
         """Raise RpcError for values unchanged since the fork: the local state root covers only changes."""
         state = cast(ForkedState, context.view.state(require_header(context.view, ref).hash))
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
-        if any(state.get(key) is not None and not state.is_own(key) for key in keys):
+        if any(state.get(key) is not None and not state.is_local(key) for key in keys):
             first = f"block {self._fork_number}"
             raise server_error(f"this has not changed since {first}, and is in no state root of ours: ask for {first}")
 

@@ -11,8 +11,8 @@ from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_MIN, Genesis
 from raclette.chain.header import ADDRESS_BYTES
-from raclette.dev.fork.fork_block import KEY, Place
-from raclette.dev.fork.node import OtherNode
+from raclette.dev.fork.fork_block import KEY, ForkBlock
+from raclette.dev.fork.node import ForkClient
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import Plan, make_genesis
 from raclette.ledgers.evm.block_hashes import HISTORY, HISTORY_ADDRESS
@@ -48,18 +48,18 @@ _MAINNET = timetable_of(
 )
 
 
-async def begin(
-    node: OtherNode,
+async def create_fork(
+    node: ForkClient,
     block: int | str,
     plan: Plan,
     cache_file: Path | None = None,
-    tell: Callable[[str], None] = lambda line: None,
+    warn: Callable[[str], None] = lambda line: None,
 ) -> tuple[Genesis, Origin]:
     """Return the genesis and the remote state of a fork after `block`, which is a number or one of `TAGS`.
 
-    `cache_file` replaces the shared cache of remote state. Raises Elsewhere, ConfigError.
+    `cache_file` replaces the shared cache of remote state. Raises ForkError, ConfigError.
     """
-    from raclette.dev.fork.disk_cache import Memory, shared_file
+    from raclette.dev.fork.disk_cache import DiskCache, shared_file
 
     chain_id, remote_block = await node.ask_all(
         [("eth_chainId", ()), ("eth_getBlockByNumber", (hex(block) if isinstance(block, int) else block, False))]
@@ -68,31 +68,31 @@ async def begin(
     def quantity(name: str) -> int:
         return node.quantity(node.field(remote_block, name))
 
-    place = Place(
+    fork_block = ForkBlock(
         node.quantity(chain_id),
         quantity("number"),
         node.data(node.field(remote_block, "hash"), HASH_BYTES),
         node.data(node.field(remote_block, "parentHash"), HASH_BYTES),
         quantity("gasUsed"),
     )
-    cache = Memory(cache_file or shared_file(place.chain_id, place.number, place.hash), tell)
-    origin = Origin(place, cache, node, tell, is_sure=True)
+    cache = DiskCache(cache_file or shared_file(fork_block.chain_id, fork_block.number, fork_block.hash), warn)
+    origin = Origin(fork_block, cache, node, warn, is_checked=True)
     timestamp = quantity("timestamp")
-    rules = _MAINNET.at(place.number + 1, timestamp) if place.chain_id == _MAINNET_CHAIN_ID else NEWEST
-    plan = replace(plan, chain_id=plan.chain_id or place.chain_id, hardfork=plan.hardfork or rules.name.lower())
+    rules = _MAINNET.at(fork_block.number + 1, timestamp) if fork_block.chain_id == _MAINNET_CHAIN_ID else NEWEST
+    plan = replace(plan, chain_id=plan.chain_id or fork_block.chain_id, hardfork=plan.hardfork or rules.name.lower())
     genesis = make_genesis(replace(plan, timestamp=timestamp))
     chosen_fork = timetable_of(plan.hardfork).forks[0]
     if any(remote_block.get(name) is not None for name in _AMSTERDAM_FIELDS):
-        tell(
-            f"Block {place.number} has the header of the hard fork Amsterdam, which Raclette does not support. This "
-            f"chain runs the rules of {chosen_fork.name.title()}, so gas costs can differ and newer opcodes fail."
+        warn(
+            f"Block {fork_block.number} has the header of the hard fork Amsterdam, which Raclette does not support. "
+            f"This chain runs the rules of {chosen_fork.name.title()}, so gas costs can differ and newer opcodes fail."
         )
     gas_limit_cap = GAS_LIMIT_MAX if chosen_fork >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
     coinbase = node.data(node.field(remote_block, "miner"), ADDRESS_BYTES)
     base_fee = quantity("baseFeePerGas") if "baseFeePerGas" in remote_block else 0
     genesis = replace(
         genesis,
-        protocol_parameters={KEY: place.to_json()},
+        protocol_parameters={KEY: fork_block.to_json()},
         alloc=await _adapt_alloc(genesis.alloc, origin, coinbase),
         gas_limit=plan.gas_limit or min(max(quantity("gasLimit"), GAS_LIMIT_MIN), gas_limit_cap),
         base_fee=base_fee if plan.base_fee is None else plan.base_fee,

@@ -1,9 +1,9 @@
 """The EVM ledger of a development chain that continues a remote chain (`--fork`).
 
 `Origin` has the remote state that was fetched so far, and execution never waits for more. The methods here run those of
-the base class inside `Origin.guessing`, where unfetched keys read as empty. If there were any, `Missing` is raised, and
-the caller fetches them and retries. The exception also lists the executed messages, so that the other keys that they
-need can be prefetched.
+the base class inside `Origin.collecting_misses`, where unfetched keys read as empty. If there were any, `MissingState`
+is raised, and the caller fetches them and retries. The exception also lists the executed messages, so that the other
+keys that they need can be prefetched.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class ForkLedger(DevLedger):
-    """A `DevLedger` whose executing methods raise `Missing` with all remote keys that they lacked."""
+    """A `DevLedger` whose executing methods raise `MissingState` with all remote keys that they lacked."""
 
     def __init__(self, genesis: Genesis, origin: Origin) -> None:
         super().__init__(genesis)
@@ -39,7 +39,7 @@ class ForkLedger(DevLedger):
         """Execute a block; nothing is written if state is missing."""
         # The state of a read-only call is already a forked one.
         forked = state if isinstance(context, SimulatedContext) else ForkedState(state, self._origin)
-        with self._origin.guessing() as executed_messages:
+        with self._origin.collecting_misses() as executed_messages:
             recorded = _record_messages(transactions, executed_messages)
             execution = super().execute(self._with_remote_hashes(context), recorded, forked, strict=strict)
         if isinstance(forked, ForkedState) and forked is not state:
@@ -90,14 +90,14 @@ class ForkLedger(DevLedger):
         return self._run_collecting_misses(super().play, message, context, state, strict=strict, watcher=watcher)
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
-        with self._origin.guessing():
+        with self._origin.collecting_misses():
             return super().advance(messages, self._with_remote_hashes(context), state)
 
     def _run_collecting_misses(
         self, method: Callable[..., Result], message: Message, context: BlockContext, state: StateReader, **options: Any
     ) -> Result:
-        """Run a `method` of the base class on the message, or raise `Missing` with all keys that it lacked."""
-        with self._origin.guessing() as executed_messages:
+        """Run a `method` of the base class on the message, or raise `MissingState` with all keys that it lacked."""
+        with self._origin.collecting_misses() as executed_messages:
             executed_messages.append(message)
             return method(message, self._with_remote_hashes(context), state, **options)
 
@@ -106,7 +106,7 @@ class ForkLedger(DevLedger):
         local_hash, origin = context.block_hash, self._origin
 
         def block_hash(number: int) -> bytes:
-            return local_hash(number) if number > origin.place.number else origin.block_hash(number) or ZERO_HASH
+            return local_hash(number) if number > origin.fork_block.number else origin.block_hash(number) or ZERO_HASH
 
         return replace(context, block_hash=block_hash)
 

@@ -51,11 +51,11 @@ _BUSY_WORDS = ("rate limit", "too many requests", "request limit", "throttl", "p
 _QUERY_TOO_LARGE = re.compile("result|range|response|time ?out|timed out|longer than|execution|blocks", re.IGNORECASE)
 
 
-class Elsewhere(Refused):
+class ForkError(Refused):
     """A failure of the forked node. The message is one line for the user."""
 
 
-class Declined(NamedTuple):
+class ErrorResponse(NamedTuple):
     """An error response of the remote node, unchanged."""
 
     code: int
@@ -68,7 +68,7 @@ class Declined(NamedTuple):
         return self.code == EXECUTION_REVERTED or "revert" in self.message.lower()
 
     @property
-    def is_gone(self) -> bool:
+    def is_state_pruned(self) -> bool:
         """Whether it reports pruned state. Reverts do not count."""
         return self.code != EXECUTION_REVERTED and _STATE_PRUNED.search(self.message) is not None
 
@@ -84,7 +84,7 @@ class _Reply(NamedTuple):
     pause: float | None = None
 
 
-def plain(text: Any) -> str:
+def sanitise(text: Any) -> str:
     """Return untrusted text as one short line without control characters."""
     return STEERING.sub(" ", str(text))[:WORDS_MAX]
 
@@ -101,14 +101,14 @@ def redact_url(url: str) -> str:
     return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}{'' if port is None else f':{port}'}"
 
 
-class OtherNode:
+class ForkClient:
     """A client of the forked node. `close` releases its connections; later calls reconnect."""
 
-    def __init__(self, url: str, tell: Callable[[str], None] = lambda line: None) -> None:
-        """Validate the URL; `tell` gets the reasons for delays. Raises ConfigError."""
+    def __init__(self, url: str, warn: Callable[[str], None] = lambda line: None) -> None:
+        """Validate the URL; `warn` gets the reasons for delays. Raises ConfigError."""
         self.url = url if "://" in url else f"http://{url}"
         self.name = redact_url(self.url)
-        self._tell = tell
+        self._warn = warn
         self._batch_size = CALLS_MAX
         self._http: httpx.AsyncClient | None = None
         logging.getLogger("httpx").setLevel(logging.WARNING)  # at INFO it logs whole URLs
@@ -121,48 +121,48 @@ class OtherNode:
 
     # Validation of results
 
-    def need(self, answer: Any) -> Any:
-        """Return the result. Raises Elsewhere if it is `Declined`."""
-        if not isinstance(answer, Declined):
+    def unwrap(self, answer: Any) -> Any:
+        """Return the result. Raises ForkError if it is `ErrorResponse`."""
+        if not isinstance(answer, ErrorResponse):
             return answer
-        if answer.is_gone:
+        if answer.is_state_pruned:
             advice = "an archive node has it; or continue a newer block"
-            raise Elsewhere("fork-state-gone", f"{self.name} no longer has the state of that block: {advice}")
-        raise Elsewhere("fork-refused", f"{self.name} declines: {plain(answer.message)}")
+            raise ForkError("fork-state-gone", f"{self.name} no longer has the state of that block: {advice}")
+        raise ForkError("fork-refused", f"{self.name} declines: {sanitise(answer.message)}")
 
     def field(self, answer: Any, name: str) -> Any:
-        """Return a field of a block object, or None. Raises Elsewhere."""
-        block = self.need(answer)
+        """Return a field of a block object, or None. Raises ForkError."""
+        block = self.unwrap(answer)
         if block is None:
-            raise Elsewhere("fork-no-block", f"{self.name} has no such block")
+            raise ForkError("fork-no-block", f"{self.name} has no such block")
         return block.get(name) if isinstance(block, dict) else None
 
     def quantity(self, answer: Any) -> int:
-        """Parse a quantity of at most 256 bits. Raises Elsewhere."""
-        text = self.need(answer)
+        """Parse a quantity of at most 256 bits. Raises ForkError."""
+        text = self.unwrap(answer)
         if not isinstance(text, str) or not _QUANTITY.fullmatch(text):
             raise self._invalid_result(text)
         return int(text, 16)
 
     def data(self, answer: Any, size: int | None = None) -> bytes:
-        """Parse hex data, of `size` bytes if given. Raises Elsewhere."""
-        text = self.need(answer)
+        """Parse hex data, of `size` bytes if given. Raises ForkError."""
+        text = self.unwrap(answer)
         data = bytes.fromhex(text[2:]) if isinstance(text, str) and _DATA.fullmatch(text) else None
         if data is None or size not in (None, len(data)):
             raise self._invalid_result(text)
         return data
 
-    def _invalid_result(self, answer: Any) -> Elsewhere:
-        return Elsewhere("fork-nonsense", f"{self.name} sent an invalid result: {plain(answer)}")
+    def _invalid_result(self, answer: Any) -> ForkError:
+        return ForkError("fork-nonsense", f"{self.name} sent an invalid result: {sanitise(answer)}")
 
     # Requests
 
     async def ask(self, method: str, *parameters: Any) -> Any:
-        """Return one call's result or `Declined`. Raises Elsewhere."""
+        """Return one call's result or `ErrorResponse`. Raises ForkError."""
         return (await self.ask_all([(method, parameters)]))[0]
 
     async def ask_all(self, calls: Sequence[Call]) -> list[Any]:
-        """Return each call's result or `Declined`, in order. Raises Elsewhere.
+        """Return each call's result or `ErrorResponse`, in order. Raises ForkError.
 
         The calls go out in batches. A rejected batch is retried at a quarter of its size, and rate-limited calls are
         retried after a pause. Only attempts without any progress count towards `TRIES_MAX`.
@@ -187,15 +187,15 @@ class OtherNode:
         # Wait at least for our own back-off: some nodes ask for an immediate retry, but are then still busy.
         pause_s = max(retry_after_s or 0, PAUSE_S * 2 ** max(0, tries - 1))
         if tries >= TRIES_MAX:
-            raise Elsewhere("fork-busy", f"{self.name} still rate-limits requests after {tries} tries")
+            raise ForkError("fork-busy", f"{self.name} still rate-limits requests after {tries} tries")
         if pause_s > PAUSE_MAX_S:
-            raise Elsewhere("fork-busy", f"{self.name} rate-limits requests: retry in {pause_s:.0f} s")
+            raise ForkError("fork-busy", f"{self.name} rate-limits requests: retry in {pause_s:.0f} s")
         if pause_s >= 1:
-            self._tell(f"{self.name} rate-limits requests: waiting for {pause_s:g} s")
+            self._warn(f"{self.name} rate-limits requests: waiting for {pause_s:g} s")
         await asyncio.sleep(pause_s)
 
     async def _exchange(self, calls: Sequence[Call]) -> _Reply:
-        """Send one request. Raises Elsewhere for errors that a retry cannot fix."""
+        """Send one request. Raises ForkError for errors that a retry cannot fix."""
         requests = [
             {"jsonrpc": "2.0", "id": index, "method": method, "params": parameters}
             for index, (method, parameters) in enumerate(calls)
@@ -205,7 +205,7 @@ class OtherNode:
         if status in _BUSY_HTTP_STATUSES:
             return _Reply((), _retry_after_s(headers))
         if status in (401, 403) and not is_batch:
-            raise Elsewhere("fork-refused", f"{self.name} refuses us (HTTP {status}): is the key in its address right?")
+            raise ForkError("fork-refused", f"{self.name} refuses us (HTTP {status}): is the key in its address right?")
         try:
             answer = orjson.loads(body)
         except orjson.JSONDecodeError:
@@ -217,8 +217,8 @@ class OtherNode:
             return _Reply(_in_order(answer, len(calls)), _retry_after_s(headers))
         if not is_single_response:
             what = f"HTTP {status}" if status >= 300 else "no JSON-RPC"
-            excerpt = plain(body[:WORDS_MAX].decode(errors="replace"))
-            raise Elsewhere("fork-refused", f"{self.name} answers {what}: {excerpt}")
+            excerpt = sanitise(body[:WORDS_MAX].decode(errors="replace"))
+            raise ForkError("fork-refused", f"{self.name} answers {what}: {excerpt}")
         return _Reply([_result(answer)])
 
     async def _post(self, content: bytes) -> tuple[int, Mapping[str, str], bytes]:
@@ -229,7 +229,7 @@ class OtherNode:
             headers = {"content-type": "application/json"}
             timeout = httpx.Timeout(ANSWER_S, connect=CONNECT_S)
             self._http = http_client(self.url, headers=headers, timeout=timeout, verify=tls_context)
-        slow_warning = asyncio.get_running_loop().call_later(SLOW_S, self._tell, f"{self.name} is slow: waiting for it")
+        slow_warning = asyncio.get_running_loop().call_later(SLOW_S, self._warn, f"{self.name} is slow: waiting for it")
         try:
             async with asyncio.timeout(ANSWER_S):
                 try:
@@ -238,12 +238,12 @@ class OtherNode:
                     # Perhaps it has only closed a connection that had been idle.
                     return await self._send(self._http, content)
         except (TimeoutError, httpx.TimeoutException):
-            raise Elsewhere("fork-slow", f"{self.name} does not answer: {ANSWER_S:g} s have passed") from None
+            raise ForkError("fork-slow", f"{self.name} does not answer: {ANSWER_S:g} s have passed") from None
         except httpx.InvalidURL:
             raise ConfigError(_INVALID_URL) from None
         except httpx.HTTPError as error:
-            why = plain(str(error).replace(self.url, self.name)) or type(error).__name__
-            raise Elsewhere("fork-unreachable", f"{self.name} cannot be reached: {why}") from None
+            why = sanitise(str(error).replace(self.url, self.name)) or type(error).__name__
+            raise ForkError("fork-unreachable", f"{self.name} cannot be reached: {why}") from None
         finally:
             slow_warning.cancel()
 
@@ -253,12 +253,12 @@ class OtherNode:
             async for chunk in response.aiter_bytes():
                 body += chunk
                 if len(body) > ANSWER_BYTES_MAX:
-                    raise Elsewhere("fork-refused", f"{self.name} answers more than {ANSWER_BYTES_MAX} bytes")
+                    raise ForkError("fork-refused", f"{self.name} answers more than {ANSWER_BYTES_MAX} bytes")
             return response.status_code, response.headers, bytes(body)
 
 
 def _is_busy(answer: Any) -> bool:
-    if not isinstance(answer, Declined) or answer.is_revert:
+    if not isinstance(answer, ErrorResponse) or answer.is_revert:
         return False
     message = answer.message.lower()
     is_limit = answer.code in _BUSY_RPC_CODES and _QUERY_TOO_LARGE.search(message) is None
@@ -291,6 +291,6 @@ def _result(answer: Mapping[str, Any]) -> Any:
     if error is None:
         return answer.get("result")
     if not isinstance(error, dict):
-        return Declined(0, str(error))
+        return ErrorResponse(0, str(error))
     code = error.get("code")
-    return Declined(code if isinstance(code, int) else 0, str(error.get("message")), error.get("data"))
+    return ErrorResponse(code if isinstance(code, int) else 0, str(error.get("message")), error.get("data"))

@@ -1,8 +1,8 @@
 """The state of the remote chain that `--fork` continues, as of the fork block. It is fetched on demand and cached.
 
-Reads never block: an unknown key raises `Missing`, and `Origin.complete` fetches the missed keys and retries the work.
-To save round trips, the node is also asked for the access list of each contract call that missed a key, and the keys in
-that list are prefetched.
+Reads never block: an unknown key raises `MissingState`, and `Origin.run_fetching` fetches the missed keys and retries
+the work. To save round trips, the node is also asked for the access list of each contract call that missed a key, and
+the keys in that list are prefetched.
 
 Keys and values have the format of the local state. An account's key is its address. A slot's key is a prefix byte, the
 address (`key[1:21]`) and the slot (`key[21:]`). In the cache, an empty value means that the remote chain has none.
@@ -18,8 +18,8 @@ from threading import local
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from raclette.chain.storage_keys import code_key, is_slot, slot_key
-from raclette.dev.fork.fork_block import Place
-from raclette.dev.fork.node import Call, Declined, Elsewhere, OtherNode
+from raclette.dev.fork.fork_block import ForkBlock
+from raclette.dev.fork.node import Call, ErrorResponse, ForkClient, ForkError
 from raclette.ledgers.bank.account import encode_integer
 from raclette.ledgers.bank.directory import is_account_key
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord, Message
@@ -29,7 +29,7 @@ from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.keys import ADDRESS_BYTES
 
 if TYPE_CHECKING:  # only a fork needs SQLite
-    from raclette.dev.fork.disk_cache import Memory
+    from raclette.dev.fork.disk_cache import DiskCache
 
 T = TypeVar("T")
 
@@ -45,7 +45,7 @@ _ASKED_MAX = 10_000
 _NO_SUCH_METHOD = re.compile("method|support|not allowed|permi", re.IGNORECASE)
 
 
-class Missing(RacletteError):
+class MissingState(RacletteError):
     """Keys of the forked state are not cached yet. `questions` are the contract calls that needed them."""
 
     def __init__(self, keys: Iterable[bytes], questions: Sequence[Message] = ()) -> None:
@@ -74,20 +74,20 @@ class Origin:
 
     def __init__(
         self,
-        place: Place,
-        cache: "Memory",
-        node: OtherNode | None,
-        tell: Callable[[str], None] = lambda line: None,
+        fork_block: ForkBlock,
+        cache: "DiskCache",
+        node: ForkClient | None,
+        warn: Callable[[str], None] = lambda line: None,
         *,
-        is_sure: bool = False,
+        is_checked: bool = False,
     ) -> None:
         """Read from `cache`, and fetch from `node` unless it is None.
 
-        `tell` gets error messages. `is_sure` means that the node is already known to have the right chain.
+        `warn` gets error messages. `is_checked` means that the node is already known to have the right chain.
         """
-        self.place, self.node, self._tell = place, node, tell
+        self.fork_block, self.node, self._warn = fork_block, node, warn
         self._cache = cache
-        # While a thread is inside `guessing`, the attribute `missed` has the keys that it missed.
+        # While a thread is inside `collecting_misses`, the attribute `missed` has the keys that it missed.
         self._per_thread = local()
         self._tasks_by_key: dict[bytes, asyncio.Task[None]] = {}
         self._request_slots = asyncio.Semaphore(REQUESTS_MAX)
@@ -95,25 +95,25 @@ class Origin:
         self._open_batch: _FetchBatch | None = None
         self._prefetched_calls: dict[int, None] = {}
         self._supports_access_lists = True
-        self._checked_node = node if is_sure else None
+        self._checked_node = node if is_checked else None
         # True once the fork block is final on the remote chain.
         self._is_final = False
         # Counts the state requests that also checked the fork block, because it was not final yet.
         self._checks = 0
 
-    async def turn_to(self, node: OtherNode) -> None:
-        """Switch to another node of the same chain. Raises Elsewhere."""
+    async def switch_node(self, node: ForkClient) -> None:
+        """Switch to another node of the same chain. Raises ForkError."""
         former, self.node = self.node, node
         try:
             await self.check()
-        except Elsewhere:
+        except ForkError:
             self.node, node = former, node
             await node.close()
             raise
         if former is not None:
             await former.close()
 
-    async def rest(self) -> None:
+    async def disconnect(self) -> None:
         """Close the connections until the next fetch, which may run in another event loop."""
         if self.node is not None:
             await self.node.close()
@@ -122,13 +122,13 @@ class Origin:
         """Cancel fetches and close connections and cache."""
         for task in self._tasks_by_key.values():
             task.cancel()
-        await self.rest()
+        await self.disconnect()
         self._cache.close()
 
     # Reading
 
     def get(self, key: bytes) -> bytes | None:
-        """Return a state value, or None. Raises Missing."""
+        """Return a state value, or None. Raises MissingState."""
         if not (is_account_key(key) or is_slot(key)):
             return self._cache.known.get(key)
         if is_slot(key) and not self.may_have_storage(key[1:21]):
@@ -136,29 +136,29 @@ class Origin:
         return self._read_cache(key) or None
 
     def may_have_storage(self, address: bytes) -> bool:
-        """Return whether the account may have storage on the forked chain. Raises Missing."""
+        """Return whether the account may have storage on the forked chain. Raises MissingState."""
         record = self._read_cache(address)
         # `[::2]` is (nonce, code hash). An account with neither a nonce nor code has no storage.
         return bool(record) and decode_account(record)[::2] != (0, EMPTY_CODE_HASH)
 
     def block_hash(self, number: int) -> bytes:
-        """Return the hash of a block up to the fork block. Raises Missing."""
-        return self.place.hash if number == self.place.number else self._read_cache(_block_key(number))
+        """Return the hash of a block up to the fork block. Raises MissingState."""
+        return self.fork_block.hash if number == self.fork_block.number else self._read_cache(_block_key(number))
 
     def _read_cache(self, key: bytes) -> bytes:
-        """Return a cached value. A miss raises `Missing`, or reads as empty inside `guessing`."""
+        """Return a cached value. A miss raises `MissingState`, or reads as empty inside `collecting_misses`."""
         value = self._cache.known.get(key, _UNKNOWN)
         if not isinstance(value, _Unknown):
             return value
         missed: dict[bytes, None] | None = getattr(self._per_thread, "missed", None)
         if missed is None:
-            raise Missing((key,))
+            raise MissingState((key,))
         missed[key] = None
         return b""
 
     @contextmanager
-    def guessing(self) -> Iterator[list[Message]]:
-        """Let unknown keys read as empty in the body, and afterwards raise `Missing` with all of them.
+    def collecting_misses(self) -> Iterator[list[Message]]:
+        """Let unknown keys read as empty in the body, and afterwards raise `MissingState` with all of them.
 
         The caller appends the contract calls that it runs to the yielded list. After a miss, any other exception is
         discarded, since the empty values may have caused it. If uses are nested, only the outermost raises.
@@ -177,21 +177,21 @@ class Origin:
         finally:
             self._per_thread.missed = None
         if missed:
-            raise Missing(missed, messages)
+            raise MissingState(missed, messages)
 
     # Fetching
 
-    async def complete(self, work: Callable[[], T | Awaitable[T]]) -> T:
-        """Run `work`, fetching missing state and retrying until it succeeds. Raises Elsewhere."""
+    async def run_fetching(self, work: Callable[[], T | Awaitable[T]]) -> T:
+        """Run `work`, fetching missing state and retrying until it succeeds. Raises ForkError."""
         while True:
             try:
                 result = work()
                 return await cast(Awaitable[T], result) if isawaitable(result) else result
-            except Missing as missing:
+            except MissingState as missing:
                 await self.fetch(missing.keys, missing.questions)
 
     async def fetch(self, keys: Iterable[bytes], messages: Sequence[Message] = ()) -> None:
-        """Fetch these keys, sharing requests in flight. Raises Elsewhere."""
+        """Fetch these keys, sharing requests in flight. Raises ForkError."""
         uncached = [key for key in keys if key not in self._cache.known]
         unrequested = [key for key in uncached if key not in self._tasks_by_key]
         if unrequested:
@@ -222,40 +222,44 @@ class Origin:
     def _on_batch_done(self, done: asyncio.Task[None]) -> None:
         self._tasks_by_key = {key: task for key, task in self._tasks_by_key.items() if task is not done}
         error = None if done.cancelled() else done.exception()
-        if isinstance(error, Elsewhere):
-            self._tell(str(error))
+        if isinstance(error, ForkError):
+            self._warn(str(error))
 
     async def ask(self, method: str, parameters: Sequence[Any]) -> Any:
-        """Call any method of the remote node; the result may be `Declined`. Raises Elsewhere."""
+        """Call any method of the remote node; the result may be `ErrorResponse`. Raises ForkError."""
         try:
             node = await self._require_node()
             answer = await node.ask(method, *parameters)
-            if isinstance(answer, Declined) and answer.is_gone:
-                node.need(answer)  # raises
-        except Elsewhere as error:
-            self._tell(str(error))
+            if isinstance(answer, ErrorResponse) and answer.is_state_pruned:
+                node.unwrap(answer)  # raises
+        except ForkError as error:
+            self._warn(str(error))
             raise
         return answer
 
-    async def _require_node(self) -> OtherNode:
+    async def _require_node(self) -> ForkClient:
         if self.node is None:
-            raise Elsewhere("fork-alone", f"not all of {self.place.said} is here: --fork URL names a node that has it")
+            raise ForkError(
+                "fork-alone", f"not all of {self.fork_block.description} is here: --fork URL names a node that has it"
+            )
         await self.check()
         return self.node
 
     async def check(self) -> None:
-        """Check once per node that it has the same chain id and fork block. Raises Elsewhere."""
-        node, place = self.node, self.place
+        """Check once per node that it has the same chain id and fork block. Raises ForkError."""
+        node, fork_block = self.node, self.fork_block
         if node is None or node is self._checked_node:
             return
-        block_call = ("eth_getBlockByNumber", (hex(place.number), False))  # False: without full transactions
+        block_call = ("eth_getBlockByNumber", (hex(fork_block.number), False))  # False: without full transactions
         chain_id_answer, block_answer = await node.ask_all([("eth_chainId", ()), block_call])
         chain_id = node.quantity(chain_id_answer)
-        if chain_id != place.chain_id:
-            raise Elsewhere("fork-other-chain", f"{node.name} is of chain {chain_id}; this one continues {place.said}")
-        if node.data(node.field(block_answer, "hash"), HASH_BYTES) != place.hash:
-            raise Elsewhere(
-                "fork-other-chain", f"{node.name} has another block {place.number} than the one continued here"
+        if chain_id != fork_block.chain_id:
+            raise ForkError(
+                "fork-other-chain", f"{node.name} is of chain {chain_id}; this one continues {fork_block.description}"
+            )
+        if node.data(node.field(block_answer, "hash"), HASH_BYTES) != fork_block.hash:
+            raise ForkError(
+                "fork-other-chain", f"{node.name} has another block {fork_block.number} than the one continued here"
             )
         self._checked_node = node
 
@@ -273,37 +277,37 @@ class Origin:
         if prefetch_keys:
             answers = await self._ask_state(node, [call for key in prefetch_keys for call in self._calls_for(key)])
             entries |= self._parse_entries(node, prefetch_keys, iter(answers))
-        await asyncio.to_thread(self._cache.keep, entries.items())
+        await asyncio.to_thread(self._cache.add, entries.items())
 
-    async def _ask_state(self, node: OtherNode, calls: Sequence[Call]) -> list[Any]:
-        """Query state by the fork block's number. Raises Elsewhere if a reorganisation replaced that block."""
+    async def _ask_state(self, node: ForkClient, calls: Sequence[Call]) -> list[Any]:
+        """Query state by the fork block's number. Raises ForkError if a reorganisation replaced that block."""
         if self._is_final:
             return await node.ask_all(calls)
         self._checks += 1
         # Ask for the finalized block only in the 1st, 2nd, 4th, 8th... request: some nodes never report finality, or
         # take one call at a time.
         asks_final = not self._checks & (self._checks - 1)
-        block_refs = ["finalized"] * asks_final + [hex(self.place.number)]
+        block_refs = ["finalized"] * asks_final + [hex(self.fork_block.number)]
         results = await node.ask_all([*calls, *(("eth_getBlockByNumber", (ref, False)) for ref in block_refs)])
         answers, block, final = results[: len(calls)], results[-1], results[len(calls)] if asks_final else None
-        if node.data(node.field(block, "hash"), HASH_BYTES) != self.place.hash:
+        if node.data(node.field(block, "hash"), HASH_BYTES) != self.fork_block.hash:
             advice = "restart with --fork-block and an older block"
-            raise Elsewhere("fork-replaced", f"{node.name} has another block {self.place.number} by now: {advice}")
+            raise ForkError("fork-replaced", f"{node.name} has another block {self.fork_block.number} by now: {advice}")
         if isinstance(final, dict):  # some nodes do not support the tag
-            self._is_final = node.quantity(final.get("number")) >= self.place.number
+            self._is_final = node.quantity(final.get("number")) >= self.fork_block.number
         return answers
 
     def _calls_for(self, key: bytes) -> list[Call]:
         if key.startswith(_BLOCK_PREFIX):
             return [("eth_getBlockByNumber", (hex(int.from_bytes(key[len(_BLOCK_PREFIX) :])), False))]
-        block = hex(self.place.number)
+        block = hex(self.fork_block.number)
         if is_slot(key):
             return [("eth_getStorageAt", ("0x" + key[1:21].hex(), "0x" + key[21:].hex(), block))]
         address = "0x" + key.hex()
         return [(method, (address, block)) for method in ("eth_getBalance", "eth_getTransactionCount", "eth_getCode")]
 
-    def _parse_entries(self, node: OtherNode, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
-        """Convert responses to local state entries; absent values are empty. Raises Elsewhere."""
+    def _parse_entries(self, node: ForkClient, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
+        """Convert responses to local state entries; absent values are empty. Raises ForkError."""
         entries: dict[bytes, bytes] = {}
         for key in keys:
             if key.startswith(_BLOCK_PREFIX):
@@ -341,11 +345,11 @@ class Origin:
             "value": hex(message.value),
             "data": "0x" + message.data.hex(),
         }
-        return [("eth_createAccessList", (fields, hex(self.place.number)))]
+        return [("eth_createAccessList", (fields, hex(self.fork_block.number)))]
 
-    def _access_list_keys(self, node: OtherNode, answer: Any) -> list[bytes]:
+    def _access_list_keys(self, node: ForkClient, answer: Any) -> list[bytes]:
         """Return the state keys of an access list response; none after an error."""
-        if isinstance(answer, Declined):
+        if isinstance(answer, ErrorResponse):
             self._supports_access_lists = answer.is_revert or not _NO_SUCH_METHOD.search(answer.message)
             return []
         keys: list[bytes] = []
@@ -353,7 +357,7 @@ class Origin:
             for entry in answer["accessList"]:
                 address = node.data(entry["address"], ADDRESS_BYTES)
                 keys += [address, *(slot_key(address, int(slot, 16)) for slot in entry["storageKeys"])]
-        except (Elsewhere, KeyError, TypeError, ValueError, OverflowError):  # prefetching is optional
+        except (ForkError, KeyError, TypeError, ValueError, OverflowError):  # prefetching is optional
             return []
         return keys
 

@@ -18,7 +18,7 @@ _UNSUPPORTED = (-32600, -32601, -32004)
 _PAGE_LISTS = ("txs", "receipts")
 
 
-def ranges_back(query: Search, first: int, last: int) -> Iterator[Search]:
+def ranges_newest_first(query: Search, first: int, last: int) -> Iterator[Search]:
     """Split a search into ranges, the newest first. Their length doubles, since providers refuse long ones."""
     length = 1
     while last >= first:

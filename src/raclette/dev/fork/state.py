@@ -32,7 +32,7 @@ class ForkedState(StateJournal):
         self._origin = origin
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the value, or None. Raises Missing."""
+        """Return the value, or None. Raises MissingState."""
         value = super().get(key)
         if value is not None:
             return None if is_tombstone(key, value) else value
@@ -41,7 +41,7 @@ class ForkedState(StateJournal):
             return None
         return self._origin.get(key)
 
-    def is_own(self, key: bytes) -> bool:
+    def is_local(self, key: bytes) -> bool:
         """Return whether the key has a local value or tombstone."""
         return super().get(key) is not None
 
