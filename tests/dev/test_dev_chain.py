@@ -94,7 +94,7 @@ def test_blob_transactions_are_taken_with_their_blobs_and_kept_without(world):
         return world.ask("eth_sendRawTransaction", "0x03" + rlp.encode([rlp.decode(raw[1:]), *beside]).hex())
 
     assert "missing sidecar" in world.ask("eth_sendRawTransaction", "0x" + signed(0).hex())
-    assert "not that of its commitment" in send(signed(0), [nothing], [bytes(48)], [point])
+    assert "does not match its commitment" in send(signed(0), [nothing], [bytes(48)], [point])
     for nonce, beside in enumerate((([nothing], [point], [point]), (b"\1", [nothing], [point], [point] * 128))):
         sent = send(signed(nonce), *beside)
         receipt, block = world.ask("eth_getTransactionReceipt", sent), world.ask("eth_getBlockByNumber", "latest", True)
@@ -285,7 +285,7 @@ def test_signatures_are_those_that_wallets_make(world):
     signed = "0x" + Account.sign_typed_data(key, full_message=permit).signature.hex()
     assert world.ask("eth_signTypedData_v4", address, permit) == signed
     assert world.ask("eth_signTypedData_v4", address, json.dumps(permit)) == signed
-    assert "no typed data" in world.ask("eth_signTypedData_v4", address, "cheese")
+    assert "not valid EIP-712 typed data" in world.ask("eth_signTypedData_v4", address, "cheese")
     assert "unknown account" in world.ask("eth_sign", SOMEBODY, "0x00")
 
 
@@ -391,7 +391,7 @@ def test_dev_rolls_back_and_reorganises_the_newest_blocks(world):
     assert [world.number("eth_getBalance", SOMEBODY, block) for block in ("0x0", "0x1", "0x2")] == [0, 0, 7]
     assert world.ask("anvil_rollback", 1) is None
     assert (world.number("eth_blockNumber"), world.number("eth_getBalance", SOMEBODY)) == (1, 0)
-    assert "there are 1" in world.ask("anvil_rollback", 2)
+    assert "this chain has mined only 1" in world.ask("anvil_rollback", 2)
 
 
 def test_dev_sets_randomness_gas_limit_and_time_of_the_next_block(world):
@@ -459,7 +459,7 @@ def test_dev_sets_erc20_balances_and_allowances(world):
     assert world.ask("anvil_dealERC20", owner, address, "0x64") is None
     assert world.ask("anvil_setERC20Allowance", owner, spender, address, 30) is None
     assert (ask("balanceOf", owner), ask("allowance", owner, spender)) == (100, 30)
-    assert "no ordinary token" in world.ask("anvil_dealERC20", owner, SOMEBODY, 1)
+    assert "not an ordinary ERC-20 token" in world.ask("anvil_dealERC20", owner, SOMEBODY, 1)
 
 
 def test_console_log_is_printed_with_its_transaction(world):

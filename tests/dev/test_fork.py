@@ -205,7 +205,7 @@ def test_fork_detects_an_upstream_reorganisation(other, between, fork):
 
     fork.dev.origin._is_final = False  # as on a chain whose newest blocks may be replaced
     between.trouble = replaced
-    assert "has another block 2 by now" in fork.ask("eth_getBalance", "0x" + "5c" * 20, "latest")
+    assert "has replaced block 2 since the fork began" in fork.ask("eth_getBalance", "0x" + "5c" * 20, "latest")
 
 
 @pytest.mark.slow
@@ -268,7 +268,7 @@ def test_fork_does_not_refetch_locally_deleted_state(other, fork):
 def test_fork_refuses_proofs_of_state_outside_its_root(other, fork):
     mint(fork, other, 5)
     assert fork.ask("eth_getProof", fork.accounts[0], [], "latest")["nonce"] == "0x3"
-    assert "in no state root of ours" in fork.ask("eth_getProof", other.token, ["0x0"], "latest")
+    assert "a fork can prove only its own changes" in fork.ask("eth_getProof", other.token, ["0x0"], "latest")
 
 
 @pytest.mark.slow
@@ -294,7 +294,7 @@ def test_a_node_that_takes_few_calls_at_once_gets_them_one_by_one(other, between
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        ((401, {}, {}), "refuses us (HTTP 401): is the key in its address right?"),
+        ((401, {}, {}), "denies access (HTTP 401): check the API key in the URL"),
         ((404, {}, "\x1b[2J nobody"), "answers HTTP 404"),
         ((429, {"retry-after": "3600"}, {}), "rate-limits requests: retry in 3600 s"),
         ((200, {}, [{"id": 0, "result": "0x1"}, {"id": 1, "result": None}]), "has no such block"),
@@ -316,7 +316,9 @@ def test_fork_reports_pruned_upstream_state(other, between, fork):
     gone = {"code": -32000, "message": "missing trie node 5b5b (path )"}
     between.trouble = lambda calls: (200, {}, [{"id": index, "error": gone} for index in range(len(calls))])
     pay = {"from": fork.accounts[0], "to": SOMEBODY, "value": "0x5"}
-    assert "an archive node has it; or continue a newer block" in fork.ask("eth_sendTransaction", pay)
+    assert "fork from an archive node, or choose a newer block with --fork-block" in fork.ask(
+        "eth_sendTransaction", pay
+    )
     assert fork.ask("txpool_status")["pending"] == "0x0"
     between.trouble = lambda calls: None
     assert fork.send(to=SOMEBODY, value="0x5")["status"] == "0x1"
@@ -332,10 +334,10 @@ def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_
     between.trouble = lambda calls: (500, {}, "should not be asked")
     again = reopened(tmp_path, folder=tmp_path / "mine")
     assert (holdings(again, other), again.number("eth_blockNumber")) == (12, 3)
-    assert "--fork URL names a node that has it" in again.ask("eth_getBalance", "0x" + "5c" * 20)
+    assert "restart with --fork URL to fetch it" in again.ask("eth_getBalance", "0x" + "5c" * 20)
     again.close()
     between.trouble = lambda calls: (200, {}, [{"id": index, "result": "0x5"} for index in range(len(calls))])
-    with pytest.raises(ForkError, match="is of chain 5; this one continues chain 31337 after block 2"):
+    with pytest.raises(ForkError, match="serves chain 5, but this fork continues chain 31337 after block 2"):
         reopened(tmp_path, url=secret, folder=tmp_path / "mine")
     with pytest.raises(ConfigError, match="continues chain 31337 after block 2, not 1"):
         reopened(tmp_path, url=secret, folder=tmp_path / "mine", block=1)
@@ -367,7 +369,7 @@ def test_saved_fork_state_has_its_changes_and_loads_only_into_a_fork(other, betw
     assert again.number("eth_getStorageAt", other.token, "0x0") == 0
     packed = again.ask("anvil_dumpState")
     again.close()
-    assert "and this chain does not" in other.ask("anvil_loadState", packed)
+    assert "load it into a fork of the same block" in other.ask("anvil_loadState", packed)
 
 
 @pytest.mark.slow
@@ -382,7 +384,7 @@ def test_damaged_fork_cache_is_reported_and_ignored(other, between, tmp_path):
         assert holdings(fork, other) == 7
         fork.close()
         file.write_bytes(b"something else")
-    assert [line.split(" (")[0] for line in told] == [f"{file} is damaged and left out; delete it"] * 2
+    assert [line.split(" (")[0] for line in told] == [f"{file} is damaged and will not be used; delete it"] * 2
 
 
 @pytest.mark.slow
@@ -400,7 +402,7 @@ def test_reset_switches_between_a_plain_chain_and_a_fork(other, between, fork, w
     assert world.ask("anvil_reset", {"forking": {}}) is None
     assert (holdings(world, other), world.number("eth_blockNumber")) == (7, 2)
     between.trouble = lambda calls: (200, {}, [{"id": index, "result": "0x5"} for index in range(len(calls))])
-    assert "is of chain 5" in world.ask("anvil_setRpcUrl", between.url)
+    assert "serves chain 5" in world.ask("anvil_setRpcUrl", between.url)
     assert world.ask("anvil_setRpcUrl", other.url) is None
     assert holdings(world, other) == 7
     assert world.ask("anvil_reset") is None
@@ -423,7 +425,7 @@ def test_development_methods_work_on_forked_state(other, fork):
     mint(fork, other, 1)
     assert fork.ask("anvil_rollback", 1) is None
     assert (holdings(fork, other), fork.number("eth_blockNumber")) == (8, 3)
-    assert "there are 1" in fork.ask("anvil_rollback", 2)
+    assert "this chain has mined only 1" in fork.ask("anvil_rollback", 2)
 
 
 def test_fork_reorg_rolls_back_once_even_with_an_unfetched_sender(other, fork):

@@ -31,7 +31,9 @@ def without_blobs(raw: bytes) -> bytes:
             raise Refused("no-blobs", "missing sidecar in blob transaction")
         version = b"" if len(sidecar) == 3 else rlp.as_bytes(sidecar.pop(0))
         if len(sidecar) != 3 or version not in _PROOFS_PER_BLOB:
-            raise DecodeError("rlp-count", "beside a transaction there are blobs, commitments and proofs")
+            raise DecodeError(
+                "rlp-count", "invalid sidecar: expected an optional version, blobs, commitments and proofs"
+            )
         blobs, commitments, proofs = map(rlp.as_list, sidecar)
         hashes = rlp.as_list(body[_HASHES_INDEX]) if len(body) > _HASHES_INDEX else []
         for items, size in ((blobs, _BLOB_BYTES), (commitments, _POINT_BYTES), (proofs, _POINT_BYTES)):
@@ -40,8 +42,12 @@ def without_blobs(raw: bytes) -> bytes:
     except DecodeError as error:
         raise Refused(error.reason, str(error)) from None
     if not len(hashes) == len(blobs) == len(commitments) == len(proofs) / _PROOFS_PER_BLOB[version]:
-        raise Refused("blob-count", f"{len(hashes)} hashes, {len(blobs)} blobs, {len(proofs)} proofs")
+        raise Refused(
+            "blob-count",
+            f"the counts in the blob transaction do not match: {len(hashes)} hashes, {len(blobs)} blobs, "
+            f"{len(proofs)} proofs, {len(commitments)} commitments",
+        )
     # A blob's hash is the SHA-256 of its commitment, with the first byte replaced by the version 1.
     if hashes != [b"\1" + sha256(rlp.as_bytes(commitment))[1:] for commitment in commitments]:
-        raise Refused("blob-hash", "a hash of the transaction is not that of its commitment")
+        raise Refused("blob-hash", "a blob hash in the transaction does not match its commitment")
     return raw[:1] + rlp.encode(body)

@@ -92,7 +92,7 @@ class BlockBuilding:
             account = account._replace(nonce=account.nonce + earlier)
             raise server_error(refusal_message(Refused(reason), rejected.sender, rejected.detail, account, base_fee))
         if chosen is not None and len(included) < len(chosen):
-            raise server_error("the block has no room for all of them")
+            raise server_error(f"only {len(included)} of the {len(chosen)} transactions fit into the block")
         for each, result in zip(included, results, strict=True):
             tips += result.gas_used * (each.detail.price(base_fee) - base_fee)
         return block, tips
@@ -113,7 +113,7 @@ class BlockBuilding:
 def _read_attributes(value: Any) -> Attributes:
     value = read_object(value, ("withdrawals", "timestamp", "suggestedFeeRecipient", "prevRandao"))
     if value.get("withdrawals"):
-        raise ValueError("withdrawals: there are none here")
+        raise ValueError("withdrawals: this chain does not support them; pass an empty array")
     return Attributes(
         read_quantity(value.get("timestamp"), UINT64_MAX),
         read_address(value.get("suggestedFeeRecipient")),

@@ -58,7 +58,7 @@ class Controls:
         # clock. Add that lead.
         seconds += max(0, self._dev.head.timestamp - now)
         if now + seconds > TIME_MAX:
-            raise invalid_parameters("invalid argument 0: too late for a block")
+            raise invalid_parameters(f"invalid argument 0: the new time would exceed the maximum timestamp, {TIME_MAX}")
         return self._dev.move_clock(seconds)
 
     def set_time(self, _: Context, time: int) -> int:
@@ -231,7 +231,9 @@ class Controls:
     def _check_depth(self, depth: int) -> int:
         blocks = self._dev.head.number - self._dev.chain.genesis.number
         if depth > blocks:
-            raise invalid_parameters(f"invalid argument 0: {depth} blocks back; there are {blocks}")
+            raise invalid_parameters(
+                f"invalid argument 0: cannot remove {depth} blocks; this chain has mined only {blocks}"
+            )
         return depth
 
     def register(self, table: MethodTable) -> None:

@@ -145,7 +145,9 @@ class InfoMethods:
             return
         # The reset starts, changes or ends a fork, which needs a new genesis.
         if not isinstance(dev.store, MemoryStore):
-            raise invalid_parameters("invalid argument 0: a chain in a folder cannot change its fork; start another")
+            raise invalid_parameters(
+                "invalid argument 0: a chain started with --folder cannot change its fork; start a new chain instead"
+            )
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
         if wanted is None:
             await self._backend.replace_chain(DevChain(make_genesis(plan)))
@@ -182,7 +184,7 @@ def _read_forking(options: Any) -> ForkOptions | None:
         return None
     forking = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
     if not isinstance(forking, dict):
-        raise ValueError('accepted: {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
+        raise ValueError('expected an object such as {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
     fields = read_object(forking, ("jsonRpcUrl", "blockNumber"))
     url, block = fields.get("jsonRpcUrl"), fields.get("blockNumber")
     number = None if block is None else quantity(block, "forking.blockNumber", high=UINT64_MAX)

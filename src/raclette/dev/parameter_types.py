@@ -51,7 +51,7 @@ def _read_mine_options(value: Any) -> MineOptions:
 def _read_replacements(value: Any) -> list[Replacement]:
     """Parse pairs of a transaction and a block index."""
     if not isinstance(value, list) or len(value) > BLOCKS_MAX:
-        raise ValueError(f"not an array of at most {BLOCKS_MAX}")
+        raise ValueError(f"not an array of at most {BLOCKS_MAX} [transaction, block] pairs")
     pairs = [each for each in value if isinstance(each, list) and len(each) == 2]
     if len(pairs) < len(value):
         raise ValueError("not an array of [transaction, block]")

@@ -59,8 +59,8 @@ async def start(options: StartOptions, warn: Warn = lambda line: None) -> DevCha
             saved = read(unpack(data))
             if file == options.state and not saved.is_own:
                 raise ConfigError(
-                    "another program keeps this file, and would not find its own data in it again; "
-                    f"accepted: --init {file}, which only reads it, with --state for a new file"
+                    "another program wrote this file, and --state would overwrite that program's data; "
+                    f"use --init {file} to read it, and give --state a new file"
                 )
             return await _from_state(options, saved, warn)
         except ConfigError as error:
@@ -111,7 +111,9 @@ async def _in_folder(options: StartOptions, folder: Path, warn: Warn) -> DevChai
     if genesis_file.exists():
         genesis = Genesis.from_json(read_text(genesis_file))
         if genesis.protocol != PROTOCOL:
-            raise ConfigError(f"{folder} has a network of {genesis.protocol}; name another --folder")
+            raise ConfigError(
+                f"{folder} has a {genesis.protocol} network, not a development chain; choose another --folder"
+            )
         if options.is_chosen and not _plan_matches(options.plan, genesis):
             raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
         origin = await _reopen_origin(options, genesis, cache_file, warn)
@@ -173,10 +175,12 @@ async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Pa
     fork_block = fork_block_of(genesis)
     if fork_block is None:
         if options.url is not None:
-            raise ConfigError("the stored chain is not a fork: --fork is for new chains")
+            raise ConfigError("the stored chain is not a fork: --fork is for new chains; remove --fork")
         return None
     if options.block not in (None, fork_block.number):
-        raise ConfigError(f"the stored chain continues {fork_block.description}, not {options.block}")
+        raise ConfigError(
+            f"the stored chain continues {fork_block.description}, not {options.block}; remove --fork-block"
+        )
     from raclette.dev.fork.disk_cache import DiskCache, shared_file
 
     cache_file = cache_file or shared_file(fork_block.chain_id, fork_block.number, fork_block.hash)

@@ -121,7 +121,7 @@ def read(text: str) -> Saved:
     document = parse_state(text)
     accounts = accounts_in(document)
     if accounts is None:
-        raise ConfigError("this is no saved state: it has no accounts")
+        raise ConfigError("this is not a saved state: it has no accounts")
     version = document.get("format", FORMAT)
     if version not in (FORMAT, FORKED_FORMAT):
         raise ConfigError(f"this state has format {version!r}; this program reads {FORMAT} and {FORKED_FORMAT}")
@@ -160,7 +160,10 @@ def restore(saved: Saved, dev: DevChain) -> None:
     else:
         fork_block = fork_block_of(saved.genesis)
         if fork_block is None or dev.origin is None or fork_block.hash != dev.origin.fork_block.hash:
-            raise ConfigError(f"this state continues {fork_block and fork_block.description}, and this chain does not")
+            raise ConfigError(
+                f"this state was saved from a fork of {fork_block and fork_block.description}; "
+                "load it into a fork of the same block"
+            )
         # A contract may have storage on the remote chain even if the file lists none.
         for address, record in [(key, value) for key, value in entries.items() if is_account_key(key) and value]:
             account = decode_account(record)

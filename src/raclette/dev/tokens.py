@@ -65,10 +65,10 @@ def _set_getter_result(dev: DevChain, context: BlockContext, token: bytes, calld
             shift, bits = field
             other_bits = decode_word(dev.state.get(slot_key(address, slot))) & ~((2**bits - 1) << shift)
             if amount >> bits or getter_result(other_bits | amount << shift) != amount:
-                raise server_error(f"this contract cannot keep the number {amount}: it has {bits} bits for it")
+                raise server_error(f"this contract cannot store the amount {amount}: it has {bits} bits for it")
             dev.edit(address, storage={slot: other_bits | amount << shift})
             return
-    raise server_error("no storage slot holds this value directly: the contract is no ordinary token")
+    raise server_error("no storage slot holds this value directly: the contract is not an ordinary ERC-20 token")
 
 
 def _find_field(getter_result: Callable[[int], int | None]) -> tuple[int, int] | None:

@@ -38,7 +38,7 @@ def encode_typed(typed: Any) -> bytes:
         _check_value(document["domain"], _DOMAIN, {_DOMAIN: fields}, "domain")
         _check_value(document["message"], primary, types, "message")
     except Exception as error:  # eth_account raises arbitrary types
-        raise invalid_parameters(f"invalid argument 1: no typed data: {error!r:.200}") from None
+        raise invalid_parameters(f"invalid argument 1: not valid EIP-712 typed data: {error!r:.200}") from None
     return bytes(b"\x19" + message.version + message.header + message.body)
 
 

@@ -46,7 +46,7 @@ class DiskCache:
         loaded = {}
         for key, value, checksum in self._database.execute("select key, value, sum from entries"):
             if crc32(key + value) != checksum:
-                raise sqlite3.DatabaseError("an entry is not what was written")
+                raise sqlite3.DatabaseError("an entry has a wrong checksum")
             loaded[key] = value
         self.known = loaded
         file.touch()  # marks it as recently used
@@ -70,7 +70,7 @@ class DiskCache:
         self.close()
         # An OperationalError, such as a locked file or a full disk, does not mean that the contents are bad.
         is_damaged = isinstance(error, sqlite3.DatabaseError) and not isinstance(error, sqlite3.OperationalError)
-        problem = "is damaged and left out; delete it" if is_damaged else "cannot be used"
+        problem = "is damaged and will not be used; delete it" if is_damaged else "cannot be used"
         self._warn(f"{self._file} {problem} ({error})")
 
     def close(self) -> None:

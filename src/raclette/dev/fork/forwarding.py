@@ -121,7 +121,7 @@ class Forwarder:
                 if is_number_or_hash and (number := await self._block_number(context.view, ref)) < self._fork_number:
                     raise server_error(
                         f"block {number} precedes the fork, and {method.name} is not forwarded to the forked node; "
-                        f"accepted: a block from {self._fork_number} on"
+                        f"ask for block {self._fork_number} or a later one"
                     ) from None
             raise
 
@@ -321,7 +321,10 @@ class Forwarder:
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
         if any(state.get(key) is not None and not state.is_local(key) for key in keys):
             first = f"block {self._fork_number}"
-            raise server_error(f"this has not changed since {first}, and is in no state root of ours: ask for {first}")
+            raise server_error(
+                f"this account or slot has not changed since {first}, and a fork can prove only its own changes; "
+                f"ask for the proof at {first}"
+            )
 
 
 async def _run_handler(method: Method, context: Context, arguments: Sequence[Any]) -> Any:

@@ -126,9 +126,9 @@ class ForkClient:
         if not isinstance(answer, ErrorResponse):
             return answer
         if answer.is_state_pruned:
-            advice = "an archive node has it; or continue a newer block"
+            advice = "fork from an archive node, or choose a newer block with --fork-block"
             raise ForkError("fork-state-gone", f"{self.name} no longer has the state of that block: {advice}")
-        raise ForkError("fork-refused", f"{self.name} declines: {sanitise(answer.message)}")
+        raise ForkError("fork-refused", f"{self.name} refused the request: {sanitise(answer.message)}")
 
     def field(self, answer: Any, name: str) -> Any:
         """Return a field of a block object, or None. Raises ForkError."""
@@ -205,7 +205,7 @@ class ForkClient:
         if status in _BUSY_HTTP_STATUSES:
             return _Reply((), _retry_after_s(headers))
         if status in (401, 403) and not is_batch:
-            raise ForkError("fork-refused", f"{self.name} refuses us (HTTP {status}): is the key in its address right?")
+            raise ForkError("fork-refused", f"{self.name} denies access (HTTP {status}): check the API key in the URL")
         try:
             answer = orjson.loads(body)
         except orjson.JSONDecodeError:
@@ -216,7 +216,7 @@ class ForkClient:
         if is_batch:
             return _Reply(_in_order(answer, len(calls)), _retry_after_s(headers))
         if not is_single_response:
-            what = f"HTTP {status}" if status >= 300 else "no JSON-RPC"
+            what = f"HTTP {status}" if status >= 300 else "with text that is not JSON-RPC"
             excerpt = sanitise(body[:WORDS_MAX].decode(errors="replace"))
             raise ForkError("fork-refused", f"{self.name} answers {what}: {excerpt}")
         return _Reply([_result(answer)])

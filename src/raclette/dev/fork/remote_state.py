@@ -240,7 +240,8 @@ class Origin:
     async def _require_node(self) -> ForkClient:
         if self.node is None:
             raise ForkError(
-                "fork-alone", f"not all of {self.fork_block.description} is here: --fork URL names a node that has it"
+                "fork-alone",
+                f"some data of {self.fork_block.description} is not cached; restart with --fork URL to fetch it",
             )
         await self.check()
         return self.node
@@ -255,11 +256,13 @@ class Origin:
         chain_id = node.quantity(chain_id_answer)
         if chain_id != fork_block.chain_id:
             raise ForkError(
-                "fork-other-chain", f"{node.name} is of chain {chain_id}; this one continues {fork_block.description}"
+                "fork-other-chain",
+                f"{node.name} serves chain {chain_id}, but this fork continues {fork_block.description}",
             )
         if node.data(node.field(block_answer, "hash"), HASH_BYTES) != fork_block.hash:
             raise ForkError(
-                "fork-other-chain", f"{node.name} has another block {fork_block.number} than the one continued here"
+                "fork-other-chain",
+                f"{node.name} has a different block {fork_block.number} than this fork; use another node",
             )
         self._checked_node = node
 
@@ -292,7 +295,10 @@ class Origin:
         answers, block, final = results[: len(calls)], results[-1], results[len(calls)] if asks_final else None
         if node.data(node.field(block, "hash"), HASH_BYTES) != self.fork_block.hash:
             advice = "restart with --fork-block and an older block"
-            raise ForkError("fork-replaced", f"{node.name} has another block {self.fork_block.number} by now: {advice}")
+            raise ForkError(
+                "fork-replaced",
+                f"{node.name} has replaced block {self.fork_block.number} since the fork began: {advice}",
+            )
         if isinstance(final, dict):  # some nodes do not support the tag
             self._is_final = node.quantity(final.get("number")) >= self.fork_block.number
         return answers
