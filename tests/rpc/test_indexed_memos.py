@@ -33,5 +33,5 @@ def test_index_gives_the_memos_of_the_scan_in_pages_without_reading_others(world
     with monkeypatch.context() as without:
         without.setattr(world.backend, "index", None)
         scanned = inbox()
-    monkeypatch.delattr(raclette, "_memos_of")
+    monkeypatch.delattr(raclette, "_memos_in_block")
     assert (len(scanned), inbox()) == (5, scanned)

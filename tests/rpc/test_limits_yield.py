@@ -109,7 +109,7 @@ def test_client_that_fills_the_waits_for_receipts_leaves_others_their_share(monk
             return bytes(32)
 
         monkeypatch.setattr(context.backend, "submit", submit, raising=False)
-        monkeypatch.setattr(sender, "_wait", lambda *_: mined.wait())
+        monkeypatch.setattr(sender, "_wait_for_receipt", lambda *_: mined.wait())
         waits = [asyncio.create_task(sender.send(context, b"", 0)) for _ in range(32)]
         waits.append(asyncio.create_task(sender.send(replace(context, client="other"), b"", 0)))
         await asyncio.sleep(0)

@@ -1,4 +1,12 @@
-"""An account's transactions in the compact form that the wallet page caches."""
+"""The wallet page's RPC methods `page_activity` and `page_names`, and helpers that its other methods share.
+
+The page caches an account's transactions, and asks only for those after a block that it knows. They come from the
+address index, which lists the transactions that an account has sent (SENT) or that involve it otherwise (MET), each at
+a `Place` (block number, transaction index).
+
+The node's *horizon* says which blocks it has and whether it lags behind the network. A *recovery* moves a community
+member to a new account, the `successor` of the retired one.
+"""
 
 from contextlib import suppress
 from typing import Any
@@ -18,10 +26,12 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 from raclette.rpc.worst_condition import worst_condition
 
+# Maximum transactions, or names, in one answer.
 PAGE = 100
-# Bytes of a transaction's data that the page reads, unless it is a message: a public key and a name are the most.
+# A transaction's data is cut to this length unless it is an encrypted memo. The longest other data that the page reads
+# is a public key with a name.
 _DATA_BYTES = 65
-# Recoveries of one member through which a name is followed.
+# Maximum successors that are followed to find a member's name.
 _RECOVERIES_MAX = 8
 _SIGNS = {"in": 1, "out": -1, "self": 0}
 
@@ -34,12 +44,15 @@ def is_ready(context: Context) -> bool:
 
 
 def condition_of(context: Context) -> str | None:
-    """Return the name of the node's worst condition besides lag. Its details are not for this public port."""
+    """Return the name of the node's worst health problem other than lag, without details: this port is public."""
     return str(worst["name"]) if (worst := worst_condition(context)) else None
 
 
 def note_on_past(context: Context) -> str:
-    """Return why histories may lack early transactions. The pages word the horizon's note themselves."""
+    """Return why the node's histories may lack early transactions, or "".
+
+    The warning about the horizon is left out, since the pages have their own text for it.
+    """
     return " ".join(entry["note"] for entry in notes_of(context) if "horizon" not in entry)
 
 
@@ -63,7 +76,7 @@ def has_treasury(context: Context) -> bool:
     return TREASURY in capabilities_of(context.view.ledger)
 
 
-def _members_name(context: Context, address: bytes) -> str | None:
+def _current_member_name(context: Context, address: bytes) -> str | None:
     member = ask(context, "member", address)
     for _ in range(_RECOVERIES_MAX):
         if member["successor"] is None:
@@ -76,16 +89,18 @@ def _members_name(context: Context, address: bytes) -> str | None:
 def names_of(context: Context, addresses: list[bytes]) -> list[str | None]:
     """Return the registered name of each account, or null. A retired account has its successor's."""
     if has_treasury(context):
-        return [_members_name(context, address) for address in addresses]
+        return [_current_member_name(context, address) for address in addresses]
     return [(ask(context, "account", address) or {}).get("name") for address in addresses]
 
 
 async def activity_of(
     context: Context, address: bytes, cursor: bytes | None, after: int, seen: bytes | None
 ) -> dict[str, Any] | None:
-    """List the account's transactions above block `after`, newest first; null unless that block has the hash `seen`.
+    """List the account's transactions above block `after`, newest first.
 
-    `amount` is the change of the balance without the fee. On the first page, `balance` is that after the first row.
+    `seen` is the hash that the page has cached for block `after`, if any. If the chain does not have that block, the
+    result is null. A row's `amount` is the change of the balance without the fee. On the first page, `balance` is the
+    balance after the newest row.
     """
     view, anchor = context.view, header_at(context, after)
     if seen is not None and (anchor is None or anchor.hash != seen):

@@ -1,4 +1,10 @@
-"""The acts of a community's administrators and treasurers, and the outcomes of their recoveries."""
+"""`page_acts`: the wallet page's audit log of a community's administration.
+
+An *act* is a successful transaction to one of two system accounts: the reserve, which holds the community's money that
+is not in circulation, or the account that manages permissions. Examples are issuing money, inviting members, and the
+steps of recovering a member's account. Its data is an ASCII command such as "issue AMOUNT". A payment to the reserve
+without data is a withdrawal of money from circulation.
+"""
 
 from typing import Any
 
@@ -11,29 +17,35 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 from raclette.webapp.activity import note_on_past
 
-# Transactions that one call covers. Each can name 200 accounts.
+# Transactions that one call covers. The page is small because each transaction can name 200 accounts.
 PAGE = 50
 
 
 async def acts_of(context: Context, cursor: bytes | None) -> dict[str, Any]:
     """List the successful transactions to the reserve and the permissions, newest first.
 
-    Joins are left out, so a page can be empty although it has a `next` cursor.
+    New members' `join` commands are left out, so a page can be empty although it has a `next` cursor.
     """
     end = Place.decode(cursor) if cursor else Place(context.view.head.number + 1, 0)
-    hits = [hit for address in (RESERVE, PERMISSIONS_ADDRESS) for hit in await _newest(context, address, end)]
+    hits = [
+        hit
+        for address in (RESERVE, PERMISSIONS_ADDRESS)
+        for hit in await _latest_transactions_to(context, address, end)
+    ]
     hits = sorted(hits, key=lambda hit: hit.place, reverse=True)[:PAGE]
     return {
-        "acts": [_act(hit) for hit in hits if _is_act(hit)],
+        "acts": [_act_json(hit) for hit in hits if _is_act(hit)],
         "next": hex_data(hits[-1].place.encode()) if len(hits) == PAGE else None,
         "note": note_on_past(context),
     }
 
 
-async def _newest(context: Context, address: bytes, end: Place) -> list[IndexHit]:
+async def _latest_transactions_to(context: Context, address: bytes, end: Place) -> list[IndexHit]:
+    """Return the last PAGE transactions to `address` before `end`, a position in the chain, newest first."""
     hits = []
     async for hit in find(context, (MET,), address, START, end):
-        if hit.transaction.detail.to == address:  # other transactions can mention it, as an enrolment does
+        # The address index (kind MET) also lists transactions that only mention the address.
+        if hit.transaction.detail.to == address:
             hits.append(hit)
         if len(hits) == PAGE:
             break
@@ -45,7 +57,7 @@ def _is_act(hit: IndexHit) -> bool:
     return hit.receipt.succeeded and bool(detail.data or detail.value) and not detail.data.startswith(b"join ")
 
 
-def _act(hit: IndexHit) -> dict[str, Any]:
+def _act_json(hit: IndexHit) -> dict[str, Any]:
     detail = hit.transaction.detail
     return {
         "author": checksum_address(hit.transaction.sender),

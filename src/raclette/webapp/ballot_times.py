@@ -1,4 +1,8 @@
-"""The times of a voter's ballots. The state has them only in the election's log, which is not ordered by voter."""
+"""`page_ballotTimes`: when a voter cast each of their ballots in a secret election.
+
+The state has these times only in the election's log of ballots (the paged query `secret_casts`), which is not ordered
+by voter. So this module indexes that log in memory.
+"""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -23,6 +27,7 @@ class BallotTimes:
     """An index of one chain's final ballots. A call reads only those that are new."""
 
     def __init__(self) -> None:
+        # Returns an election's index, which starts empty. The least recently used index is dropped.
         self._index_of = lru_cache(ELECTIONS_KEPT)(lambda name: _Index())
 
     async def read(self, context: Context, name: str, address: bytes) -> list[int]:

@@ -1,4 +1,8 @@
-"""A digest of what the wallet page shows of an account, so that an idle page fetches nothing else."""
+"""Change detection for the wallet page: it polls `page_digest`, and fetches its data again only if that changes.
+
+The digest also covers the running elections, which `page_ballots` lists. A *tally* is an election's phase and counts.
+Votes are either public or *sealed*: hidden until the voter reveals them, which the tally calls `secret`.
+"""
 
 import asyncio
 import time
@@ -24,32 +28,32 @@ class PageChanges:
 
     def __init__(self, genesis_hash: bytes) -> None:
         self._genesis_hash = genesis_hash
-        self._head = b""
+        self._cached_head = b""
         self._tallies: list[dict[str, Any]] = []
-        self._reading = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
-    async def _unfinished(self, context: Context) -> list[dict[str, Any]]:
+    async def _unfinished_tallies(self, context: Context) -> list[dict[str, Any]]:
         """Return the tallies of the public and sealed elections that have not ended."""
-        async with self._reading:
+        async with self._lock:
             head = context.view.head.hash
-            if head != self._head and ELECTIONS in capabilities_of(context.view.ledger):
+            if head != self._cached_head and ELECTIONS in capabilities_of(context.view.ledger):
                 tallies = []
                 for name in ask(context, "elections"):
                     await asyncio.sleep(0)
                     if (tally := ask(context, "tally", name)) and not tally["final"]:
                         tallies.append(tally)
-                self._head, self._tallies = head, tallies
+                self._cached_head, self._tallies = head, tallies
             return self._tallies
 
     async def ballots(self, context: Context, address: bytes) -> list[dict[str, Any]]:
         """List the elections that have not ended, and whether the account may cast a public ballot in each now."""
-        found = []
-        for tally in await self._unfinished(context):
+        elections = []
+        for tally in await self._unfinished_tallies(context):
             await asyncio.sleep(0)
             is_open = tally["phase"] == "voting" and not tally["secret"]
             ballot = ask(context, "ballot", tally["id"], address) if is_open else None
-            found.append({"id": tally["id"], "mayVote": ballot is not None and ballot["standing"] == "enrolled"})
-        return found
+            elections.append({"id": tally["id"], "mayVote": ballot is not None and ballot["standing"] == "enrolled"})
+        return elections
 
     async def digest(self, context: Context, address: bytes, with_tallies: bool) -> str:
         """Return a text that changes with the account, its transactions and the elections, but not with each block."""
@@ -58,7 +62,7 @@ class PageChanges:
             self._genesis_hash,
             is_ready(context),
             horizon.is_behind,
-            horizon.doubt,
+            horizon.doubt,  # why the node cannot tell whether it is up to date
             condition_of(context),
             context.is_halted(),
             ask(context, "balance", address),
@@ -68,16 +72,19 @@ class PageChanges:
             facts.append(ask(context, PERMISSIONS, hex_data(address)))
         if has_treasury(context):
             member = ask(context, "member", address)
+            # A recovery (the account's move to a new key) becomes due by time alone, without any change of the state.
             is_due = (member["recovery"] or {}).get("due", 0) <= time.time()
             facts += [member, is_due, with_tallies and ask(context, "treasury")]
         with suppress(RpcError):  # without an index, the page has no history
-            # The index's last row is enough. One that a reorganisation has left causes only a needless read.
+            # The account's newest row in the address index is enough to detect a new transaction. If that row is left
+            # over from a reorganisation, the page merely reloads needlessly.
             reader, end = await up_to_date(context), Place(view.head.number + 1, 0)
-            last = next(places(reader, (SENT, MET), address, Place(view.first, 0), end, newest=True), None)
-            header = last and header_at(context, last.number)
+            newest_row = next(places(reader, (SENT, MET), address, Place(view.first, 0), end, newest=True), None)
+            header = newest_row and header_at(context, newest_row.number)
+            # The capped heights change until the transaction's block is safe and final, and then stay constant.
             facts.append(
                 header and (header.hash, [min(header.number, one.number) for one in (view.safe, view.finalized)])
             )
-        shown = ("id", "phase", "cast", "enrolled") if with_tallies else ("id", "phase")
-        facts += [tally[name] for tally in await self._unfinished(context) for name in shown]
+        tally_fields = ("id", "phase", "cast", "enrolled") if with_tallies else ("id", "phase")
+        facts += [tally[name] for tally in await self._unfinished_tallies(context) for name in tally_fields]
         return sha256(repr(facts).encode())[:_DIGEST_BYTES].hex()

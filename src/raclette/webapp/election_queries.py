@@ -1,4 +1,4 @@
-"""Answers about secret elections that many open pages share."""
+"""Cached answers to ledger queries about secret elections, which many voters' pages ask at the same time."""
 
 import asyncio
 from typing import Any
@@ -21,11 +21,11 @@ class ElectionQueries:
     """A cache of encoded answers for one chain."""
 
     def __init__(self) -> None:
-        # The extra size limits the number of short answers.
+        # Each entry counts as 1 KiB more than its length, so that the cache cannot hold too many short answers.
         self._answers: ResultCache[bytes] = ResultCache(CACHE_BYTES, lambda text: KIBIBYTE + len(text))
 
     async def query(self, context: Context, path: str, arguments: list[Any], ref: BlockRef) -> Any:
-        """Answer `raclette_query`; the queries in SHARED run once for each block."""
+        """Answer `raclette_query`; the queries in SHARED run only once for each final block."""
         if path not in SHARED:
             return await query(context, path, arguments, ref)
         header = require_header(context.view, ref)
@@ -35,7 +35,7 @@ class ElectionQueries:
         async def read() -> bytes:
             return encode_to_keep(await query(context, path, arguments, BlockRef(hash=header.hash)))
 
-        return Json(await self._answers.recall(_key(header.hash, path, arguments), read))
+        return Json(await self._answers.recall(_cache_key(header.hash, path, arguments), read))
 
     async def weights(self, context: Context, name: str) -> Json | None:
         """List the weights of a secret election's voters in the last final block; null for an unknown election."""
@@ -51,9 +51,9 @@ class ElectionQueries:
                 await asyncio.sleep(0)
             return encode_to_keep(weights)
 
-        # Only invitations and removals change the weights.
-        return Json(await self._answers.recall(_key(name, status["voters"], status.get("removed")), read))
+        # Only invitations and removals change the weights, so their counts are the cache key instead of the block.
+        return Json(await self._answers.recall(_cache_key(name, status["voters"], status.get("removed")), read))
 
 
-def _key(*parts: object) -> bytes:
+def _cache_key(*parts: object) -> bytes:
     return sha256(repr(parts).encode())

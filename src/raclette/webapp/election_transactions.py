@@ -1,4 +1,8 @@
-"""The signed transactions of one secret election, without the other content of their blocks."""
+"""`page_electionTransactions`: a secret election's signed transactions, without the rest of their blocks.
+
+The ledger's paged query `secret_events` lists the election's actions, each with its block's height. The signed bytes
+are only in the block, where they are found by sender and data hash (`logged_key`).
+"""
 
 from itertools import groupby
 
@@ -12,33 +16,34 @@ from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 
-# An answer covers a page of `secret_events`, or ends after so many bytes of its transactions or of their blocks.
+# An answer covers at most one page of `secret_events`. It ends early when the transactions in it, or the blocks that
+# were searched for them, reach these sizes.
 SENT_BYTES_MAX = 256 * KIBIBYTE
 SEARCHED_BYTES_MAX = 256 * KIBIBYTE
 
 
 async def election_transactions(context: Context, name: str, start: int) -> list[tuple[int, int, str]] | None:
-    """List some of an election's final transactions, from the place `start` on, as [height, time, signed bytes].
+    """List a page of an election's final transactions as [height, time, signed bytes], from event number `start` on.
 
-    The list is empty after the last one, and null for an unknown election. Places never change, so a slow client needs
-    no old state. Only blocks that the election's logs name are read. Raises Pruned, RpcError.
+    The list is empty after the last event, and null for an unknown election. Events keep their numbers, so a slow
+    client can continue on a newer state. Raises Pruned, RpcError.
     """
     _, state = await context.lookup.require_state(context.view, BlockRef(tag="finalized"))
     if (events := ask_ledger(context, "secret_events", [name, start], state)) is None:
         return None
     entries: list[tuple[int, int, str]] = []
-    sent = searched = 0
-    for height, of_block in groupby(events["entries"], key=lambda event: event["height"]):
+    sent_bytes = searched_bytes = 0
+    for height, block_events in groupby(events["entries"], key=lambda event: event["height"]):
         if (block := find_block(context.view, BlockRef(number=height))) is None:
             raise server_error(f"this node lacks block {height}")
         actions = await actions_in(block, name.encode(), context.view.chain_id)
-        for event in of_block:
+        for event in block_events:
             raw = actions[logged_key(event)]
             entries.append((height, event["time"], hex_data(raw)))
-            sent += len(raw)
-            if sent >= SENT_BYTES_MAX:
+            sent_bytes += len(raw)
+            if sent_bytes >= SENT_BYTES_MAX:
                 return entries
-        searched += sum(map(len, block.transactions))
-        if searched >= SEARCHED_BYTES_MAX:
+        searched_bytes += sum(map(len, block.transactions))
+        if searched_bytes >= SEARCHED_BYTES_MAX:
             break
     return entries

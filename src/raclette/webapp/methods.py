@@ -1,4 +1,8 @@
-"""The RPC methods on the wallet page's port: those that its scripts and links need, and no others."""
+"""The RPC methods on the wallet page's port: those that its scripts and links need, and no others.
+
+This port is public, so no answer may identify the node or its peers. `server` serves the table of `page_methods`: some
+of the node's ordinary methods, a few of them with other handlers, and the `page_*` methods that exist only here.
+"""
 
 import time
 from dataclasses import replace
@@ -24,6 +28,7 @@ from raclette.webapp.election_queries import ElectionQueries
 from raclette.webapp.election_transactions import election_transactions
 from raclette.webapp.public_horizon import with_public_horizon
 
+# The node's ordinary methods that the pages use.
 ALLOWED = (
     "eth_estimateGas",
     "eth_gasPrice",
@@ -41,7 +46,7 @@ ALLOWED = (
     "raclette_proveTransaction",
     "raclette_query",
 )
-# Needed by commands that take the link of an election or invitation, and so this port as their node.
+# Commands that are given the link of an election or invitation use this port as their node, and also need these.
 FOR_LINKS = ("eth_chainId", "eth_getRawTransactionByHash")
 # Needed by pages of earlier releases that are still open, and by `wallet history` at this port.
 FOR_OLDER_PAGES = ("raclette_history",)
@@ -60,18 +65,19 @@ def _backup(context: Context) -> dict[str, Any] | None:
 
 
 def _proof_of_terms(context: Context) -> dict[str, Any]:
-    """Return the part of `raclette_terms` that verifying clients need. The rest names peers."""
-    found = terms(context)
-    return {"term": found["term"], "proof": {name: found["proof"][name] for name in _PROOF_FIELDS}}
+    """Return only the proof of the current validator set from `raclette_terms`, whose other fields name peers."""
+    full_answer = terms(context)
+    return {"term": full_answer["term"], "proof": {name: full_answer["proof"][name] for name in _PROOF_FIELDS}}
 
 
 def page_methods(genesis_hash: bytes) -> MethodTable:
-    """Return the methods above, and those named `page_`, which name neither node nor peers."""
+    """Return the method table of the wallet page's port."""
 
     def chain(context: Context, number: int, seen: bytes | None) -> dict[str, Any]:
         """Describe the chain. `hasBlock` tells whether block `number` has the hash `seen`; null if unknown."""
         view, faucet, ready = context.view, context.backend.host_info().get("faucet"), is_ready(context)
-        rules, header = permissions_of(view.ledger), header_at(context, number)
+        permissions, header = permissions_of(view.ledger), header_at(context, number)
+        # A missing header proves the block's absence only if it is above the head of a node that has caught up.
         is_known = header is not None or (ready and number > view.head.number)
         return {
             "chainId": view.chain_id,
@@ -79,8 +85,8 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "capabilities": list(capabilities_of(view.ledger)),
             "faucet": faucet and faucet["request_max"],
             "faucetAddress": faucet and faucet["address"],
-            "restrictsSending": rules is not None and SEND in rules.names,
-            "permissions": list(rules.names if rules else ()),
+            "restrictsSending": permissions is not None and SEND in permissions.names,
+            "permissions": list(permissions.names if permissions else ()),
             "treasury": ask(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
             "horizon": context.horizon().to_json(),
@@ -97,20 +103,23 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     electorates = Electorates()
 
     async def electorate(context: Context, name: str, ref: BlockRef) -> dict[str, Any] | None:
-        """Describe a secret election's voters at its opening, and the corrections since; null without a key."""
+        """Describe a secret election's voters at its opening, and the corrections since.
+
+        The result is null if the election is unknown or has not opened yet.
+        """
         _, state = await context.lookup.require_state(context.view, ref)
         status = ask_ledger(context, "secret_election", [name], state)
         return None if status is None else await electorates.read(context.view, status, state)
 
-    table, of_node = MethodTable(), method_table().methods
-    table.methods = {name: of_node[name] for name in (*ALLOWED, *FOR_LINKS, *FOR_OLDER_PAGES)}
-    address, block = Parameter("address", ADDRESS), (Parameter("number", COUNT, 0), Parameter("hash", HASH, None))
+    table, node_methods = MethodTable(), method_table().methods
+    table.methods = {name: node_methods[name] for name in (*ALLOWED, *FOR_LINKS, *FOR_OLDER_PAGES)}
+    address, known_block = Parameter("address", ADDRESS), (Parameter("number", COUNT, 0), Parameter("hash", HASH, None))
     changes, cursor = PageChanges(genesis_hash), Parameter("cursor", CURSOR, None)
     table.add("raclette_terms", Reads.NODE, returns="object")(_proof_of_terms)
-    table.add("page_chain", Reads.NODE, *block, returns="object")(chain)
+    table.add("page_chain", Reads.NODE, *known_block, returns="object")(chain)
     table.add("page_backup", Reads.NODE, returns="object")(_backup)
     table.add("page_isSample", Reads.NODE, address, returns="boolean")(_is_sample)
-    table.add("page_activity", Finds.OWN, address, cursor, *block, returns="object")(activity_of)
+    table.add("page_activity", Finds.OWN, address, cursor, *known_block, returns="object")(activity_of)
     table.add("page_acts", Finds.OWN, cursor, returns="object")(acts_of)
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)
     table.add("page_ballots", Reads.NODE, address, returns="array")(changes.ballots)
@@ -118,10 +127,13 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
-    table.methods["eth_sendRawTransaction"] = replace(of_node["eth_sendRawTransaction"], handler=BatchedSender().send)
-    shared = ElectionQueries()
-    table.methods["raclette_query"] = replace(of_node["raclette_query"], handler=shared.query)
-    table.add("page_weights", Reads.NODE, election, returns="array")(shared.weights)
+    table.methods["eth_sendRawTransaction"] = replace(
+        node_methods["eth_sendRawTransaction"], handler=BatchedSender().send
+    )
+    cached_queries = ElectionQueries()
+    table.methods["raclette_query"] = replace(node_methods["raclette_query"], handler=cached_queries.query)
+    table.add("page_weights", Reads.NODE, election, returns="array")(cached_queries.weights)
     table.add("page_ballotTimes", Reads.NODE, election, address, returns="array")(BallotTimes().read)
+    # Hide the details of why the node may be out of date, which can name peers.
     table.methods = {name: with_public_horizon(method) for name, method in table.methods.items()}
     return table

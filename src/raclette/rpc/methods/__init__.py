@@ -37,7 +37,7 @@ from raclette.rpc.table import MethodTable
 def method_table(groups: Collection[str] = GROUPS) -> MethodTable:
     """Return the table of a node's methods in these groups."""
     table = MethodTable()
-    for room in (
+    for module in (
         node,
         blocks,
         state,
@@ -65,8 +65,9 @@ def method_table(groups: Collection[str] = GROUPS) -> MethodTable:
         faucet,
         mining,
     ):
-        room.register(table)
+        module.register(table)
     if set(groups) != set(GROUPS):  # compiling the groups' patterns takes longer than the rest
+        # The operator has disabled these methods by leaving out their groups.
         table.withheld = frozenset(name for name in table.methods if group_of(name) not in groups)
     for name in table.withheld:
         del table.methods[name]

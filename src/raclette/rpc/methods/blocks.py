@@ -1,4 +1,7 @@
-"""RPC methods that look up blocks, their transactions and their receipts."""
+"""RPC methods that look up blocks, their transactions and their receipts.
+
+`context.lookup.json(label, block, build)` caches an encoded answer by its label and block.
+"""
 
 from typing import Any
 
@@ -20,7 +23,7 @@ from raclette.rpc.render import (
 )
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
-# Receipts without logs that are encoded between two yields: a fifth of a millisecond.
+# Receipts without logs that are encoded between two yields to the event loop: a fifth of a millisecond's work.
 RECEIPTS_PER_TURN = 32
 
 
@@ -34,23 +37,24 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
     block = find_block(context.view, ref)
     if block is None:
         return None
-    # Short values look the same to all clients, which then share the cached answer.
-    whole = context.whole_extra_data and len(block.header.extra_data) > EXTRA_DATA_SHOWN_MAX
+    # Some clients get a long `extraData` truncated (see `rpc.extra_data`). A short one is the same for all clients, so
+    # they share one cached answer.
+    whole_extra_data = context.whole_extra_data and len(block.header.extra_data) > EXTRA_DATA_SHOWN_MAX
 
     async def with_hashes() -> dict[str, Any]:
-        return block_json(block, [hex_data(item) for item in block.transaction_hashes], whole=whole)
+        return block_json(block, [hex_data(item) for item in block.transaction_hashes], whole=whole_extra_data)
 
     async def with_transactions() -> dict[str, Any]:
         transactions = await context.lookup.transactions(context.view, block)
-        shown = (transaction_text(entry, block.header, i) for i, entry in enumerate(transactions))
-        return block_json(block, await encode_each(shown), whole=whole)
+        encoded = (transaction_text(transaction, block.header, i) for i, transaction in enumerate(transactions))
+        return block_json(block, await encode_each(encoded), whole=whole_extra_data)
 
-    if ref.made is not None:
+    if ref.made is not None:  # the pending block, whose JSON is not cached
         return Json(orjson.dumps(as_pending(await (with_transactions() if full else with_hashes()))))
-    kind = "whole block" if whole else "block"
+    cache_label = "whole block" if whole_extra_data else "block"
     if full:
-        return await context.lookup.json(f"{kind} with transactions", block, with_transactions)
-    return await context.lookup.json(kind, block, with_hashes)
+        return await context.lookup.json(f"{cache_label} with transactions", block, with_transactions)
+    return await context.lookup.json(cache_label, block, with_hashes)
 
 
 async def block_by_hash(context: Context, block_hash: bytes, full: bool) -> Json | None:
@@ -86,20 +90,20 @@ async def block_receipts(context: Context, ref: BlockRef) -> Json | None:
     if block is None:
         return None
 
-    async def shown() -> list[orjson.Fragment]:
+    async def encode_receipts() -> list[orjson.Fragment]:
         receipts = await context.lookup.receipts(view, block)
         transactions = await context.lookup.transactions(view, block)
-        found, logs_before = [], 0
-        for index, (entry, receipt) in enumerate(zip(transactions, receipts, strict=True)):
-            if receipt.logs or not index % RECEIPTS_PER_TURN:  # `encode_receipt` yields
-                text = await encode_receipt(context.lookup, entry, block, receipts, index, logs_before)
+        encoded, logs_before = [], 0
+        for index, (transaction, receipt) in enumerate(zip(transactions, receipts, strict=True)):
+            if receipt.logs or not index % RECEIPTS_PER_TURN:  # `encode_receipt` also yields to the event loop
+                text = await encode_receipt(context.lookup, transaction, block, receipts, index, logs_before)
             else:
-                text = receipt_text(entry, receipt, block.header, index, gas_used(receipts, index))
-            found.append(orjson.Fragment(text))
+                text = receipt_text(transaction, receipt, block.header, index, gas_used(receipts, index))
+            encoded.append(orjson.Fragment(text))
             logs_before += len(receipt.logs)
-        return found
+        return encoded
 
-    return await context.lookup.json("receipts", block, shown)
+    return await context.lookup.json("receipts", block, encode_receipts)
 
 
 def transaction_by_ref_and_index(context: Context, ref: BlockRef, index: int) -> dict[str, Any] | None:

@@ -1,4 +1,12 @@
-"""RPC methods for read-only calls, gas estimates, access lists and simulations."""
+"""RPC methods for read-only calls, gas estimates, access lists and simulations.
+
+The handlers share their parameters: `fields` is the request's transaction object, `ref` names the block on whose state
+it runs, `accounts` overrides parts of that state, and `block` overrides block fields such as the timestamp. The ref
+`NEXT`, the default for estimates, means the block that is yet to be made.
+
+`rpc.read_only_calls` executes the calls (`ReadOnlyCall.ask`) and searches for the least gas (`estimate`). A ledger
+without contracts has nothing to execute, so its calls are only validated.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -30,16 +38,17 @@ Accounts = Mapping[bytes, AccountOverride]
 
 async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
     """Run a call without signature or fee; return its output (0x without a contract). Reverts: code 3, `data`."""
-    # Reading needs no permission, and wallets name their account in every call.
+    # Check permissions only for payments and permission changes. Wallets set `from` in every call, and a plain read
+    # must work even if that account may not send transactions.
     if fields.get("value") or fields.get("to") == PERMISSIONS_ADDRESS:
         await _check_permitted(context, fields, ref)
     if not has_contracts(context.view.ledger):
         await _check_without_contracts(context, fields, ref, accounts, block)
         return "0x"
-    question = await prepare_call(context, fields, require_header(context.view, ref), accounts, block)
-    result = await question.ask()
+    prepared = await prepare_call(context, fields, require_header(context.view, ref), accounts, block)
+    result = await prepared.ask()
     if result.error is not None:
-        raise await question.failure(result)
+        raise await prepared.failure(result)
     return hex_data(result.output)
 
 
@@ -49,23 +58,27 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
     await _check_permitted(context, fields, ref)
     if not has_contracts(ledger):
         return hex(await _gas_without_contracts(context, fields, ref, accounts, block))
-    asked = fields.get("gas", 0)
-    most = min(ledger.transaction_gas_max, context.limits.call_gas_max)
-    high = min(asked, most) if asked >= GAS_TRANSACTION else most
+    requested_gas = fields.get("gas", 0)
+    node_gas_cap = min(ledger.transaction_gas_max, context.limits.call_gas_max)
+    gas_cap = min(requested_gas, node_gas_cap) if requested_gas >= GAS_TRANSACTION else node_gas_cap
     if ref == NEXT:
-        return hex(await _estimate_next(context, fields, accounts, block, high))
-    question = await prepare_call(context, fields, require_header(view, ref), accounts, block)
-    least = await _estimate_with_fees(context, fields, question, high)
+        return hex(await _estimate_next(context, fields, accounts, block, gas_cap))
+    prepared = await prepare_call(context, fields, require_header(view, ref), accounts, block)
+    gas = await _estimate_with_fees(context, fields, prepared, gas_cap)
     if ref.made is not None and ref.made.transactions and not view.pending_is_exact:
-        # A network may put the pending transactions, and the work that they save this one, into another block.
+        # The estimate ran on the pending block (`ref.made`), whose transactions may have made this one cheaper. A
+        # network may order them differently, so the gas must also suffice without them.
         with suppress(RpcError):
-            alone = await _ask_first_in_next(context, fields, accounts, block)
-            least = max(least, await _estimate_with_fees(context, fields, alone, high))
-    return hex(least)
+            without_pending = await _prepare_first_in_next_block(context, fields, accounts, block)
+            gas = max(gas, await _estimate_with_fees(context, fields, without_pending, gas_cap))
+    return hex(gas)
 
 
 async def _check_permitted(context: Context, fields: Fields, ref: BlockRef) -> None:
-    """Raise RpcError if a named sender may not send the transaction. The EVM checks `deploy`."""
+    """Raise RpcError if the account in `from` may not send the transaction.
+
+    The permission to deploy contracts is checked by the EVM, not here.
+    """
     rules = permissions_of(context.view.ledger)
     if rules is None or "from" not in fields:
         return
@@ -78,64 +91,69 @@ async def _check_permitted(context: Context, fields: Fields, ref: BlockRef) -> N
         raise refusal(refused) from None
 
 
-async def _estimate_with_fees(context: Context, fields: Fields, question: ReadOnlyCall, high: int) -> int:
-    """Return gas that also suffices once missing fees are filled in: without them BASEFEE and GASPRICE give 0."""
-    least, message = await estimate(question, high), question.message
-    if least == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
-        return least
-    tip, fee = bid(context.view, fields)
-    fee = max(fee, question.context.base_fee)
-    priced = replace(question, message=message._replace(max_priority_fee=tip, max_fee=fee))
+async def _estimate_with_fees(context: Context, fields: Fields, prepared: ReadOnlyCall, gas_cap: int) -> int:
+    """Return a gas estimate that still suffices after the wallet has filled in the missing fee fields.
+
+    In a call without fees, the opcodes BASEFEE and GASPRICE return 0, so a contract may take a different path.
+    """
+    gas, message = await estimate(prepared, gas_cap), prepared.message
+    if gas == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
+        return gas
+    tip, max_fee = bid(context.view, fields)
+    max_fee = max(max_fee, prepared.context.base_fee)
+    priced = replace(prepared, message=message._replace(max_priority_fee=tip, max_fee=max_fee))
     try:
-        return least if await suffices(priced, least, high) else max(least, await estimate(priced, high))
-    except RpcError:  # a call without fees needs no funds
-        return least
+        return gas if await suffices(priced, gas, gas_cap) else max(gas, await estimate(priced, gas_cap))
+    except RpcError:  # for example, the sender cannot pay the fees that were added here
+        return gas
 
 
-async def _ask_first_in_next(context: Context, fields: Fields, accounts: Accounts, block: Fields) -> ReadOnlyCall:
+async def _prepare_first_in_next_block(
+    context: Context, fields: Fields, accounts: Accounts, block: Fields
+) -> ReadOnlyCall:
     """Build the call as the first transaction of the next block."""
     view, head = context.view, context.view.head
-    drafted = view.next_context()  # before the head can change
+    next_block = view.next_context()  # read before the first await, during which the head can change
     snapshot = await context.lookup.snapshot(view, head)
     names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
-    surroundings = {name: getattr(drafted, name) for name in names} | dict(block)
+    block_fields = {name: getattr(next_block, name) for name in names} | dict(block)
     # The block's system calls run before its first transaction.
-    state = suppose(snapshot.state, {})
-    require_contracts(view).advance((), drafted, state)
+    state = suppose(snapshot.state, {})  # a writable overlay
+    require_contracts(view).advance((), next_block, state)
     after_head = StateSnapshot(
         state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
-    return await prepare_call(context, fields, head, accounts, surroundings, after_head)
+    return await prepare_call(context, fields, head, accounts, block_fields, after_head)
 
 
-async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
+async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, gas_cap: int) -> int:
     """Return gas that suffices with and without pending transactions. Raises RpcError if both cases fail."""
-    question = await _ask_first_in_next(context, fields, accounts, block)
-    if not _waits_before(context, question.message.sender):
-        return await _estimate_with_fees(context, fields, question, high)
+    without_pending = await _prepare_first_in_next_block(context, fields, accounts, block)
+    if not _may_depend_on_pending(context, without_pending.message.sender):
+        return await _estimate_with_fees(context, fields, without_pending, gas_cap)
     try:
-        least = await _estimate_with_fees(context, fields, question, high)
+        gas = await _estimate_with_fees(context, fields, without_pending, gas_cap)
     except RpcError:
-        least = 0
+        gas = 0  # the call fails alone, but may succeed after the pending transactions
     pending = await context.lookup.pending(context.view, context.client)
-    later = await prepare_call(context, fields, pending.block.header, accounts, block, pending.snapshot)
+    after_pending = await prepare_call(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
-        if least and await suffices(later, least, high):
-            return least
-        return max(least, await _estimate_with_fees(context, fields, later, high))
+        if gas and await suffices(after_pending, gas, gas_cap):
+            return gas
+        return max(gas, await _estimate_with_fees(context, fields, after_pending, gas_cap))
     except RpcError:
-        if not least:
+        if not gas:
             raise
-        return least
+        return gas
 
 
-def _waits_before(context: Context, sender: bytes) -> bool:
+def _may_depend_on_pending(context: Context, sender: bytes) -> bool:
     """Return whether pending transactions may affect the sender's next one.
 
     On a network only the sender's own count: executing the whole mempool for each estimate would be too slow.
     """
     view = context.view
-    if view.pending_is_exact:
+    if view.pending_is_exact:  # a development chain
         return bool(view.mempool()["pending"])
     return view.pool.has_pending_from(sender)
 
@@ -144,10 +162,10 @@ async def create_access_list(context: Context, fields: Fields, ref: BlockRef, ac
     """Return the transaction's `accessList` and the gas used with it, plus `error` if it fails."""
     if not has_contracts(context.view.ledger):
         return {"accessList": [], "gasUsed": hex(await _gas_without_contracts(context, fields, ref, accounts, {}))}
-    question = await prepare_call(context, fields, require_header(context.view, ref), accounts, {})
-    accesses, result = await find_accesses(question)
-    found: dict[str, Any] = {"accessList": access_list_json(accesses), "gasUsed": hex(result.gas_used)}
-    return found if result.error is None else {**found, "error": words_of(result.error)}
+    prepared = await prepare_call(context, fields, require_header(context.view, ref), accounts, {})
+    accesses, result = await find_accesses(prepared)
+    response: dict[str, Any] = {"accessList": access_list_json(accesses), "gasUsed": hex(result.gas_used)}
+    return response if result.error is None else {**response, "error": words_of(result.error)}
 
 
 async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
@@ -158,10 +176,10 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
     view, ledger = context.view, require_contracts(context.view)
     header = require_header(view, ref)
     snapshot = await context.lookup.snapshot(view, header)
-    run = Simulation(ledger, view.chain_id, snapshot, header, context.limits)
+    simulation = Simulation(ledger, view.chain_id, snapshot, header, context.limits)
     # Traced execution is slow and must not delay ordinary calls.
-    desk = context.lookup.trace if plan.is_watched else context.lookup.run_contract_work
-    return await encode_each(await desk(context.client, lambda: run.run(plan)))
+    run_in_thread = context.lookup.trace if plan.is_watched else context.lookup.run_contract_work
+    return await encode_each(await run_in_thread(context.client, lambda: simulation.run(plan)))
 
 
 # Ledgers without contracts
@@ -175,7 +193,7 @@ async def _check_without_contracts(
     if accounts or block:
         raise server_error(f"the {name} ledger has no contracts for which something could be overridden")
     _, state = await context.lookup.require_state(context.view, ref)
-    _check_funds(context, fields, state)
+    _check_transfer(context, fields, state)
 
 
 async def _gas_without_contracts(
@@ -195,7 +213,8 @@ async def _gas_without_contracts(
     return gas
 
 
-def _check_funds(context: Context, fields: Fields, state: StateReader) -> None:
+def _check_transfer(context: Context, fields: Fields, state: StateReader) -> None:
+    """Raise RpcError if the call creates a contract, or sends more than the sender's balance."""
     if fields.get("to") is None:
         raise server_error("contract creation refused: this ledger has no contracts")
     sender, value = fields.get("from", bytes(20)), fields.get("value", 0)
@@ -208,25 +227,25 @@ def _check_funds(context: Context, fields: Fields, state: StateReader) -> None:
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    asked, block = Parameter("call", CALL), Parameter("block", BLOCK, LATEST)
+    transaction, block = Parameter("call", CALL), Parameter("block", BLOCK, LATEST)
     overrides = Parameter("accounts", ACCOUNTS, {})
-    surroundings = Parameter("fields", BLOCK_FIELDS, {})
+    block_fields = Parameter("fields", BLOCK_FIELDS, {})
     add = table.add
-    add("eth_call", Reads.STATE, asked, block, overrides, surroundings, returns="data", example="0x")(call)
+    add("eth_call", Reads.STATE, transaction, block, overrides, block_fields, returns="data", example="0x")(call)
     add(
         "eth_estimateGas",
         Reads.STATE,
-        asked,
+        transaction,
         Parameter("block", BLOCK, NEXT),
         overrides,
-        surroundings,
+        block_fields,
         returns="quantity",
         example="0x5208",
     )(estimate_gas)
     add(
         "eth_createAccessList",
         Reads.STATE,
-        asked,
+        transaction,
         block,
         overrides,
         returns="object",

@@ -11,7 +11,7 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Names of the precompiles. Source: EIP-7910.
-_NAMES = {
+_PRECOMPILE_NAMES = {
     0x01: "ECREC",
     0x02: "SHA256",
     0x03: "RIPEMD160",
@@ -40,6 +40,7 @@ def capabilities(context: Context) -> dict[str, Any]:
     view, oldest = context.view, context.view.oldest_state
 
     def kept_from(number: int) -> dict[str, Any]:
+        """Describe data that is kept from block `number` on; 0 means that none has been pruned."""
         window = {"deleteStrategy": {"type": "window", "retentionBlocks": hex(view.head.number - number)}}
         return {"disabled": False, "oldestBlock": hex(number), **(window if number else {})}
 
@@ -56,41 +57,50 @@ def config(context: Context) -> dict[str, Any]:
     """Return the `current`, `next` and `last` planned fork configuration; null if there is none (EIP-7910)."""
     view = context.view
     ledger = require_contracts(view)
-    # Chains without contracts do not load these.
+    # Imported here, so that chains without contracts do not load these modules.
     from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
     from raclette.ledgers.evm.precompiles import precompiles_of
 
-    begins, blobs = ledger.begins, ledger.blobs_per_block
-    now = view.head
-    reached = [begin for begin in begins if now.number >= begin.number and now.timestamp >= begin.timestamp]
-    state = view.state(now.hash)
+    activations, blobs = ledger.begins, ledger.blobs_per_block
+    head = view.head
+    reached = [
+        activation
+        for activation in activations
+        if head.number >= activation.number and head.timestamp >= activation.timestamp
+    ]
+    state = view.state(head.hash)
+    # Whether the system contract that stores past block hashes (EIP-2935) is deployed.
     has_history = state is not None and bool(ledger.code(HISTORY_ADDRESS, state))
 
-    def shown(begin: Activation) -> dict[str, Any]:
-        precompiles = {_NAMES[int.from_bytes(address)]: hex_data(address) for address in precompiles_of(begin.fork)}
-        keeps_history = has_history and begin.fork >= Fork.PRAGUE
+    def fork_json(activation: Activation) -> dict[str, Any]:
+        precompiles = {
+            _PRECOMPILE_NAMES[int.from_bytes(address)]: hex_data(address) for address in precompiles_of(activation.fork)
+        }
+        keeps_history = has_history and activation.fork >= Fork.PRAGUE
         return {
-            "activationTime": begin.timestamp,
+            "activationTime": activation.timestamp,
             "blobSchedule": {"target": blobs, "max": blobs, "baseFeeUpdateFraction": _BLOB_FRACTION},
             "chainId": hex(view.chain_id),
-            "forkId": _fork_id(view.genesis.hash, begins[: begins.index(begin) + 1]),
+            "forkId": _fork_id(view.genesis.hash, activations[: activations.index(activation) + 1]),
             "precompiles": precompiles,
             "systemContracts": {"HISTORY_STORAGE_ADDRESS": hex_data(HISTORY_ADDRESS)} if keeps_history else {},
         }
 
-    later = begins[len(reached) :]
+    upcoming = activations[len(reached) :]
     return {
-        "current": shown(reached[-1]),
-        "next": shown(later[0]) if later else None,
-        "last": shown(later[-1]) if later else None,
+        "current": fork_json(reached[-1]),
+        "next": fork_json(upcoming[0]) if upcoming else None,
+        "last": fork_json(upcoming[-1]) if upcoming else None,
     }
 
 
-def _fork_id(genesis_hash: bytes, begins: tuple[Activation, ...]) -> str:
+def _fork_id(genesis_hash: bytes, activations: tuple[Activation, ...]) -> str:
     """Return the checksum of genesis and fork activations (EIP-2124, EIP-6122)."""
     checksum = crc32(genesis_hash)
-    for place in sorted({begin.number for begin in begins} - {0}) + sorted({begin.timestamp for begin in begins} - {0}):
-        checksum = crc32(place.to_bytes(8), checksum)
+    for number_or_time in sorted({activation.number for activation in activations} - {0}) + sorted(
+        {activation.timestamp for activation in activations} - {0}
+    ):
+        checksum = crc32(number_or_time.to_bytes(8), checksum)
     return hex_data(checksum.to_bytes(4))
 
 

@@ -1,4 +1,15 @@
-"""Paged RPC methods over the address index: an account's transactions, token transfers and holders."""
+"""Paged RPC methods over the address index: an account's transactions, token transfers and holders.
+
+The index (`chain.address_index`) has several kinds of rows for an address:
+
+- SENT, MET, CREATED: a transaction that it sent, that involves it otherwise, or that created it.
+- TOKEN, HOLDER: a token transfer in which it is the token's contract, or the sender or recipient.
+- HAS_HAD, WAS_HAD_BY: a token that the account has ever held, or an account that has ever held the token.
+
+A `Place` is a position in the chain: block number, transaction index and log index. A page's cursor is the encoded
+`Place` of its last entry. In lists of balances it is the last address, followed by the 32-byte token id if there is
+one.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -31,10 +42,10 @@ from raclette.rpc.table import Context, Finds, MethodTable, Parameter
 # Maximum and default page size.
 PAGE_MAX = 100
 PAGE_DEFAULT = 25
-# What a contract may spend on the answer: some milliseconds' worth.
+# Gas limit of one `balanceOf` call: a few milliseconds of execution.
 BALANCE_GAS_MAX = 500_000
-_BALANCE = keccak256(b"balanceOf(address)")[:4]
-_BALANCE_OF_ID = keccak256(b"balanceOf(address,uint256)")[:4]
+_BALANCE_SELECTOR = keccak256(b"balanceOf(address)")[:4]
+_BALANCE_OF_ID_SELECTOR = keccak256(b"balanceOf(address,uint256)")[:4]
 
 
 async def transactions_of(context: Context, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
@@ -43,12 +54,12 @@ async def transactions_of(context: Context, address: bytes, cursor: bytes | None
     It counts as involved if it sent the transaction, was called or created, moved coins or emitted a log.
     On a fork or a node that prunes, this and the other paged lists have `first`, the lowest block that they cover.
     """
-    found, following = await page_of(context, (SENT, MET), address, cursor, count)
-    shown = (transaction_json(each.transaction, each.block.header, each.place.position) for each in found)
+    hits, next_cursor = await page_of(context, (SENT, MET), address, cursor, count)
+    rendered = (transaction_json(hit.transaction, hit.block.header, hit.place.position) for hit in hits)
     return {
-        "transactions": await encode_each(shown, context.limits.response_bytes_max),
-        "receipts": list(map(short_receipt, found)),
-        "next": following,
+        "transactions": await encode_each(rendered, context.limits.response_bytes_max),
+        "receipts": list(map(short_receipt, hits)),
+        "next": next_cursor,
         **first_block(context),
     }
 
@@ -64,7 +75,7 @@ async def history_of(context: Context, address: bytes, cursor: bytes | None, cou
     async for hit in events_of(context, address, Place.decode(cursor) if cursor else END):
         for entry in entries_of(context, hit, address):
             entries.append(entry)
-            await asyncio.sleep(0)  # one log or transaction may have tens of thousands
+            await asyncio.sleep(0)  # one log or transaction may have tens of thousands of entries
         if len(entries) >= count:
             return {"entries": entries, "next": hex_data(hit.place.encode()), **first_block(context)}
     return {"entries": [*entries, *notes_of(context)], "next": None, **first_block(context)}
@@ -81,9 +92,9 @@ async def transfers_of_holder(context: Context, holder: bytes, cursor: bytes | N
 
 
 async def _transfers(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    found, following = await page_of(context, (kind,), address, cursor, count)
-    transfers = [entry for each in found for entry in transfers_json(each)]
-    return {"transfers": transfers, "next": following, **first_block(context)}
+    hits, next_cursor = await page_of(context, (kind,), address, cursor, count)
+    transfers = [entry for hit in hits for entry in transfers_json(hit)]
+    return {"transfers": transfers, "next": next_cursor, **first_block(context)}
 
 
 async def page_of(
@@ -91,10 +102,10 @@ async def page_of(
 ) -> tuple[list[IndexHit], str | None]:
     """Return one page and the cursor of the next."""
     page: list[IndexHit] = []
-    async for found in find(context, kinds, address, end=Place.decode(cursor) if cursor else END):
+    async for hit in find(context, kinds, address, end=Place.decode(cursor) if cursor else END):
         if len(page) == count:
             return page, hex_data(page[-1].place.encode())
-        page.append(found)
+        page.append(hit)
     return page, None
 
 
@@ -123,29 +134,31 @@ async def _holdings(context: Context, kind: int, address: bytes, cursor: bytes |
     """Return a page of non-zero balances. The index lists past holders too, so the contracts are queried."""
     rows: Iterator[bytes] = row_suffixes(await up_to_date(context), kind, address, cursor or b"")
     name, list_name = ("token", "tokens") if kind == HAS_HAD else ("holder", "holders")
-    found = []
-    # A page looks at so many rows, whatever it finds.
-    looked_at = list(islice(rows, count + 1))
-    for row in looked_at[:count]:
+    balances = []
+    # A page covers `count` rows, so zero balances make it shorter. One more row shows whether a next page exists.
+    page_rows = list(islice(rows, count + 1))
+    for row in page_rows[:count]:
         other, token_id = row[:ADDRESS_BYTES], row[ADDRESS_BYTES:]
         token, holder = (other, address) if kind == HAS_HAD else (address, other)
         if balance := await _balance(context, token, holder, token_id):
             shown_id = hex(int.from_bytes(token_id)) if token_id else None
-            found.append({name: hex_data(other), "id": shown_id, "balance": hex(balance)})
-    following = hex_data(looked_at[count - 1]) if len(looked_at) > count else None
-    return {list_name: found, "next": following, **first_block(context)}
+            balances.append({name: hex_data(other), "id": shown_id, "balance": hex(balance)})
+    next_cursor = hex_data(page_rows[count - 1]) if len(page_rows) > count else None
+    return {list_name: balances, "next": next_cursor, **first_block(context)}
 
 
 async def _balance(context: Context, token: bytes, holder: bytes, token_id: bytes) -> int:
     """Call `balanceOf`; return 0 if the call fails or the contract is gone."""
-    data = (_BALANCE_OF_ID if token_id else _BALANCE) + holder.rjust(32, b"\0") + token_id
+    data = (_BALANCE_OF_ID_SELECTOR if token_id else _BALANCE_SELECTOR) + holder.rjust(32, b"\0") + token_id
     fields = {"to": token, "input": data, "gas": BALANCE_GAS_MAX}
-    question = await prepare_call(context, fields, context.view.head, {}, {})
-    result = await question.ask()
+    call = await prepare_call(context, fields, context.view.head, {}, {})
+    result = await call.ask()
     return int.from_bytes(result.output) if result.succeeded and len(result.output) == 32 else 0
 
 
-def _read_cursor(size: int) -> Any:
+def _cursor_parser(size: int) -> Any:
+    """Return a parser for cursors of `size` bytes. After an address, it also allows a token id."""
+
     def read(value: Any) -> bytes:
         data = read_data(value)
         if len(data) != size and not (size == ADDRESS_BYTES and len(data) == size + 32):
@@ -162,16 +175,16 @@ def _read_page_size(value: Any) -> int:
     return count
 
 
-_CURSOR = "`next` of the previous page; omit it for the first page."
-CURSOR = Kind("cursor", _CURSOR, _read_cursor(PLACE_BYTES), "0x0000000010000002000000")
-PLACE_BEHIND = Kind("cursor", _CURSOR, _read_cursor(ADDRESS_BYTES), ADDRESS.example)
+_CURSOR_HELP = "`next` of the previous page; omit it for the first page."
+CURSOR = Kind("cursor", _CURSOR_HELP, _cursor_parser(PLACE_BYTES), "0x0000000010000002000000")
+PLACE_BEHIND = Kind("cursor", _CURSOR_HELP, _cursor_parser(ADDRESS_BYTES), ADDRESS.example)
 PAGE_SIZE = Kind("page size", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, PAGE_DEFAULT)
 
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
-    cursor, behind = Parameter("cursor", CURSOR, None), Parameter("cursor", PLACE_BEHIND, None)
+    cursor, balance_cursor = Parameter("cursor", CURSOR, None), Parameter("cursor", PLACE_BEHIND, None)
     count = Parameter("count", PAGE_SIZE, PAGE_DEFAULT)
     token, holder = Parameter("token", ADDRESS), Parameter("holder", ADDRESS)
     add(
@@ -198,7 +211,7 @@ def register(table: MethodTable) -> None:
         "raclette_tokensOf",
         Finds.OWN,
         holder,
-        behind,
+        balance_cursor,
         count,
         returns="object",
         example={"tokens": [{"token": ADDRESS.example, "id": None, "balance": "0x5"}], "next": None},
@@ -207,7 +220,7 @@ def register(table: MethodTable) -> None:
         "raclette_holdersOf",
         Finds.OWN,
         token,
-        behind,
+        balance_cursor,
         count,
         returns="object",
         example={"holders": [{"holder": ADDRESS.example, "id": None, "balance": "0x5"}], "next": None},

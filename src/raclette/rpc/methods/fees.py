@@ -1,4 +1,8 @@
-"""RPC methods for fees: gas price, priority fee and fee history."""
+"""RPC methods for fees: gas price, priority fee and fee history.
+
+A *tip* is EIP-1559's priority fee. Two helpers predict the base fee: `terms_after` gives that of the next block, and
+`lasting_fee` what it would be after two full blocks.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -18,9 +22,9 @@ from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.tips import TIPS_PER_TURN, tip_of
 
-# Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
+# In a mempool fuller than this, the suggested tip outbids the cheapest of the best TOP_TRANSACTIONS.
 BUSY_PERCENT = 50
-BEST_LOOKED_AT = 200
+TOP_TRANSACTIONS = 200
 # Blocks whose tips stay in memory.
 TIPS_KEPT_MAX = 256
 
@@ -29,11 +33,11 @@ _Tips = list[tuple[int, int]]
 
 
 def suggested_tip(view: NodeView) -> int:
-    """Return the usual tip; with fees and a busy mempool, one wei more than the cheapest of its best transactions."""
+    """Return the tip to suggest, in wei per gas: the node's default, unless gas has a price and the mempool is busy."""
     stats = view.mempool()
     if has_free_gas(view.ledger) or stats["pending"] * 100 <= stats["limit"] * BUSY_PERCENT:
         return view.usual_tip
-    best = view.pooled_transactions(BEST_LOOKED_AT)
+    best = view.pooled_transactions(TOP_TRANSACTIONS)
     if not best:
         return view.usual_tip
     base_fee = terms_after(view.ledger, view.head).base_fee
@@ -56,10 +60,10 @@ def bid(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
     price = fields.get("gasPrice")
     if price is not None:
         return price, price
-    most, tip = fields.get("maxFeePerGas"), fields.get("maxPriorityFeePerGas")
+    max_fee, tip = fields.get("maxFeePerGas"), fields.get("maxPriorityFeePerGas")
     if tip is None:
-        tip = suggested_tip(view) if most is None else min(most, suggested_tip(view))
-    return tip, lasting_fee(view.ledger, view.head) + tip if most is None else most
+        tip = suggested_tip(view) if max_fee is None else min(max_fee, suggested_tip(view))
+    return tip, (lasting_fee(view.ledger, view.head) + tip if max_fee is None else max_fee)
 
 
 def base_fee(context: Context) -> str:
@@ -90,14 +94,14 @@ class FeeHistory:
             return {"oldestBlock": "0x0", "baseFeePerGas": [], "gasUsedRatio": []}
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
         last = require_header(view, newest)
-        headers, following = await _last_headers(view, last, count), terms_after(view.ledger, last).base_fee
-        room = GAS_BLOB * optional_members(view.ledger).blobs_per_block
+        headers, next_base_fee = await _last_headers(view, last, count), terms_after(view.ledger, last).base_fee
+        blob_gas_limit = GAS_BLOB * optional_members(view.ledger).blobs_per_block
         history: dict[str, Any] = {
             "oldestBlock": hex(headers[0].number),
-            "baseFeePerGas": [hex(fee) for fee in (*(header.base_fee for header in headers), following)],
+            "baseFeePerGas": [hex(fee) for fee in (*(header.base_fee for header in headers), next_base_fee)],
             "gasUsedRatio": [header.gas_used / header.gas_limit if header.gas_limit else 0.0 for header in headers],
             "baseFeePerBlobGas": [hex(BLOB_BASE_FEE)] * (len(headers) + 1),
-            "blobGasUsedRatio": [header.blob_gas / (room or 1) for header in headers],
+            "blobGasUsedRatio": [header.blob_gas / (blob_gas_limit or 1) for header in headers],
         }
         if percentiles:
             history["reward"] = rewards = []
@@ -109,7 +113,7 @@ class FeeHistory:
     async def _tips_of(self, context: Context, header: Header) -> _Tips:
         async def make() -> _Tips:
             block = context.view.block(header.hash)
-            return [] if block is None else await _tips(context, block)
+            return [] if block is None else await _read_tips(context, block)
 
         return await self._tips.recall(header.hash, make)
 
@@ -126,12 +130,13 @@ async def _last_headers(view: NodeView, last: Header, count: int) -> list[Header
     return headers[::-1]
 
 
-async def _tips(context: Context, block: Block) -> _Tips:
+async def _read_tips(context: Context, block: Block) -> _Tips:
+    """Return the gas that the block's transactions used at each tip."""
     view = context.view
     receipts = await context.lookup.receipts(view, block)
     base_fee = block.header.base_fee
     is_ethereum = has_accounts(view.ledger)
-    executed = in_memory(view, block)
+    executed = in_memory(view, block)  # has the decoded transactions, if the chain still holds them
     gas_by_tip: dict[int, int] = defaultdict(int)
     for i, raw in enumerate(block.transactions):
         if executed is not None:
@@ -139,7 +144,8 @@ async def _tips(context: Context, block: Block) -> _Tips:
         else:
             tip = tip_of(raw, base_fee) if is_ethereum else view.ledger.decode(raw).fee - base_fee
         gas_by_tip[tip] += gas_used(receipts, i)
-        if not i % TIPS_PER_TURN or not (executed or is_ethereum):  # another ledger's `decode` may be slow
+        # Yield to the event loop regularly, and after each `ledger.decode`, which may be slow.
+        if not i % TIPS_PER_TURN or not (executed or is_ethereum):
             await asyncio.sleep(0)
     return sorted(gas_by_tip.items())
 
@@ -149,12 +155,12 @@ def pick_percentiles(tips: _Tips, percentiles: tuple[float, ...]) -> list[int]:
     if not tips:
         return [0] * len(percentiles)
     total = sum(gas for _, gas in tips)
-    picked, position, seen = [], 0, tips[0][1]
+    picked, position, cumulative_gas = [], 0, tips[0][1]
     for percentile in percentiles:
         threshold = total * percentile / 100
-        while seen < threshold and position < len(tips) - 1:
+        while cumulative_gas < threshold and position < len(tips) - 1:
             position += 1
-            seen += tips[position][1]
+            cumulative_gas += tips[position][1]
         picked.append(tips[position][0])
     return picked
 

@@ -16,31 +16,35 @@ from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Fields that only signed or included transactions have.
-_OF_OTHERS = ("blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "hash", "v", "r", "s", "yParity")
+_OMITTED_FIELDS = ("blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "hash", "v", "r", "s", "yParity")
 
 
 async def fill(context: Context, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Fill in missing nonce, gas and fees. Returns `tx` to sign, and `raw`, its bytes with an empty signature."""
-    detail = await _filled(context, fields)
-    raw = encode_transaction(detail)
+    unsigned = await _with_defaults(context, fields)
+    raw = encode_transaction(unsigned)
     sender = fields.get("from", bytes(20))
-    whole = transaction_json(Transaction(raw, keccak256(raw), sender, detail.nonce, 0, detail.gas, (), detail))
-    return {"raw": hex_data(raw), "tx": {name: value for name, value in whole.items() if name not in _OF_OTHERS}}
+    # `transaction_json` needs the ledger's `Transaction` record. Its fee (0) and empty conflicts are placeholders.
+    rendered = transaction_json(Transaction(raw, keccak256(raw), sender, unsigned.nonce, 0, unsigned.gas, (), unsigned))
+    return {
+        "raw": hex_data(raw),
+        "tx": {name: value for name, value in rendered.items() if name not in _OMITTED_FIELDS},
+    }
 
 
-async def _filled(context: Context, fields: Mapping[str, Any]) -> EthereumTransaction:
+async def _with_defaults(context: Context, fields: Mapping[str, Any]) -> EthereumTransaction:
     view = context.view
     require_accounts(view)
     if fields.get("chainId", view.chain_id) != view.chain_id:
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
     if fields.get("to") is None and not fields.get("input"):
         raise server_error("contract creation without any data provided")
-    tip, fee = bid(view, fields)
+    tip, max_fee = bid(view, fields)
     gas = fields.get("gas")
     if gas is None:
-        gas = int(await estimate_gas(context, fields, NEXT, {}, {}), 16)
+        gas = int(await estimate_gas(context, fields, NEXT, accounts={}, block={}), 16)
     nonce = fields["nonce"] if "nonce" in fields else view.next_nonce(fields.get("from", bytes(20)))
-    return unsigned_transaction(fields, nonce, gas, view.chain_id)._replace(max_priority_fee=tip, max_fee=fee)
+    return unsigned_transaction(fields, nonce, gas, view.chain_id)._replace(max_priority_fee=tip, max_fee=max_fee)
 
 
 def register(table: MethodTable) -> None:

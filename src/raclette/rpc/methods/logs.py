@@ -1,4 +1,7 @@
-"""RPC methods for logs and polling filters."""
+"""RPC methods for logs and polling filters.
+
+In the handlers, `what` is the parsed log filter (block range, addresses and topics), and `name` is a filter's id.
+"""
 
 from typing import Any
 
@@ -37,10 +40,10 @@ async def filter_changes(context: Context, name: str) -> list[Any]:
 
 async def filter_logs(context: Context, name: str) -> list[Any]:
     """Return all logs that match the filter, as `eth_getLogs` does."""
-    found = context.filters.get(name)
-    if not isinstance(found, LogFilter):
+    installed = context.filters.get(name)
+    if not isinstance(installed, LogFilter):
         raise server_error("filter not found")
-    return await search(context, found.what)
+    return await search(context, installed.what)
 
 
 def uninstall_filter(context: Context, name: str) -> bool:

@@ -1,4 +1,8 @@
-"""`raclette_resolve`: lookup of an account by name."""
+"""`raclette_resolve`: lookup of an account by name.
+
+The *directory* is the ledger's table of registered names. The *tracker* is the server through which nodes find peers;
+it lists each peer under the name that the peer has chosen.
+"""
 
 from typing import Any
 
@@ -16,19 +20,20 @@ async def resolve(context: Context, name: str, peers_only: bool = False) -> dict
     permanent. Tracker names are self-declared: pay them only if you trust the tracker. If further peers claim the
     name, present or not, `namesakes` lists up to 16 of them with `name`, `address` and `publicKey`.
     """
-    # A custom ledger's directory may have capitals.
-    known = None if peers_only else _whois(context, name) or _whois(context, name_key(name))
-    if known is not None:
-        return {"address": known["address"], "publicKey": known["public_key"], "source": "directory"}
+    # Try the exact spelling before the normalised one, since a custom ledger's names may have capital letters.
+    entry = None if peers_only else _whois(context, name) or _whois(context, name_key(name))
+    if entry is not None:
+        return {"address": entry["address"], "publicKey": entry["public_key"], "source": "directory"}
     peers = claimants_in(await context.backend.find_peer(name))
     if not peers:
         return None
-    found = {"address": peers[0]["account"], "publicKey": peers[0]["account_key"], "source": "tracker"}
+    result = {"address": peers[0]["account"], "publicKey": peers[0]["account_key"], "source": "tracker"}
     namesakes = [{"name": one["name"], "address": one["account"], "publicKey": one["account_key"]} for one in peers[1:]]
-    return found | ({"namesakes": namesakes} if namesakes else {})
+    return result | ({"namesakes": namesakes} if namesakes else {})
 
 
 def _whois(context: Context, name: str) -> Any:
+    """Return the directory's entry for the name at the head, or None."""
     view = context.view
     state = view.state(view.head.hash)
     try:

@@ -1,4 +1,14 @@
-"""`ots_*` and `erigon_*` RPC methods for Otterscan. Source: its docs/custom-jsonrpc.md; Erigon's otterscan_api.go."""
+"""`ots_*` and `erigon_*` RPC methods for the block explorer Otterscan.
+
+Searches by address use `find` on the address index. It lists the transactions that an account has sent (SENT), that
+involve it otherwise (MET) or that created it (CREATED). A range is given by two `Place`s (block number, transaction
+index), and excludes its end.
+
+`view.first` is the oldest block that a pruning node keeps, and 0 if nothing is pruned. A receipt's `moves` are the
+transfers and creations that contracts made during the transaction.
+
+Sources: Otterscan's docs/custom-jsonrpc.md; Erigon's otterscan_api.go.
+"""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -41,11 +51,11 @@ from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, trace_a
 API_LEVEL = 8
 # Transactions on a page (Erigon: 25, which is what Otterscan asks for).
 PAGE_MAX = 100
-# Logs in one answer to erigon_getLatestLogs, and blocks looked through for them.
+# Maximum logs in an answer to erigon_getLatestLogs, and maximum transactions in one to parity_pendingTransactions.
 LATEST_LOGS_MAX = 1_000
 # Headers read between two yields: some milliseconds' work.
 HEADERS_PER_TURN = 200
-# Calls that bring no money, so that none is shown.
+# These kinds of call transfer no coins, so their `value` is null.
 _WITHOUT_VALUE = ("DELEGATECALL", "STATICCALL")
 
 
@@ -66,36 +76,38 @@ async def has_code(context: Context, address: bytes, ref: BlockRef) -> bool:
 
 def _block_json(context: Context, block: Block, transactions: Any) -> dict[str, Any]:
     """Render a block without its logs bloom, which Otterscan does not use."""
-    shown = block_json(block, transactions, whole=context.whole_extra_data)
-    return {**shown, "logsBloom": None, "transactionCount": len(block.transactions)}
+    rendered = block_json(block, transactions, whole=context.whole_extra_data)
+    return {**rendered, "logsBloom": None, "transactionCount": len(block.transactions)}
 
 
 class TotalDifficulty:
     """Total difficulty, computed incrementally from the block requested last."""
 
     def __init__(self) -> None:
-        self._known: tuple[Header, int] | None = None
+        self._cached: tuple[Header, int] | None = None
 
     async def up_to(self, view: NodeView, header: Header) -> int:
         """Return the total difficulty at any block. Takes about 10 us per block of distance."""
-        beside = 0  # of those that are not on the head's branch
+        # For a block on a side branch, first walk back to the canonical chain.
+        side_branch_total = 0
         while view.canonical(header.number) != header and (parent := view.header(header.parent_hash)) is not None:
-            beside += header.difficulty
+            side_branch_total += header.difficulty
             header = parent
+        # Start from the cached (header, total), unless a reorganisation has removed that block or genesis is nearer.
         genesis = view.genesis, view.genesis.difficulty
-        known, total = self._known or genesis
-        if view.canonical(known.number) != known or header.number < known.number - header.number:
-            known, total = genesis
-        low, high = sorted((known.number, header.number))
+        start, total = self._cached or genesis
+        if view.canonical(start.number) != start or header.number < start.number - header.number:
+            start, total = genesis
+        low, high = sorted((start.number, header.number))
         for each in on_branch(view, low + 1, high):
             total += each.difficulty if header.number == high else -each.difficulty
             if each.number % HEADERS_PER_TURN == 0:
                 await asyncio.sleep(0)
-        self._known = header, total
-        return total + beside
+        self._cached = header, total
+        return total + side_branch_total
 
 
-async def block_details(context: Context, ref: BlockRef, work: TotalDifficulty) -> dict[str, Any] | None:
+async def block_details(context: Context, ref: BlockRef, total_difficulty: TotalDifficulty) -> dict[str, Any] | None:
     """Return a block without transactions, with its reward (`issuance`) and total fees.
 
     `totalDifficulty` is null on a node that has pruned blocks.
@@ -109,12 +121,17 @@ async def block_details(context: Context, ref: BlockRef, work: TotalDifficulty) 
     prices = (price_paid(transaction, block.header) for transaction in transactions)
     fees = sum(gas_used(receipts, index) * price for index, price in enumerate(prices))
     reward = view.reward(block.header)
-    own, total = own_part(reward), total_of(reward)
-    shown = _block_json(context, block, None)
-    del shown["transactions"]
+    block_reward, total = own_part(reward), total_of(reward)
+    rendered = _block_json(context, block, transactions=None)
+    del rendered["transactions"]
     return {
-        "block": {**shown, "totalDifficulty": None if view.first else hex(await work.up_to(view, block.header))},
-        "issuance": {"blockReward": hex(own), "uncleReward": hex(total - own), "issuance": hex(total)} if total else {},
+        "block": {
+            **rendered,
+            "totalDifficulty": None if view.first else hex(await total_difficulty.up_to(view, block.header)),
+        },
+        "issuance": {"blockReward": hex(block_reward), "uncleReward": hex(total - block_reward), "issuance": hex(total)}
+        if total
+        else {},
         "totalFees": hex(fees),
     }
 
@@ -130,17 +147,17 @@ async def block_transactions(context: Context, ref: BlockRef, page: int, size: i
     receipts = await context.lookup.receipts(context.view, block)
     transactions = await context.lookup.transactions(context.view, block)
     end = max(0, len(transactions) - page * size)
-    chosen = range(max(0, end - size), end)
-    shown = (_short(transaction_json(transactions[index], block.header, index)) for index in chosen)
-    found = (IndexHit(block, Place(block.number, index), transactions[index], receipts) for index in chosen)
+    indexes = range(max(0, end - size), end)
+    rendered = (_with_short_input(transaction_json(transactions[index], block.header, index)) for index in indexes)
+    hits = (IndexHit(block, Place(block.number, index), transactions[index], receipts) for index in indexes)
     return {
-        "fullblock": _block_json(context, block, await encode_each(shown)),
-        "receipts": list(map(short_receipt, found)),
+        "fullblock": _block_json(context, block, await encode_each(rendered)),
+        "receipts": list(map(short_receipt, hits)),
     }
 
 
-def _short(transaction: dict[str, Any]) -> dict[str, Any]:
-    """Truncate `input` to four bytes."""
+def _with_short_input(transaction: dict[str, Any]) -> dict[str, Any]:
+    """Truncate `input` to its function selector: "0x" and eight hex digits."""
     return {**transaction, "input": transaction["input"][:10]} if "input" in transaction else transaction
 
 
@@ -155,6 +172,7 @@ async def search_before(context: Context, address: bytes, number: int, size: int
     end = Place(number, 0) if number else Place(context.view.head.number + 1, 0)
     page, has_more = await _search(context, address, START, end, size, newest=True)
     if not page:
+        # Raise Pruned rather than return an empty page, if pruned blocks could have had more transactions.
         require_kept(context.view.first, 1, end.number - 1)
     return await _page_json(context, page, is_first=not number, is_last=not (has_more or context.view.first))
 
@@ -172,17 +190,17 @@ async def _search(
 ) -> tuple[list[IndexHit], bool]:
     """Collect whole blocks until there are `size` transactions; also return whether more exist."""
     page: list[IndexHit] = []
-    async for found in find(context, (SENT, MET), address, first, end, newest=newest):
-        if len(page) >= size and found.block.number != page[-1].block.number:
+    async for hit in find(context, (SENT, MET), address, first, end, newest=newest):
+        if len(page) >= size and hit.block.number != page[-1].block.number:
             return page, True
-        page.append(found)
+        page.append(hit)
     return page, False
 
 
 async def _page_json(context: Context, page: Sequence[IndexHit], *, is_first: bool, is_last: bool) -> dict[str, Any]:
-    shown = (transaction_json(each.transaction, each.block.header, each.place.position) for each in page)
+    rendered = (transaction_json(each.transaction, each.block.header, each.place.position) for each in page)
     return {
-        "txs": await encode_each(shown, context.limits.response_bytes_max),
+        "txs": await encode_each(rendered, context.limits.response_bytes_max),
         "receipts": await encode_each(map(full_receipt, page), context.limits.response_bytes_max),
         "firstPage": is_first,
         "lastPage": is_last,
@@ -192,16 +210,17 @@ async def _page_json(context: Context, page: Sequence[IndexHit], *, is_first: bo
 async def by_sender_and_nonce(context: Context, sender: bytes, nonce: int) -> str | None:
     """Find the hash of the account's transaction with that nonce, by binary search."""
     first, end = START, Place(context.view.head.number + 1, 0)
+    # Narrow the range to one block. An account's nonces increase along the chain.
     while first.number + 1 < end.number:
         middle = Place((first.number + end.number) // 2, 0)
-        found = await first_of(find(context, (SENT,), sender, middle, end, newest=False))
-        if found is None or (found.transaction.nonce or 0) > nonce:
+        hit = await first_of(find(context, (SENT,), sender, middle, end, newest=False))
+        if hit is None or (hit.transaction.nonce or 0) > nonce:
             end = middle
         else:
-            first = found.place
-    async for found in find(context, (SENT,), sender, first, end, newest=False):
-        if found.transaction.nonce == nonce:
-            return hex_data(found.transaction.hash)
+            first = hit.place
+    async for hit in find(context, (SENT,), sender, first, end, newest=False):
+        if hit.transaction.nonce == nonce:
+            return hex_data(hit.transaction.hash)
     if context.view.first and nonce < context.view.next_nonce(sender):
         raise Pruned(f"the transaction with nonce {nonce} is in no kept block", context.view.first)
     return None
@@ -211,30 +230,30 @@ async def contract_creator(context: Context, address: bytes) -> dict[str, str] |
     """Return a contract's `creator` and the transaction's `hash`; null for other or genesis accounts."""
     if not await has_code(context, address, BlockRef(tag="latest")):
         return None
-    found = await first_of(find(context, (CREATED,), address))
-    if found is None and context.view.first:
+    hit = await first_of(find(context, (CREATED,), address))
+    if hit is None and context.view.first:
         raise Pruned("the contract's creation is in no kept block", context.view.first)
-    if found is None:
+    if hit is None:
         return None
-    makers = [
-        move.sender for move in found.receipt.moves if move.kind in (CREATE, CREATE2) and move.receiver == address
+    creators = [
+        move.sender for move in hit.receipt.moves if move.kind in (CREATE, CREATE2) and move.receiver == address
     ]
-    return {"hash": hex_data(found.transaction.hash), "creator": hex_data((makers or [found.transaction.sender])[-1])}
+    return {"hash": hex_data(hit.transaction.hash), "creator": hex_data((creators or [hit.transaction.sender])[-1])}
 
 
 # What a transaction did
 
 
-def _require_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int]:
-    placed = find_placed(context, transaction_hash)
-    if placed is None:
+def _require_location(context: Context, transaction_hash: bytes) -> tuple[Block, int]:
+    location = find_placed(context, transaction_hash)
+    if location is None:
         raise not_found(context.view, "the transaction", f"transaction {hex_data(transaction_hash)} not found")
-    return placed
+    return location
 
 
 async def internal_operations(context: Context, transaction_hash: bytes) -> Json | list[dict[str, Any]]:
     """List a transaction's successful transfers (`type` 0), SELFDESTRUCTs (1), CREATEs (2), CREATE2s (3)."""
-    block, index = _require_placed(context, transaction_hash)
+    block, index = _require_location(context, transaction_hash)
     receipts = await context.lookup.receipts(context.view, block)
     return [_move_json(move) for move in receipts[index].moves]
 
@@ -250,12 +269,12 @@ def _move_json(move: Move) -> dict[str, Any]:
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json:
     """List the transaction's calls in order, each with its `depth`. Needs the state before its block."""
-    block, index = _require_placed(context, transaction_hash)
+    block, index = _require_location(context, transaction_hash)
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        tree = CallTree(turn.budget)
-        turn.execute(tree)
-        return b"[" + b",".join(map(turn.budget.encode, _calls_json(tree))) + b"]"
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        tree = CallTree(replayed.budget)
+        replayed.execute(tree)
+        return b"[" + b",".join(map(replayed.budget.encode, _calls_json(tree))) + b"]"
 
     return Json((await trace_again(context, block, trace, index, index + 1))[0])
 
@@ -276,18 +295,18 @@ def _calls_json(tree: CallTree) -> Iterator[dict[str, Any]]:
 
 async def transaction_error(context: Context, transaction_hash: bytes) -> Any:
     """Return the transaction's revert data, or 0x. Needs the state before its block."""
-    block, index = _require_placed(context, transaction_hash)
+    block, index = _require_location(context, transaction_hash)
     if (await context.lookup.receipts(context.view, block))[index].succeeded:
         return "0x"
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        result = turn.execute()
-        return turn.budget.encode(hex_data(result.output if result.error == "revert" else b""))
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        result = replayed.execute()
+        return replayed.budget.encode(hex_data(result.output if result.error == "revert" else b""))
 
     return Json((await trace_again(context, block, trace, index, index + 1))[0])
 
 
-# Erigon's own
+# Extensions of Erigon and Parity
 
 
 def header_by_number(context: Context, ref: BlockRef) -> dict[str, Any]:
@@ -308,29 +327,29 @@ def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
 
 async def latest_logs(context: Context, search: Search, options: dict[str, int]) -> list[orjson.Fragment]:
     """Return matching logs, newest first: `logCount` logs, or those of `blockCount` blocks with any (default 1)."""
-    most, left = latest_limits(options)
+    logs_max, blocks_left = latest_limits(options)
     if search.block_hash is not None:
-        return (await get_logs(context, search))[::-1][:most]
-    view, found = context.view, list[orjson.Fragment]()
+        return (await get_logs(context, search))[::-1][:logs_max]
+    view, logs = context.view, list[orjson.Fragment]()
     last = require_header(view, search.last).number
     first = 0 if search.first == LATEST else require_header(view, search.first).number
     for header in islice(on_branch(view, first, last, newest_first=True), context.limits.log_blocks_max):
-        findings = FoundLogs(context, search.wanted)
-        await findings.add(header)
-        found += findings.logs[::-1]
-        left -= bool(findings.logs)
-        if not left or len(found) >= most:
+        block_matches = FoundLogs(context, search.wanted)
+        await block_matches.add(header)
+        logs += block_matches.logs[::-1]
+        blocks_left -= bool(block_matches.logs)
+        if not blocks_left or len(logs) >= logs_max:
             break
-    return found[:most]
+    return logs[:logs_max]
 
 
 def latest_limits(options: dict[str, int]) -> tuple[int, int]:
-    """Return the most logs of `erigon_getLatestLogs`, and the most blocks with any. Raises RpcError."""
+    """Return (maximum logs, maximum blocks with matching logs) for `erigon_getLatestLogs`. Raises RpcError."""
     logs, blocks = options.get("logCount", 0), options.get("blockCount", 0)
     if logs and blocks:
         raise invalid_parameters("logs count & block count are ambiguous")
-    most = min(logs or LATEST_LOGS_MAX, LATEST_LOGS_MAX)
-    return most, blocks or (most if logs else 1)
+    logs_max = min(logs or LATEST_LOGS_MAX, LATEST_LOGS_MAX)
+    return logs_max, blocks or (logs_max if logs else 1)
 
 
 async def parity_pending(context: Context, limit: int, _: Any) -> list[Any]:
@@ -339,7 +358,7 @@ async def parity_pending(context: Context, limit: int, _: Any) -> list[Any]:
     return await encode_each(map(context.lookup.waiting_json, waiting), context.limits.response_bytes_max)
 
 
-# Reading
+# Parameter parsers
 
 
 def _read_height(value: Any) -> BlockRef:
@@ -379,15 +398,15 @@ def register(table: MethodTable) -> None:
     page = {"txs": ["…"], "receipts": ["…"], "firstPage": True, "lastPage": False}
     add("ots_getApiLevel", Reads.NODE, returns="number", example=API_LEVEL)(api_level)
     add("ots_hasCode", Reads.STATE, address, latest, returns="boolean", example=False)(has_code)
-    work = TotalDifficulty()
+    total_difficulty = TotalDifficulty()
 
     async def by_number(context: Context, ref: BlockRef) -> dict[str, Any] | None:
-        return await block_details(context, ref, work)
+        return await block_details(context, ref, total_difficulty)
 
     async def by_hash(context: Context, block_hash: bytes) -> dict[str, Any] | None:
         if context.view.header(block_hash) is None:
             raise server_error(f"couldn't find block number for hash {hex_data(block_hash)}")
-        return await block_details(context, BlockRef(hash=block_hash), work)
+        return await block_details(context, BlockRef(hash=block_hash), total_difficulty)
 
     by_number.__doc__ = by_hash.__doc__ = block_details.__doc__
     add("ots_getBlockDetails", Reads.BLOCK, height, returns="object or null", example=details)(by_number)

@@ -1,4 +1,7 @@
-"""`trace_*` RPC methods in the format of Parity and Erigon."""
+"""`trace_*` RPC methods in the format of Parity and Erigon.
+
+The tracers of `rpc.traces.parity` return encoded JSON, which the handlers join as bytes.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -17,12 +20,12 @@ from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, require
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json | None:
     """List the transaction's calls with their positions in the tree. Needs the state before its block."""
-    placed = find_placed(context, transaction_hash)
-    if placed is None:
+    location = find_placed(context, transaction_hash)
+    if location is None:
         return None
-    block, index = placed
-    told = await trace_again(context, block, list_of_calls, index, index + 1)
-    return Json(b"[%b]" % told[0])
+    block, index = location
+    traces = await trace_again(context, block, list_of_calls, index, index + 1)
+    return Json(b"[%b]" % traces[0])
 
 
 async def trace_block(context: Context, ref: BlockRef) -> Json:
@@ -30,39 +33,40 @@ async def trace_block(context: Context, ref: BlockRef) -> Json:
     block = require_block(context, ref)
     if not block.number:
         return Json(b"[]")
-    told = await trace_again(context, block, list_of_calls, 0, len(block.transactions))
-    told += map(orjson.dumps, rewards_of(context, block.header))
-    return Json(b"[" + b",".join(told) + b"]")
+    traces = await trace_again(context, block, list_of_calls, 0, len(block.transactions))
+    traces += map(orjson.dumps, rewards_of(context, block.header))
+    return Json(b"[" + b",".join(traces) + b"]")
 
 
 def rewards_of(context: Context, header: Header) -> list[dict[str, Any]]:
-    """Return the rewards that a block pays, as calls."""
+    """Return the block's rewards as trace entries. Rewards to others than its beneficiary have the type `uncle`."""
     reward = context.view.reward(header)
     paid = [("block", header.beneficiary, own_part(reward)), *(("uncle", *part) for part in other_parts(reward))]
     actions = ({"author": hex_data(to), "rewardType": kind, "value": hex(value)} for kind, to, value in paid if value)
-    place = {"blockHash": hex_data(header.hash), "blockNumber": header.number, "subtraces": 0, "traceAddress": []}
-    return [{"type": "reward", "action": action, "result": None, **place} for action in actions]
+    common = {"blockHash": hex_data(header.hash), "blockNumber": header.number, "subtraces": 0, "traceAddress": []}
+    return [{"type": "reward", "action": action, "result": None, **common} for action in actions]
 
 
 async def replay_transaction(context: Context, transaction_hash: bytes, wanted: Sequence[str]) -> Json | None:
     """Return the transaction's `output` and the requested calls, state changes and opcodes."""
-    placed = find_placed(context, transaction_hash)
-    if placed is None:
+    location = find_placed(context, transaction_hash)
+    if location is None:
         return None
-    block, index = placed
+    block, index = location
     return Json((await trace_again(context, block, replayer(wanted), index, index + 1))[0])
 
 
 async def replay_block(context: Context, ref: BlockRef, wanted: Sequence[str]) -> Json:
     """Replay all transactions of the block; each entry has its `transactionHash`."""
     block = require_block(context, ref)
-    hashes, replay = iter(block.transaction_hashes), replayer(wanted)
+    hashes, tracer = iter(block.transaction_hashes), replayer(wanted)
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        return b'{"transactionHash":"0x%b",%b' % (next(hashes).hex().encode(), replay(turn)[1:])
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        # Insert the hash as the object's first field; [1:] drops the object's own opening brace.
+        return b'{"transactionHash":"0x%b",%b' % (next(hashes).hex().encode(), tracer(replayed)[1:])
 
-    told = await trace_again(context, block, trace, 0, len(block.transactions)) if block.number else []
-    return Json(b"[" + b",".join(told) + b"]")
+    traces = await trace_again(context, block, trace, 0, len(block.transactions)) if block.number else []
+    return Json(b"[" + b",".join(traces) + b"]")
 
 
 def _read_type(value: Any) -> str:

@@ -13,13 +13,14 @@ from raclette.rpc.parameter_types import ADDRESS
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
-# Transactions of each sort shown by one answer.
+# An answer lists at most this many pending transactions, and as many queued ones.
 SHOWN_MAX = 1_000
-# Senders recur in each answer while they wait, and a checksum costs more than the rest of a cached entry.
+# Clients poll the mempool, so the same senders recur. A transaction's JSON is cached already (`waiting_json`), which
+# leaves the sender's checksum as the largest cost of an entry.
 _checksummed = lru_cache(4 * SHOWN_MAX)(checksum_address)
 
-# By place: the nonce, or the hash where there are no nonces.
-_Shown: TypeAlias = dict[str, Any]
+# One sender's rendered transactions by nonce, or by hash if the ledger has no nonces.
+_ByNonce: TypeAlias = dict[str, Any]
 
 
 def status(context: Context) -> dict[str, str]:
@@ -28,27 +29,29 @@ def status(context: Context) -> dict[str, str]:
     return {"pending": hex(stats["pending"]), "queued": hex(stats["queued"])}
 
 
-async def content(context: Context) -> dict[str, dict[str, _Shown]]:
+async def content(context: Context) -> dict[str, dict[str, _ByNonce]]:
     """Return the best 1,000 `pending` and first 1,000 `queued` transactions by sender and nonce (else hash)."""
-    room = context.limits.response_bytes_max
-    chosen = _by_sort(context)
-    texts = {sort: await encode_each(map(context.lookup.waiting_json, found), room) for sort, found in chosen.items()}
-    return {sort: _by_sender(found, texts[sort]) for sort, found in chosen.items()}
+    bytes_max = context.limits.response_bytes_max
+    groups = _pending_and_queued(context)
+    texts = {
+        name: await encode_each(map(context.lookup.waiting_json, group), bytes_max) for name, group in groups.items()
+    }
+    return {name: _by_sender(group, texts[name]) for name, group in groups.items()}
 
 
-async def content_of(context: Context, sender: bytes) -> dict[str, _Shown]:
+async def content_of(context: Context, sender: bytes) -> dict[str, _ByNonce]:
     """Return one sender's `pending` and `queued` transactions by nonce."""
-    found = list(context.view.pool.waiting(sender))
-    texts = await encode_each(context.lookup.waiting_json(each) for each, _ in found)
-    shown: dict[str, _Shown] = {"pending": {}, "queued": {}}
-    for (transaction, is_pending), text in zip(found, texts, strict=True):
-        shown["pending" if is_pending else "queued"][_place(transaction)] = text
-    return shown
+    pooled = list(context.view.pool.waiting(sender))
+    texts = await encode_each(context.lookup.waiting_json(each) for each, _ in pooled)
+    result: dict[str, _ByNonce] = {"pending": {}, "queued": {}}
+    for (transaction, is_pending), text in zip(pooled, texts, strict=True):
+        result["pending" if is_pending else "queued"][_nonce_or_hash(transaction)] = text
+    return result
 
 
-def inspect(context: Context) -> dict[str, dict[str, _Shown]]:
+def inspect(context: Context) -> dict[str, dict[str, _ByNonce]]:
     """Summarise each transaction of `txpool_content` in one line: recipient, value, gas and price."""
-    return {sort: _by_sender(found, map(_line, found)) for sort, found in _by_sort(context).items()}
+    return {name: _by_sender(group, map(_summary_line, group)) for name, group in _pending_and_queued(context).items()}
 
 
 async def pending(context: Context) -> list[Any]:
@@ -57,7 +60,7 @@ async def pending(context: Context) -> list[Any]:
     return await encode_each(map(context.lookup.waiting_json, waiting), context.limits.response_bytes_max)
 
 
-def _by_sort(context: Context) -> Mapping[str, list[Transaction]]:
+def _pending_and_queued(context: Context) -> Mapping[str, list[Transaction]]:
     queued = (transaction for transaction, is_pending in context.view.pool.waiting() if not is_pending)
     return {
         "pending": list(context.view.pooled_transactions(SHOWN_MAX)),
@@ -65,19 +68,20 @@ def _by_sort(context: Context) -> Mapping[str, list[Transaction]]:
     }
 
 
-def _by_sender(found: Iterable[Transaction], shown: Iterable[Any]) -> dict[str, _Shown]:
-    senders: dict[str, _Shown] = {}
-    texts: Iterator[Any] = iter(shown)
-    for transaction in found:
-        senders.setdefault(_checksummed(transaction.sender), {})[_place(transaction)] = next(texts)
+def _by_sender(transactions: Iterable[Transaction], rendered: Iterable[Any]) -> dict[str, _ByNonce]:
+    """Group the `rendered` transactions, which are in the order of `transactions`, by sender and nonce."""
+    senders: dict[str, _ByNonce] = {}
+    texts: Iterator[Any] = iter(rendered)
+    for transaction in transactions:
+        senders.setdefault(_checksummed(transaction.sender), {})[_nonce_or_hash(transaction)] = next(texts)
     return senders
 
 
-def _place(transaction: Transaction) -> str:
+def _nonce_or_hash(transaction: Transaction) -> str:
     return hex_data(transaction.hash) if transaction.nonce is None else str(transaction.nonce)
 
 
-def _line(transaction: Transaction) -> str:
+def _summary_line(transaction: Transaction) -> str:
     detail = transaction.detail
     if not isinstance(detail, EthereumTransaction):
         return f"{transaction.size} bytes, {transaction.gas} gas × {transaction.fee}"

@@ -1,6 +1,12 @@
-"""RPC methods whose answers a client verifies from the hash of block 0. `raclette docs proofs` has the formats."""
+"""RPC methods whose answers a client verifies from the hash of block 0. `raclette docs proofs` has the formats.
+
+The chain of trust starts with the validators of the genesis file. A *term* is the period of one validator set, and its
+*border* is its certified last block, which names the next set. So the borders lead to the validators whose certificate
+proves a header, and Merkle proofs lead from that header to a transaction, a receipt or the state.
+"""
 
 import asyncio
+import os
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
@@ -40,16 +46,19 @@ def not_verifiable(protocol: str) -> Refused:
     )
 
 
-def _need_terms(view: NodeView) -> "Terms":
-    found = view.terms()
-    if found is None:
+def _require_terms(view: NodeView) -> "Terms":
+    terms = view.terms()
+    if terms is None:
         raise refusal(not_verifiable(view.consensus()["protocol"]))
-    return found
+    return terms
 
 
 @lru_cache(maxsize=1)
 def _has_private_key(file: Path, _changed_ns: int) -> bool:
-    """Return whether an account has the field `privateKey`, as in Besu's files. Without zero bytes, UTF-16 is ASCII."""
+    """Return whether an account in the genesis file has the field `privateKey`, as in Besu's files.
+
+    Zero bytes are removed so that the search also works in UTF-16. `_changed_ns` only invalidates the cache.
+    """
     return b'"privateKey"' in file.read_bytes().replace(b"\0", b"")
 
 
@@ -63,7 +72,7 @@ async def _genesis_part(context: Context, offset: int) -> tuple[int, bytes]:
         if _has_private_key(file, file.stat().st_mtime_ns):
             raise Refused("no-genesis", "this node does not send its genesis file, which has a private key")
         with file.open("rb") as opened:
-            size = opened.seek(0, 2)
+            size = opened.seek(0, os.SEEK_END)
             opened.seek(min(offset, size))
             return size, opened.read(GENESIS_PART_BYTES)
 
@@ -89,30 +98,30 @@ async def receipt_document(context: Context, transaction_hash: bytes) -> dict[st
     """Return the document that proves a final transaction offline; as a file, `raclette chain receipt` checks it.
 
     `genesis` is null if that file exceeds 1 MiB or is not shared; then only a wallet that knows the chain can check
-    the document. Error `reason`s: `no-terms`, `unknown-transaction`, and `not-final`, which passes. A node
+    the document. Error `reason`s: `no-terms`, `unknown-transaction`, and `not-final` (try again later). A node
     that has pruned blocks gives error 4444 for an unknown transaction.
     """
     view = context.view
-    _need_terms(view)
-    found = view.locate(transaction_hash)
-    block = None if found is None else view.block(found.header.hash)
-    if found is None or block is None:
+    _require_terms(view)
+    located = view.locate(transaction_hash)
+    block = None if located is None else view.block(located.header.hash)
+    if located is None or block is None:
         if view.pooled(transaction_hash) is not None:
             raise refusal(Refused("not-final", "the transaction is pending"))
-        if view.first:
+        if view.first:  # the node has pruned the blocks below this one
             raise Pruned("the transaction is in no kept block", view.first)
-        said = f"unknown transaction {hex_data(transaction_hash)}: it is neither in this node's blocks nor pending"
-        raise refusal(Refused("unknown-transaction", said))
-    headers, index = up_to_certified(view, found.header), found.index
+        message = f"unknown transaction {hex_data(transaction_hash)}: it is neither in this node's blocks nor pending"
+        raise refusal(Refused("unknown-transaction", message))
+    headers, index = up_to_certified(view, located.header), located.index
     if not headers:
-        raise refusal(Refused("not-final", f"block {found.header.number} has no certificate of finality yet"))
+        raise refusal(Refused("not-final", f"block {located.header.number} has no certificate of finality yet"))
     certificate = view.certificate(headers[-1].hash)
-    borders = [border for border in _need_terms(view).borders if border.header.number < headers[-1].number]
+    borders = [border for border in _require_terms(view).borders if border.header.number < headers[-1].number]
     receipts = await context.lookup.receipts(view, block)
-    text = None
+    genesis_text = None
     with suppress(Refused, TextError):
         size, data = await _genesis_part(context, 0)
-        text = decode(data) if size == len(data) else None
+        genesis_text = decode(data) if size == len(data) else None
 
     def document() -> dict[str, Any]:
         return {
@@ -121,7 +130,7 @@ async def receipt_document(context: Context, transaction_hash: bytes) -> dict[st
             "transactionHash": hex_data(transaction_hash),
             "index": index,
             "genesisHeader": hex_data(view.genesis.encoded),
-            "genesis": text,
+            "genesis": genesis_text,
             "borders": [hex_data(border.encode()) for border in borders],
             "headers": [hex_data(header.encoded) for header in headers],
             "certificate": hex_data(certificate),
@@ -135,12 +144,12 @@ async def receipt_document(context: Context, transaction_hash: bytes) -> dict[st
 async def prove_query(context: Context, path: str, arguments: list[Any], ref: BlockRef) -> list[str]:
     """Return the trie nodes and contract codes that a query of the ledger reads, without its result.
 
-    A client repeats the query on them, from the block's `stateRoot`. They end where the query fails, scans keys or has
-    read 4,096 keys.
+    A client repeats the query on them, from the block's `stateRoot`. The proof ends where the query fails, scans keys
+    or has read 4,096 keys.
     """
     header, state = await context.lookup.require_state(context.view, ref)
     recorded = RecordedState(state)
-    with suppress(Misuse, Refused):  # the client meets the same error
+    with suppress(Misuse, Refused):  # the client gets the same error when it repeats the query
         context.view.ledger.query(path, arguments, recorded)
     return await _prove_reads(context, header, recorded.read)
 
@@ -160,19 +169,23 @@ async def prove_call(context: Context, fields: Mapping[str, Any], ref: BlockRef)
 
 
 async def _prove_reads(context: Context, header: Header, read: Mapping[bytes, bytes | None]) -> list[str]:
-    """Return what `chain.proofs.ProvenState` needs for these keys, each part once. Raises RpcError."""
+    """Return the contract codes and trie nodes that prove the state entries in `read`. Raises RpcError.
+
+    The client builds a `chain.proofs.ProvenState` from them. A storage slot needs two proofs: that of its account in
+    the state trie, and its own in the account's storage trie.
+    """
     view, lookup = context.view, context.lookup
-    parts = {value: None for key, value in read.items() if is_code(key) and value}
+    parts = {value: None for key, value in read.items() if is_code(key) and value}  # an ordered set
     slots: dict[bytes, list[int]] = {}
     for address, slot in map(slot_parts, filter(is_slot, read)):
         slots.setdefault(address, []).append(int.from_bytes(slot))
     keys = dict.fromkeys([*slots, *(key for key in read if not is_slot(key) and not is_code(key))])
     for count, key in enumerate(keys, 1):
         nodes = await lookup.prove(view, header, key)
-        below = await lookup.prove_slots(view, header, key, slots[key]) if key in slots else []
-        if nodes is None or below is None:
+        slot_proofs = await lookup.prove_slots(view, header, key, slots[key]) if key in slots else []
+        if nodes is None or slot_proofs is None:
             raise state_not_kept(view, header)
-        parts |= {node: None for proof in (nodes, *below) for node in proof}
+        parts |= {node: None for proof in (nodes, *slot_proofs) for node in proof}
         if not count % SLOTS_PER_TURN:
             await asyncio.sleep(0)
     return list(map(hex_data, parts))

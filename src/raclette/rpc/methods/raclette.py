@@ -1,4 +1,12 @@
-"""`raclette_*` RPC methods for node status, consensus state, certificates, ledger queries and memos."""
+"""`raclette_*` RPC methods for node status, consensus state, certificates, ledger queries and memos.
+
+The handlers' docstrings are the text of the RPC reference, and so describe the JSON fields. `context.view` reads the
+chain and the consensus engine; the *host* is the process that runs the node. `plain` converts a value to JSON data.
+
+`nakamoto`, `ballot`, `senate` and `hybrid` are consensus protocols. A *term* is the period of one validator set, a
+*day* is such a period under `hybrid`, and *seats* are voting weight. A *memo* is an encrypted ("sealed") message in a
+payment's data.
+"""
 
 import asyncio
 import time
@@ -29,16 +37,17 @@ from raclette.version import software
 
 # Memos in one answer; the caller continues from `nextBlock`.
 MEMOS_MAX = 1_000
-# The query `invitations` takes a whole batch.
+# Maximum arguments of a ledger query. The query `invitations` needs one for each invitation of a batch.
 QUERY_ARGUMENTS_MAX = 200
 # Block rewards summed between two yields: less than a millisecond's work.
 REWARDS_PER_TURN = 2_000
-# A supply sum that took longer than SUPPLY_QUICK_S is reused for SUPPLY_REST times as long.
+# If summing all balances took longer than SUPPLY_QUICK_S, the result is reused for SUPPLY_REUSE_FACTOR times that
+# duration, even after new blocks. This limits the share of CPU time that clients can spend on it.
 SUPPLY_QUICK_S = 0.05
-SUPPLY_REST = 9
+SUPPLY_REUSE_FACTOR = 9
 
 
-def _head_json(header: Header) -> dict[str, Any]:
+def _number_and_hash(header: Header) -> dict[str, Any]:
     return {"number": header.number, "hash": hex_data(header.hash)}
 
 
@@ -95,8 +104,8 @@ def status(context: Context) -> dict[str, Any]:
         "head": hex_data(head.hash),
         "timestamp": head.timestamp,
         "stateRoot": hex_data(head.state_root),
-        "safe": _head_json(view.safe),
-        "finalized": _head_json(view.finalized),
+        "safe": _number_and_hash(view.safe),
+        "finalized": _number_and_hash(view.finalized),
         "peers": len(view.peers()),
         "mempool": view.mempool(),
         "syncing": None if progress is None else progress._asdict(),
@@ -116,11 +125,12 @@ class Supply:
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
-        self._known: tuple[bytes, dict[str, Any]] = (b"", {})
+        # The hash of the head that was summed last, and the answer for it.
+        self._cached: tuple[bytes, dict[str, Any]] = (b"", {})
         # Monotonic time until which the cached sum is returned despite newer blocks.
-        self._good_until = 0.0
+        self._reuse_until = 0.0
         # Height up to which the view has added up the rewards.
-        self._added_to = 0
+        self._rewards_height = 0
 
     async def answer(self, context: Context) -> dict[str, Any]:
         """Return the sum of all balances (`supply`) and of all rewards (`issued`), in wei as decimal strings.
@@ -130,17 +140,20 @@ class Supply:
         """
         async with self._lock:
             view = context.view
-            while self._added_to < view.head.number:
-                self._added_to = min(self._added_to + REWARDS_PER_TURN, view.head.number)
-                view.issued(self._added_to)
+            # `view.issued` caches its totals. Advance it in steps, so that no call blocks the event loop for long.
+            while self._rewards_height < view.head.number:
+                self._rewards_height = min(self._rewards_height + REWARDS_PER_TURN, view.head.number)
+                view.issued(self._rewards_height)
                 await asyncio.sleep(0)
             head = view.head
-            if self._known[0] != head.hash and time.monotonic() >= self._good_until:
+            if self._cached[0] != head.hash and time.monotonic() >= self._reuse_until:
                 entries, issued = view.entries(), str(view.issued(head.number))
                 supply, seconds = await asyncio.to_thread(_timed, partial(view.ledger.supply, entries))
-                self._known = head.hash, {**_head_json(head), "supply": str(supply), "issued": issued}
-                self._good_until = time.monotonic() + (SUPPLY_REST * seconds if seconds > SUPPLY_QUICK_S else 0)
-            return self._known[1]
+                self._cached = head.hash, {**_number_and_hash(head), "supply": str(supply), "issued": issued}
+                self._reuse_until = time.monotonic() + (
+                    SUPPLY_REUSE_FACTOR * seconds if seconds > SUPPLY_QUICK_S else 0
+                )
+            return self._cached[1]
 
 
 def node_info(context: Context) -> dict[str, Any]:
@@ -183,8 +196,8 @@ def storage(context: Context) -> dict[str, Any]:
     was opened (`counted_since`): `reads` (keys), `misses`, `scanned` (rows), `read_bytes`, `writes`, `deletes`,
     `written_bytes`, `stalls` (throttled writes). `engine` is `rocksdb`, or `memory` without `tables`.
     """
-    found: dict[str, Any] = plain(context.backend.storage())
-    return found
+    statistics: dict[str, Any] = plain(context.backend.storage())
+    return statistics
 
 
 def consensus_state(context: Context) -> dict[str, Any]:
@@ -216,17 +229,17 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     header = find_header(view, ref)
     if header is None or view.canonical(header.number) != header:
         return None
-    declared = declaration_of(view.consensus()["protocol"])
+    protocol = declaration_of(view.consensus()["protocol"])
     names = node_names(view.node_id, context.backend.host_info())
-    if committee := Committees(view, declared, names).of_block(header):
+    if committee := Committees(view, protocol, names).of_block(header):
         return as_election(header, committee)
-    election = election_of(view, declared, header, view.beside())
+    election = election_of(view, protocol, header, view.beside())  # `beside` lists the side branches' headers
     if election is None:
         return None
     known = known_nodes(view.consensus(), names)
 
     def miner(block: Header | None) -> dict[str, Any] | None:
-        node_id = b"" if block is None else proposer_of(view, declared, block, known)
+        node_id = b"" if block is None else proposer_of(view, protocol, block, known)
         return describe_node(node_id, names) if node_id else None
 
     def voter(node_id: bytes) -> dict[str, Any]:
@@ -235,15 +248,15 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
 
     candidates = [
         {
-            "hash": hex_data(one.hash),
-            "miner": miner(one.header),
-            "beneficiary": None if one.header is None else hex_data(one.header.beneficiary),
-            "elected": one.hash == header.hash,
-            "replaced": one.is_replaced,
-            "weight": election.weight_of(*one.voters),
-            "voters": list(map(voter, one.voters)),
+            "hash": hex_data(candidate.hash),
+            "miner": miner(candidate.header),
+            "beneficiary": None if candidate.header is None else hex_data(candidate.header.beneficiary),
+            "elected": candidate.hash == header.hash,
+            "replaced": candidate.is_replaced,
+            "weight": election.weight_of(*candidate.voters),
+            "voters": list(map(voter, candidate.voters)),
         }
-        for one in election.candidates
+        for candidate in election.candidates
     ]
     return {"number": header.number, "totalWeight": election.weight_of(*election.weights), "candidates": candidates}
 
@@ -281,16 +294,17 @@ def certificate(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     For a final block that only a descendant's certificate proves, the answer is that descendant's, with the encoded
     `headers` from the block up to it.
     """
-    view, header, links = context.view, find_header(context.view, ref), {}
+    view, header, header_chain = context.view, find_header(context.view, ref), {}
     if header is None:
         return None
-    is_ancestor = header.number and not view.certificate(header.hash) and view.terms() is not None
-    if is_ancestor and (headers := up_to_certified(view, header)):
-        header, links = headers[-1], {"headers": [hex_data(one.encoded) for one in headers]}
+    # A final block without its own certificate is proven by the headers up to its first certified descendant.
+    needs_descendant = header.number and not view.certificate(header.hash) and view.terms() is not None
+    if needs_descendant and (headers := up_to_certified(view, header)):
+        header, header_chain = headers[-1], {"headers": [hex_data(one.encoded) for one in headers]}
     if not (data := view.certificate(header.hash)):
         return None
     block = {"blockNumber": hex(header.number), "blockHash": hex_data(header.hash)}
-    return {**block, "certificate": hex_data(data), **links}
+    return {**block, "certificate": hex_data(data), **header_chain}
 
 
 def mempool(context: Context) -> Any:
@@ -331,44 +345,48 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
     first, last = require_header(view, start).number, require_header(view, stop).number
     if last < first:
         raise invalid_parameters("invalid argument 2: the range ends before it begins")
+    # Use the address index if the range is not pruned and the index covers recipients. Otherwise scan the blocks.
     if first >= view.first and knows_receivers(context):
         return await _indexed_memos(context, address, first, last)
     found: list[dict[str, Any]] = []
-    number = first
+    next_block = first
     end = min(last, first + context.limits.memo_blocks_max - 1)
     for header in on_branch(view, first, end):
         if len(found) >= MEMOS_MAX:
             break
         block = view.block(header.hash)
         if block is not None:
-            found.extend(await _memos_of(context, block, address))
-        number = header.number + 1
-    return {"memos": found, "nextBlock": hex(number) if number <= last else None}
+            found.extend(await _memos_in_block(context, block, address))
+        next_block = header.number + 1
+    return {"memos": found, "nextBlock": hex(next_block) if next_block <= last else None}
 
 
 async def _indexed_memos(context: Context, address: bytes, first: int, last: int) -> dict[str, Any]:
-    """Answer `memos` from the account's own transactions. A page ends with a whole block."""
+    """Answer `memos` from the address index: the transactions that the account sent (SENT) or that involve it (MET).
+
+    A page ends at the first block boundary after MEMOS_MAX transactions, whether or not they have memos.
+    """
     from raclette.primitives.sealed_memos import is_sealed
 
     found: list[dict[str, Any]] = []
-    read, number = 0, first
+    scanned, number = 0, first
     async for hit in find(context, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False):
-        if read >= MEMOS_MAX and hit.block.number > number:
+        if scanned >= MEMOS_MAX and hit.block.number > number:
             return {"memos": found, "nextBlock": hex(hit.block.number)}
-        read, number, detail = read + 1, hit.block.number, hit.transaction.detail
+        scanned, number, detail = scanned + 1, hit.block.number, hit.transaction.detail
         is_memo = isinstance(detail, EthereumTransaction) and is_sealed(detail.data)
         if is_memo and address in (hit.transaction.sender, detail.to):
             found.append(_memo_json(hit.block, hit.place.position, hit.transaction, detail))
     return {"memos": found, "nextBlock": None}
 
 
-async def _memos_of(context: Context, block: Block, address: bytes) -> list[dict[str, Any]]:
+async def _memos_in_block(context: Context, block: Block, address: bytes) -> list[dict[str, Any]]:
     from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed
 
     found = []
     await asyncio.sleep(0)  # yield to other requests
     for index, raw in enumerate(block.transactions):
-        if MEMO_MAGIC not in raw:  # cheap, and rules out nearly all
+        if MEMO_MAGIC not in raw:  # this spares decoding nearly all transactions
             continue
         await asyncio.sleep(0)
         transaction = _decode(context, raw)
@@ -402,14 +420,14 @@ def _memo_json(block: Block, index: int, transaction: Transaction, detail: Ether
     }
 
 
-def _read_plain(value: Any) -> Any:
+def _read_scalar(value: Any) -> Any:
     if not isinstance(value, (str, int, bool, type(None))):
         raise ValueError("arguments are strings, integers, booleans or null")
     return value
 
 
 ARGUMENTS = Kind(
-    "array", "Strings, integers, booleans or null.", read_list(_read_plain, QUERY_ARGUMENTS_MAX), [ADDRESS.example]
+    "array", "Strings, integers, booleans or null.", read_list(_read_scalar, QUERY_ARGUMENTS_MAX), [ADDRESS.example]
 )
 
 

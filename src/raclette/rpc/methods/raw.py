@@ -15,7 +15,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     """Return the block's header."""
     header = find_header(context.view, ref)
-    if ref.made is not None:
+    if ref.made is not None:  # the pending block
         return as_pending(header_json(ref.made.header, whole=context.whole_extra_data))
     return None if header is None else header_json(header, whole=context.whole_extra_data)
 
@@ -52,9 +52,11 @@ def raw_header(context: Context, ref: BlockRef) -> str:
 def raw_block(context: Context, ref: BlockRef) -> str:
     """Return the block's RLP: header, transactions, and empty lists of uncles and (by fork) withdrawals."""
     block = _require_block(context, ref)
+    # A legacy transaction is an RLP list (first byte from 0xC0). A typed one is wrapped in an RLP string (EIP-2718).
     transactions = [raw if raw[0] >= 0xC0 else rlp.encode_bytes(raw) for raw in block.transactions]
-    nothing = [rlp.wrap_list([])] * (2 if block.header.later else 1)
-    return hex_data(rlp.wrap_list([block.header.encoded, rlp.wrap_list(transactions), *nothing]))
+    # `later` counts the header's fields from forks after London. If there are any, the block also lists withdrawals.
+    empty_lists = [rlp.wrap_list([])] * (2 if block.header.later else 1)
+    return hex_data(rlp.wrap_list([block.header.encoded, rlp.wrap_list(transactions), *empty_lists]))
 
 
 async def raw_receipts(context: Context, ref: BlockRef) -> list[str]:

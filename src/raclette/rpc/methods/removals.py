@@ -24,37 +24,39 @@ def removal(context: Context, transaction_hash: bytes) -> dict[str, Any] | None:
     See `raclette docs wallet-rules#removed-payments` for the limits.
     """
     view = context.view
-    found = view.removals().get(transaction_hash) if isinstance(view, KeepsRemovals) else None
-    return None if found is None else _render(view, found)
+    record = view.removals().get(transaction_hash) if isinstance(view, KeepsRemovals) else None
+    return None if record is None else _render(view, record)
 
 
 async def removals_of(context: Context, address: bytes) -> dict[str, Any]:
     """List the last 100 `removals` that involve an account, oldest first, as in `raclette_removal`, and the `total`."""
     view = context.view
-    kept = view.removals().values() if isinstance(view, KeepsRemovals) else ()
-    found = [one for one in kept if address in one.accounts]
-    shown = []
-    for one in found[-SHOWN_MAX:]:
-        shown.append(_render(view, one))
+    records = view.removals().values() if isinstance(view, KeepsRemovals) else ()
+    matching = [one for one in records if address in one.accounts]
+    rendered = []
+    for one in matching[-SHOWN_MAX:]:
+        rendered.append(_render(view, one))
         await asyncio.sleep(0)  # yield to other requests
-    # A block may have included some meanwhile, whose own execution would then look like a rival's.
-    outside = [one for one in shown if view.locate(bytes.fromhex(one["transaction"]["hash"][2:])) is None]
-    return {"removals": outside, "total": len(found) - len(shown) + len(outside)}
+    # Drop the transactions that a new block included during the yields. The state refuses them because they have been
+    # executed, which would wrongly suggest that a conflicting transaction has replaced them.
+    still_removed = [one for one in rendered if view.locate(bytes.fromhex(one["transaction"]["hash"][2:])) is None]
+    return {"removals": still_removed, "total": len(matching) - len(rendered) + len(still_removed)}
 
 
-def _render(view: NodeView, found: Removal) -> dict[str, Any]:
-    transaction = view.ledger.decode(found.raw)
+def _render(view: NodeView, record: Removal) -> dict[str, Any]:
+    transaction = view.ledger.decode(record.raw)
     is_pending = view.pooled(transaction.hash) is not None
     return {
         "transaction": transaction_json(transaction),
-        "block": found.number,
-        "time": found.timestamp,
+        "block": record.number,
+        "time": record.timestamp,
         "pending": is_pending,
-        "reason": None if is_pending else _refusal(view, transaction),
+        "reason": None if is_pending else _refusal_reason(view, transaction),
     }
 
 
-def _refusal(view: NodeView, transaction: Transaction) -> str | None:
+def _refusal_reason(view: NodeView, transaction: Transaction) -> str | None:
+    """Return the reason code with which the head's state refuses the transaction, or None. The mempool is unchanged."""
     try:
         if (state := view.state(view.head.hash)) is not None:
             view.pool.admit(transaction, state)

@@ -83,7 +83,7 @@ async def code(context: Context, address: bytes, ref: BlockRef) -> str:
 async def storage_at(context: Context, address: bytes, slot: Slot, ref: BlockRef) -> str:
     """Return a 32-byte word of the account's storage; zeros if unset."""
     _, state = await context.lookup.require_state(context.view, ref)
-    return hex_data(_word(context, address, slot, state).to_bytes(SLOT_BYTES))
+    return hex_data(_slot_value(context, address, slot, state).to_bytes(SLOT_BYTES))
 
 
 async def storage_values(context: Context, wanted: dict[bytes, list[Slot]], ref: BlockRef) -> dict[str, list[str]]:
@@ -94,12 +94,12 @@ async def storage_values(context: Context, wanted: dict[bytes, list[Slot]], ref:
         raise RpcError(TOO_MANY, f"too many slots (max {STORAGE_KEYS_MAX})")
     _, state = await context.lookup.require_state(context.view, ref)
     return {
-        hex_data(address): [hex_data(_word(context, address, slot, state).to_bytes(SLOT_BYTES)) for slot in slots]
+        hex_data(address): [hex_data(_slot_value(context, address, slot, state).to_bytes(SLOT_BYTES)) for slot in slots]
         for address, slots in wanted.items()
     }
 
 
-def _word(context: Context, address: bytes, slot: Slot, state: StateReader) -> int:
+def _slot_value(context: Context, address: bytes, slot: Slot, state: StateReader) -> int:
     ledger = context.view.ledger
     return ledger.slot(address, int.from_bytes(slot.key), state) if has_contracts(ledger) else 0
 
@@ -111,10 +111,12 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
     """
     require_accounts(context.view)
     header, state = await context.lookup.require_state(context.view, ref)
-    words = [_word(context, address, slot, state) for slot in slots]  # now: the chain may move while we prove
+    # Read the values before the next await, during which the chain may advance.
+    words = [_slot_value(context, address, slot, state) for slot in slots]
     nodes = await context.lookup.prove(context.view, header, address)
     if nodes is None:
         raise state_not_kept(context.view, header)
+    # Verifying the proof yields the stored record, or None if the account does not exist.
     record = verify_proof(header.state_root, keccak256(address), nodes)
     if record is not None and not is_account(record):
         raise server_error(f"{hex_data(address)} is the state key of another record, such as an election; no account")
@@ -160,7 +162,7 @@ def _read_slot(value: Any) -> Slot:
     return Slot(data.rjust(SLOT_BYTES, b"\0"), shown)
 
 
-def _read_wanted(value: Any) -> dict[bytes, list[Slot]]:
+def _read_slots_by_address(value: Any) -> dict[bytes, list[Slot]]:
     if not isinstance(value, dict):
         raise ValueError("not an object")
     if len(value) > STORAGE_KEYS_MAX:
@@ -170,7 +172,7 @@ def _read_wanted(value: Any) -> dict[bytes, list[Slot]]:
 
 SLOT = Kind("slot", "A storage slot: up to 32 bytes in hex, or a quantity.", _read_slot, "0x0")
 SLOTS = Kind("slots", "Storage slots.", read_list(_read_slot, STORAGE_KEYS_MAX), [])
-SLOTS_BY_ADDRESS = Kind("slots by address", "An object.", _read_wanted, {ADDRESS.example: ["0x0"]})
+SLOTS_BY_ADDRESS = Kind("slots by address", "An object.", _read_slots_by_address, {ADDRESS.example: ["0x0"]})
 
 
 def register(table: MethodTable) -> None:

@@ -44,23 +44,27 @@ async def storage_range(
 
 
 def storage_after(state: StateReader, address: bytes, start: bytes, count: int, budget: Budget) -> dict[str, Any]:
-    """Return up to `count` slots and the next key. Raises RpcError if the budget is used up, or slots are remote."""
+    """Return up to `count` slots whose hashes are at least `start`, and the next hash.
+
+    Raises RpcError if the trace budget is used up, or if this is a fork of a remote chain that holds the slots.
+    """
     prefix = slots_of(address)
 
-    def hashed() -> Iterator[tuple[bytes, bytes]]:
+    def hashed_slots() -> Iterator[tuple[bytes, bytes]]:
+        """Yield (hash, slot). The state is not ordered by these hashes, so all slots must be scanned."""
         for key in state.keys(prefix):
             budget.step()  # contracts may have millions of slots
-            if not is_slot(key):  # it stands for the remote slots of a forked contract
+            if not is_slot(key):  # a marker: the contract has further slots on the remote chain
                 raise server_error("a fork cannot list the slots of a contract from before it: use eth_getStorageAt")
             slot = key.removeprefix(prefix)
-            if (name := keccak256(slot)) >= start:
-                yield name, slot
+            if (slot_hash := keccak256(slot)) >= start:
+                yield slot_hash, slot
 
-    slots = nsmallest(count + 1, hashed())
+    slots = nsmallest(count + 1, hashed_slots())
     storage = {}
-    for name, slot in slots[:count]:
+    for slot_hash, slot in slots[:count]:
         word = decode_word(state.get(slot_key(address, int.from_bytes(slot))))
-        storage[hex_data(name)] = {"key": hex_data(slot), "value": f"0x{word:064x}"}
+        storage[hex_data(slot_hash)] = {"key": hex_data(slot), "value": f"0x{word:064x}"}
     return {"storage": storage, "nextKey": hex_data(slots[count][0]) if len(slots) > count else None}
 
 

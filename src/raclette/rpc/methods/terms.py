@@ -1,4 +1,15 @@
-"""RPC methods for validator changes. They never sign: RPC has no authentication."""
+"""RPC methods for changes of the validator set. They never sign, because RPC has no authentication.
+
+The wallet and the command line also use the `describe_*` functions. The concepts are those of `protocols.terms`:
+
+- A *term* is the period of one validator set. Its *record* has the validators, their weights (*seats*), the protocol's
+  parameters and a version number of the consensus *rules*.
+- A *border* is a term's last block with its proof. That block is the `base` of the next term.
+- A *proposal* is a record for the next term with its signed approvals. Its *shortfall* says what it still needs.
+- A *reset* is a change that operators make without approvals, after the quorum was lost.
+- A *silent* validator does not sign, for example after losing its stored votes. A record can *renew* it, so that it
+  may sign again.
+"""
 
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Any
@@ -20,7 +31,7 @@ if TYPE_CHECKING:  # a development chain loads no protocol
 
 # Bytes of borders after which an answer ends; the caller continues at `next`.
 BORDER_BYTES_MAX = 256 * 1_024
-# Final blocks that are searched for the last one with a certificate; the term's first block stands in for it.
+# How many final blocks `_last_certified` searches for a certificate before it falls back to the term's base.
 UNCERTIFIED_MAX = 256
 RESET_ID_BYTES = 16
 
@@ -31,14 +42,14 @@ def no_terms(name: str) -> Refused:
 
     protocol = known_protocol(name)
     if protocol is None:
-        instead = "one process makes every block; `raclette up` starts a network with validators"
+        advice = "one process makes every block; `raclette up` starts a network with validators"
     elif protocol.enrolls:
-        instead = "nodes vote with stake: `raclette node enroll` gives a node an account's vote, and --leave ends it"
+        advice = "nodes vote with stake: `raclette node enroll` gives a node an account's vote, and --leave ends it"
     elif protocol.seals:
-        instead = "any node takes part by mining: `raclette join` adds one, and stopping it removes it"
+        advice = "any node takes part by mining: `raclette join` adds one, and stopping it removes it"
     else:
-        instead = "only custom protocols on the kit can change them: see `raclette docs write-a-protocol`"
-    return Refused("no-terms", f"the protocol {name} has no set of validators that approvals change; {instead}")
+        advice = "only custom protocols on the kit can change them: see `raclette docs write-a-protocol`"
+    return Refused("no-terms", f"the protocol {name} has no set of validators that approvals change; {advice}")
 
 
 def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes] = ()) -> dict[str, Any]:
@@ -68,7 +79,7 @@ def reset_id(reset: "Border") -> str:
 
 def describe_resets(borders: "Sequence[Border]") -> list[dict[str, Any]]:
     """Return the resets among these borders as JSON data."""
-    return [{"term": one.record.number, "id": reset_id(one)} for one in borders if one.is_reset]
+    return [{"term": border.record.number, "id": reset_id(border)} for border in borders if border.is_reset]
 
 
 def describe_term(
@@ -95,11 +106,11 @@ def describe_term(
 
 def summarise_term(view: NodeView) -> dict[str, Any] | None:
     """Return the current term in figures, with this node's role; None if the protocol has no terms."""
-    if (known := view.terms()) is None:
+    if (history := view.terms()) is None:
         return None
-    term, proposals = known.current, view.proposals()
+    term, proposals = history.current, view.proposals()
     facts = view.facts()
-    figures = describe_record(term, term.record, _silent(view, facts))
+    figures = describe_record(term, term.record, _silent_nodes(view, facts))
     return {
         "number": term.number,
         "role": facts.role,
@@ -112,15 +123,16 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     }
 
 
-def _silent(view: NodeView, facts: "Facts") -> tuple[bytes, ...]:
+def _silent_nodes(view: NodeView, facts: "Facts") -> tuple[bytes, ...]:
+    """Return the ids of the connected validators that say they do not sign, plus this node if it does not sign."""
     return facts.silent if facts.signs else (*facts.silent, view.node_id)
 
 
-def _need_terms(view: NodeView) -> "Terms":
-    found = view.terms()
-    if found is None:
+def _require_terms(view: NodeView) -> "Terms":
+    history = view.terms()
+    if history is None:
         raise refusal(no_terms(view.consensus()["protocol"]))
-    return found
+    return history
 
 
 def _last_certified(view: NodeView, base: Header) -> Header:
@@ -135,8 +147,11 @@ def _last_certified(view: NodeView, base: Header) -> Header:
     return base
 
 
-def _keeping_history(view: NodeView) -> list[bytes]:
-    """Return this node and those of its peers that have block 1; all of them on a chain without blocks."""
+def _nodes_with_full_history(view: NodeView) -> list[bytes]:
+    """Return the ids of the nodes, among this one and its peers, that have block 1.
+
+    `first` is a node's oldest unpruned block. A node at height 0 counts only while this node is at height 0 too.
+    """
     head = view.head.number
     nodes = [(view.node_id, view.first, head), *((peer.node_id, peer.first, peer.height) for peer in view.peers())]
     return [node_id for node_id, first, height in nodes if first <= 1 and (height or not head)]
@@ -157,21 +172,27 @@ def terms(context: Context) -> dict[str, Any]:
     from raclette.protocols.terms import RULES_KNOWN
 
     view = context.view
-    known, proposals = _need_terms(view), view.proposals()
-    base, host = known.current.base, context.backend.host_info()
+    history, proposals = _require_terms(view), view.proposals()
+    base, host = history.current.base, context.backend.host_info()
     recent = _last_certified(view, base)
-    # A snapshot has the headers of few blocks, but every border, and a border's hash covers all earlier terms.
+    # Choose the block that is offered as `trust`. A node that joins from a snapshot gets only the latest headers, but
+    # every border. So on a long chain, offer the last border, whose hash also covers all earlier terms.
     certified = base if view.finalized.number > RETENTION.snapshot_headers else recent
-    own = {"node_id": view.node_id.hex(), "name": host.get("name", ""), "version": software(), "rules": RULES_KNOWN}
-    nodes = [own, *(link for link in host.get("links", ()) if link["role"] == "node")]
+    this_node = {
+        "node_id": view.node_id.hex(),
+        "name": host.get("name", ""),
+        "version": software(),
+        "rules": RULES_KNOWN,
+    }
+    nodes = [this_node, *(link for link in host.get("links", ()) if link["role"] == "node")]
     facts = view.facts()
-    return describe_term(known, proposals, certified, _silent(view, facts)) | {
+    return describe_term(history, proposals, certified, _silent_nodes(view, facts)) | {
         "seen_proposal": facts.has_seen_proposal,
         "syncing": view.syncing() is not None,
         "nodes": [
             {"id": "0x" + node["node_id"], **{key: node[key] for key in ("name", "version", "rules")}} for node in nodes
         ],
-        "keep_history": [hex_data(node_id) for node_id in _keeping_history(view)],
+        "keep_history": [hex_data(node_id) for node_id in _nodes_with_full_history(view)],
         "proof": {
             "genesis": hex_data(view.genesis.hash),
             "genesisHeader": hex_data(view.genesis.encoded),
@@ -187,14 +208,14 @@ def terms(context: Context) -> dict[str, Any]:
 
 def borders(context: Context, first: int) -> dict[str, Any]:
     """List the encoded borders that end term `first` and later ones. Continue at `next` until it is null."""
-    rest, room = _need_terms(context.view).borders[first:], BORDER_BYTES_MAX
-    found: list[str] = []
-    for border in rest:
-        if room <= 0:
+    remaining, bytes_left = _require_terms(context.view).borders[first:], BORDER_BYTES_MAX
+    page: list[str] = []
+    for border in remaining:
+        if bytes_left <= 0:
             break
-        found.append(hex_data(encoded := border.encode()))
-        room -= len(encoded)
-    return {"borders": found, "next": first + len(found) if len(found) < len(rest) else None}
+        page.append(hex_data(encoded := border.encode()))
+        bytes_left -= len(encoded)
+    return {"borders": page, "next": first + len(page) if len(page) < len(remaining) else None}
 
 
 async def approve(context: Context, data: bytes) -> str:
@@ -217,7 +238,7 @@ async def withdraw(context: Context, data: bytes) -> str:
 async def _submit(context: Context, data: bytes, *, is_withdrawal: bool) -> str:
     from raclette.protocols.terms import Approvals
 
-    _need_terms(context.view)
+    _require_terms(context.view)
     try:
         approvals = Approvals.decode(data)
     except DecodeError as error:

@@ -36,7 +36,11 @@ _MODES = ("union", "intersection")
 
 
 class Search(NamedTuple):
-    """A filter of calls in blocks `first` to `last`. Empty address sets match all; `after` matches are skipped."""
+    """A filter of the calls in blocks `first` to `last`. Without any addresses, every call matches.
+
+    With `both`, sender and receiver must match, and an empty set matches any address; otherwise one match is enough.
+    The first `after` matches are skipped, and at most `most` are returned (None: no limit).
+    """
 
     first: BlockRef
     last: BlockRef
@@ -46,22 +50,25 @@ class Search(NamedTuple):
     after: int
     most: int | None
 
-    def has(self, call: Mapping[str, Any]) -> bool:
+    def matches(self, call: Mapping[str, Any]) -> bool:
         """Return whether sender and receiver are among those that are wanted."""
         if not self.senders and not self.receivers:
             return True
         action, result = call["action"], call.get("result") or {}
+        # The field names depend on the entry's type: a self-destruct has `address` and `refundAddress`, a reward has
+        # `author`, and a creation has the new contract's `address` in its result.
         sender = action.get("from") or action.get("address") or action.get("author")
         receiver = action.get("to") or action.get("refundAddress") or action.get("author") or result.get("address")
         if self.both:
             return all(
-                not wanted or it in wanted for it, wanted in ((sender, self.senders), (receiver, self.receivers))
+                not wanted or address in wanted
+                for address, wanted in ((sender, self.senders), (receiver, self.receivers))
             )
         return sender in self.senders or receiver in self.receivers
 
 
 async def find_calls(context: Context, what: Search) -> Json:
-    """List calls with these senders or (`mode` `intersection`: and) receivers, oldest first.
+    """List the calls whose sender or receiver matches, oldest first. With `mode` `intersection`, both must match.
 
     The blocks are re-executed, so their states are needed. All share the time limit of one trace.
     """
@@ -70,24 +77,24 @@ async def find_calls(context: Context, what: Search) -> Json:
     if first > last:
         raise invalid_parameters("invalid block range params")
     check_range(context, first, last)
-    found: list[bytes] = []
-    most = None if what.most is None else what.after + what.most
+    matched: list[bytes] = []
+    page_end = None if what.most is None else what.after + what.most
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        tree = CallTree(turn.budget)
-        turn.execute(tree)
-        if most is None or len(found) < most:
-            found.extend(map(turn.budget.encode, filter(what.has, list_calls(tree.calls, turn.place))))
-        return b""
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        tree = CallTree(replayed.budget)
+        replayed.execute(tree)
+        if page_end is None or len(matched) < page_end:
+            matched.extend(map(replayed.budget.encode, filter(what.matches, list_calls(tree.calls, replayed.place))))
+        return b""  # unused: the results are collected in `matched`
 
     for header in on_branch(view, max(first, 1), last):
-        if most is not None and len(found) >= most:
+        if page_end is not None and len(matched) >= page_end:
             break
         await asyncio.sleep(0)
         budget.check_time()
         await _trace_block(context, header, trace, budget)
-        found += (budget.encode(reward) for reward in rewards_of(context, header) if what.has(reward))
-    return Json(b"[" + b",".join(found[what.after : most]) + b"]")
+        matched += (budget.encode(reward) for reward in rewards_of(context, header) if what.matches(reward))
+    return Json(b"[" + b",".join(matched[what.after : page_end]) + b"]")
 
 
 async def _trace_block(context: Context, header: Header, trace: Any, budget: Budget) -> None:
@@ -98,13 +105,13 @@ async def _trace_block(context: Context, header: Header, trace: Any, budget: Bud
 
 async def trace_call(context: Context, fields: Mapping[str, Any], wanted: Sequence[str], ref: BlockRef) -> Json:
     """Trace a call in the format of `trace_replayTransaction`."""
-    question = await prepare_call(context, fields, require_header(context.view, ref), {}, {})
-    return Json(await trace_question(context, question, replayer(wanted)))
+    call = await prepare_call(context, fields, require_header(context.view, ref), {}, {})
+    return Json(await trace_question(context, call, replayer(wanted)))
 
 
 def _read_search(value: Any) -> Search:
     value = read_object(value, ("fromBlock", "toBlock", "fromAddress", "toAddress", "mode", "after", "count"))
-    mode, count = value.get("mode") or _MODES[0], value.get("count")
+    mode, count = value.get("mode") or "union", value.get("count")
     if mode not in _MODES:
         raise ValueError(f"mode: {mode!r:.80}; accepted: {', '.join(_MODES)}")
     senders, receivers = (
@@ -114,11 +121,17 @@ def _read_search(value: Any) -> Search:
     first, last = (read_block(value.get(name) or "latest") for name in ("fromBlock", "toBlock"))
     after = read_count(value.get("after") or 0)
     return Search(
-        first, last, senders, receivers, mode == _MODES[1], after, None if count is None else read_count(count)
+        first,
+        last,
+        senders,
+        receivers,
+        both=mode == "intersection",
+        after=after,
+        most=None if count is None else read_count(count),
     )
 
 
-CALLS_WANTED = Kind(
+CALL_FILTER = Kind(
     "search for calls",
     "An object with `fromBlock`, `toBlock` (`latest` by default), `fromAddress`, `toAddress` (lists; all optional), "
     "`mode` (`union` or `intersection`), and `after` and `count` for paging.",
@@ -130,6 +143,6 @@ CALLS_WANTED = Kind(
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
-    add("trace_filter", Finds.CALLS, Parameter("search", CALLS_WANTED), returns="array of calls")(find_calls)
+    add("trace_filter", Finds.CALLS, Parameter("search", CALL_FILTER), returns="array of calls")(find_calls)
     call, wanted, block = Parameter("call", CALL), Parameter("types", WANTED), Parameter("block", BLOCK, LATEST)
     add("trace_call", Reads.STATE, call, wanted, block, returns="object")(trace_call)

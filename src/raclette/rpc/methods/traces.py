@@ -1,4 +1,8 @@
-"""geth's `debug_trace*` RPC methods."""
+"""geth's `debug_trace*` RPC methods.
+
+A `Tracer` executes one transaction and returns its trace as encoded JSON. `rpc.traces.options` builds it from the
+request's options. The default, `STEPS`, logs every opcode.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -22,10 +26,10 @@ from raclette.rpc.traces.replay import (
 
 async def trace_transaction(context: Context, transaction_hash: bytes, tracer: Tracer | None) -> Json:
     """Trace a transaction by re-executing its block. Needs the state before that block."""
-    placed = find_placed(context, transaction_hash)
-    if placed is None:
+    location = find_placed(context, transaction_hash)
+    if location is None:
         raise not_found(context.view, "the transaction", "transaction not found")
-    block, index = placed
+    block, index = location
     return Json((await trace_again(context, block, tracer or STEPS, index, index + 1))[0])
 
 
@@ -34,11 +38,11 @@ async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) ->
     block = require_block(context, ref)
     hashes = iter(block.transaction_hashes)
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        return b'{"txHash":"0x%b","result":%b}' % (next(hashes).hex().encode(), (tracer or STEPS)(turn))
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        return b'{"txHash":"0x%b","result":%b}' % (next(hashes).hex().encode(), (tracer or STEPS)(replayed))
 
-    told = await trace_again(context, block, trace, 0, len(block.transactions))
-    return Json(b"[" + b",".join(told) + b"]")
+    traces = await trace_again(context, block, trace, 0, len(block.transactions))
+    return Json(b"[" + b",".join(traces) + b"]")
 
 
 async def trace_block_by_hash(context: Context, block_hash: bytes, tracer: Tracer | None) -> Json:
@@ -48,12 +52,12 @@ async def trace_block_by_hash(context: Context, block_hash: bytes, tracer: Trace
 
 async def trace_call(context: Context, fields: Mapping[str, Any], ref: BlockRef, options: CallOptions | None) -> Json:
     """Trace a call as `eth_call` would run it."""
-    tracer, accounts, fields_of_block, index = options or CallOptions()
+    tracer, account_overrides, block_overrides, index = options or CallOptions()
     header, snapshot = require_header(context.view, ref), None
-    if index is not None:
+    if index is not None:  # run before the block's transaction `index`, instead of after the block
         snapshot = await snapshot_within(context, require_block(context, BlockRef(hash=header.hash)), index)
-    question = await prepare_call(context, fields, header, accounts, fields_of_block, snapshot)
-    return Json(await trace_question(context, question, tracer))
+    call = await prepare_call(context, fields, header, account_overrides, block_overrides, snapshot)
+    return Json(await trace_question(context, call, tracer))
 
 
 def register(table: MethodTable) -> None:

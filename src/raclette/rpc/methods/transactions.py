@@ -16,7 +16,7 @@ from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Default seconds of waiting for a receipt (geth's).
-PATIENCE_S = 20.0
+RECEIPT_TIMEOUT_S = 20.0
 # geth's code: sent, but not yet in a block.
 NOT_MINED = 4
 # Transactions in one raclette_sendRawTransactions.
@@ -32,7 +32,11 @@ async def send_raw(context: Context, raw: bytes) -> str:
 
 
 class SyncSender:
-    """Handler of `eth_sendRawTransactionSync`. Waiting requests hold no slot, and are limited as queued ones are."""
+    """Handler of `eth_sendRawTransactionSync`.
+
+    While a request waits for its receipt, it releases its slot among the server's concurrent requests, so that others
+    can run. `_slots` limits the waiting requests instead, with the same limits as the server's queue.
+    """
 
     def __init__(self) -> None:
         self._slots: Slots | None = None
@@ -45,25 +49,27 @@ class SyncSender:
         self._slots = self._slots or Slots(context.limits.waiting_max, context.limits.client_share)
         if not self._slots.can_take(context.client):
             raise RpcError(LIMIT_EXCEEDED, limit_exceeded(self._slots, "waits for receipts", "max_queued_requests"))
-        patience = min(patience_ms / 1_000 or PATIENCE_S, context.limits.request_s * 0.9)
-        blocks = context.backend.subscribe(NewHead)
+        # Time out before the server's own limit does, so that the client gets the error with the transaction's hash.
+        timeout_s = min(patience_ms / 1_000 or RECEIPT_TIMEOUT_S, context.limits.request_s * 0.9)
+        new_heads = context.backend.subscribe(NewHead)
         slot = self._slots.add(context.client, None)
         try:
-            sent = await send_raw(context, raw)
+            hash_hex = await send_raw(context, raw)
             release_request_slot()
-            async with asyncio.timeout(patience):
-                return await self._wait(context, bytes.fromhex(sent[2:]), blocks)
+            async with asyncio.timeout(timeout_s):
+                return await self._wait_for_receipt(context, bytes.fromhex(hash_hex[2:]), new_heads)
         except TimeoutError:
-            said = f"The transaction was added to the transaction pool but wasn't processed in {patience:g}s"
-            raise RpcError(NOT_MINED, said, sent) from None
+            message = f"The transaction was added to the transaction pool but wasn't processed in {timeout_s:g}s"
+            raise RpcError(NOT_MINED, message, hash_hex) from None
         finally:
             slot.close()
-            blocks.close()
+            new_heads.close()
 
-    async def _wait(self, context: Context, transaction_hash: bytes, blocks: NoticeStream) -> Json:
+    async def _wait_for_receipt(self, context: Context, transaction_hash: bytes, new_heads: NoticeStream) -> Json:
+        """Look for the receipt now and after each new head. Raises RpcError if the node stops first."""
         found = await receipt(context, transaction_hash)
         if found is None:
-            async for _ in blocks:
+            async for _ in new_heads:
                 found = await receipt(context, transaction_hash)
                 if found is not None:
                     break
@@ -80,34 +86,34 @@ async def send_raw_many(context: Context, raws: list[bytes]) -> list[Any]:
 
 def by_hash(context: Context, transaction_hash: bytes) -> dict[str, Any] | None:
     """Return a canonical or pending transaction; a pending one has no block."""
-    found = context.view.locate(transaction_hash)
-    if found is not None:
-        return transaction_json(found.transaction, found.header, found.index)
+    located = context.view.locate(transaction_hash)
+    if located is not None:
+        return transaction_json(located.transaction, located.header, located.index)
     pooled = context.view.pooled(transaction_hash)
     return None if pooled is None else transaction_json(pooled)
 
 
 def raw_by_hash(context: Context, transaction_hash: bytes) -> str:
     """Return the signed bytes of a canonical or pending transaction, or 0x."""
-    found = context.view.locate(transaction_hash)
-    transaction = context.view.pooled(transaction_hash) if found is None else found.transaction
+    located = context.view.locate(transaction_hash)
+    transaction = context.view.pooled(transaction_hash) if located is None else located.transaction
     return "0x" if transaction is None else hex_data(transaction.raw)
 
 
 async def receipt(context: Context, transaction_hash: bytes) -> Json | None:
     """Return the transaction's receipt; null until it is in a block."""
     view = context.view
-    found = view.locate(transaction_hash)
-    block = None if found is None else view.block(found.header.hash)
-    if found is None or block is None:
+    located = view.locate(transaction_hash)
+    block = None if located is None else view.block(located.header.hash)
+    if located is None or block is None:
         return None
     receipts = await context.lookup.receipts(view, block)
-    logs_before = sum(len(each.logs) for each in receipts[: found.index])
+    logs_before = sum(len(each.logs) for each in receipts[: located.index])
     lookup = context.lookup
-    return Json(await encode_receipt(lookup, found.transaction, block, receipts, found.index, logs_before))
+    return Json(await encode_receipt(lookup, located.transaction, block, receipts, located.index, logs_before))
 
 
-RAWS = Kind("array of data", "Signed transactions.", read_list(read_data, SEND_MANY_MAX), ["0x02f8…"])
+RAW_TRANSACTIONS = Kind("array of data", "Signed transactions.", read_list(read_data, SEND_MANY_MAX), ["0x02f8…"])
 
 
 def register(table: MethodTable) -> None:
@@ -138,7 +144,7 @@ def register(table: MethodTable) -> None:
     add(
         "raclette_sendRawTransactions",
         Reads.NODE,
-        Parameter("transactions", RAWS),
+        Parameter("transactions", RAW_TRANSACTIONS),
         returns="array of hashes or errors",
         example=[HASH.example],
     )(send_raw_many)

@@ -1,4 +1,7 @@
-"""RPC methods of a community with its own money."""
+"""`raclette_books`: the accounting records ("books") of a community that issues its own currency.
+
+`rpc.books` computes them. The *treasury* is the part of the ledger that manages the currency and its members.
+"""
 
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -17,7 +20,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
 
     @cache
-    def kept() -> "Books":
+    def shared_books() -> "Books":
         from raclette.rpc.books import Books  # other chains do not load the treasury
 
         return Books()
@@ -31,7 +34,7 @@ def register(table: MethodTable) -> None:
         """
         if TREASURY not in capabilities_of(context.view.ledger):
             raise server_error("this chain has no money of its own, and so no books")
-        return await kept().page(context, start, end, skipped)
+        return await shared_books().page(context, start, end, skipped)
 
     table.add(
         "raclette_books",

@@ -16,7 +16,8 @@ T = TypeVar("T")
 
 # Opcodes between two time checks: about half a millisecond.
 STEPS_PER_LOOK = 256
-# Seconds of sleep that release the GIL. Without them each event loop iteration would wait 5 ms for it.
+# A trace runs in a worker thread, and sleeps this long at each check to release the GIL. Otherwise each iteration of
+# the event loop would wait 5 ms for the GIL.
 PAUSE_S = 0.00001
 
 
@@ -25,16 +26,16 @@ class Budget:
 
     def __init__(self, limits: RpcLimits) -> None:
         self._limits = limits
-        self._until = time.monotonic() + limits.trace_s
+        self._deadline = time.monotonic() + limits.trace_s
         self._steps = self._bytes = 0
 
     def step(self) -> None:
         """Count one opcode."""
         self._steps += 1
         if not self._steps % STEPS_PER_LOOK:
-            self.look()
+            self.pause_and_check()
 
-    def look(self) -> None:
+    def pause_and_check(self) -> None:
         """Release the GIL, then check steps and time."""
         time.sleep(PAUSE_S)
         if self._steps > self._limits.trace_steps_max:
@@ -43,13 +44,13 @@ class Budget:
 
     def check_time(self) -> None:
         """Check the time without sleeping, for work in the event loop."""
-        if time.monotonic() > self._until:
+        if time.monotonic() > self._deadline:
             raise server_error(f"execution timeout: a trace may take {self._limits.trace_s:g} s")
 
     def each(self, items: Iterable[T]) -> Iterator[T]:
         """Yield the items, checking the budget before each."""
         for item in items:
-            self.look()
+            self.pause_and_check()
             yield item
 
     def hold(self, size: int) -> None:

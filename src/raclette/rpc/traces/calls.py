@@ -1,4 +1,9 @@
-"""Tracer of a transaction's call tree. Source: geth's callTracer."""
+"""Tracer of a transaction's call tree. Source: geth's callTracer.
+
+The Python EVM reports each call (`enter`, `leave`) and each opcode (`step`, before it runs) to a `CallTree`. That
+records the calls as a flat list with their depths, which the functions at the end render as JSON. In these callbacks,
+the current opcode is at `frame.pc - 1`, and `frame.world` has the transaction's accounts and logs.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -18,7 +23,7 @@ from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
-# What a call takes in memory beside its data and its output.
+# Estimated memory of one recorded call or log, without its data and output. It is charged to the trace's budget.
 CALL_BYTES = 500
 # Length of a function selector.
 SELECTOR_BYTES = 4
@@ -47,8 +52,8 @@ class TracedCall:
     output: bytes = b""
     error: str | None = None
     is_precompiled: bool = False
-    has_begun: bool = True
-    calls: int = 0
+    has_begun: bool = True  # False if the EVM refused to start it, except for an address collision
+    calls: int = 0  # the number of direct subcalls so far
     logs: list[TracedLog] = field(default_factory=list)
 
     @property
@@ -63,69 +68,73 @@ class CallTree:
     def __init__(self, budget: Budget, *, only_top: bool = False) -> None:
         self.calls: list[TracedCall] = []
         self._budget, self._only_top = budget, only_top
-        self._open: list[TracedCall] = []
-        self._logs = 0
-        self._heir: TracedCall | None = None
+        self._call_stack: list[TracedCall] = []
+        self._log_count = 0
+        # A SELFDESTRUCT that is about to run. `leave` records it if it has succeeded.
+        self._self_destruct: TracedCall | None = None
 
     def enter(self, call: "Call") -> None:
-        borrows = call.kind in ("DELEGATECALL", "CALLCODE")
-        told = TracedCall(
+        is_delegated = call.kind in ("DELEGATECALL", "CALLCODE")
+        traced = TracedCall(
             call.kind,
-            len(self._open),
-            call.address if borrows else call.sender,
+            len(self._call_stack),
+            call.address if is_delegated else call.sender,
             call.code_address,
             None if call.kind == "STATICCALL" else call.value,
             call.gas,
             call.code.raw if call.creates else call.data,
             has_begun=call.obstacle in (None, "address-taken"),
         )
-        self._add(told)
-        self._open.append(told)
+        self._add(traced)
+        self._call_stack.append(traced)
 
-    def _add(self, told: TracedCall) -> None:
-        if self._only_top and self._open:
+    def _add(self, traced: TracedCall) -> None:
+        if self._only_top and self._call_stack:
             return
-        self._budget.hold(CALL_BYTES + len(told.data))
-        if self._open:
-            self._open[-1].calls += 1
-        self.calls.append(told)
+        self._budget.hold(CALL_BYTES + len(traced.data))
+        if self._call_stack:
+            self._call_stack[-1].calls += 1
+        self.calls.append(traced)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
         """Record the log of a preceding successful LOG, and prepare the entry of a SELFDESTRUCT."""
         self._budget.step()
         logs = frame.world.logs
-        if len(logs) > self._logs:
-            writer = self._open[-1]
+        if len(logs) > self._log_count:
+            emitter = self._call_stack[-1]
             self._budget.hold(CALL_BYTES + len(logs[-1].data))
-            writer.logs.append(TracedLog(logs[-1], self._logs, writer.calls))
-            self._logs = len(logs)
+            emitter.logs.append(TracedLog(logs[-1], self._log_count, emitter.calls))
+            self._log_count = len(logs)
         if opcode is not None and opcode.number == Op.SELFDESTRUCT and frame.stack:
             owner = frame.call.address
-            wealth = frame.world.account(owner).balance
-            self._heir = TracedCall(opcode.name, len(self._open), owner, frame.stack[-1].to_bytes(32)[12:], wealth)
+            balance = frame.world.account(owner).balance
+            # The recipient's address is the low 20 bytes of the top stack word.
+            self._self_destruct = TracedCall(
+                opcode.name, len(self._call_stack), owner, frame.stack[-1].to_bytes(32)[12:], balance
+            )
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:
-        if self._heir is not None and ending.error is None:
-            self._add(self._heir)
-        self._heir = None
-        self._logs = len(frame.world.logs)
-        told = self._open.pop()
-        told.gas_used, told.output = frame.call.gas - ending.gas, ending.output
-        told.is_precompiled = frame.call.code_address in frame.context.precompiles
-        told.error = None if ending.error is None else explain_failure(frame, ending)
+        if self._self_destruct is not None and ending.error is None:
+            self._add(self._self_destruct)
+        self._self_destruct = None
+        self._log_count = len(frame.world.logs)  # a failed call's logs have been reverted
+        traced = self._call_stack.pop()
+        traced.gas_used, traced.output = frame.call.gas - ending.gas, ending.output
+        traced.is_precompiled = frame.call.code_address in frame.context.precompiles
+        traced.error = None if ending.error is None else explain_failure(frame, ending)
         self._budget.hold(len(ending.output))
 
 
 def explain_failure(frame: "Frame", ending: "CallResult") -> str:
     """Return geth's error message for a failed call."""
-    number, stack = frame.code.padded[frame.pc - 1], len(frame.stack)
+    number, stack_size = frame.code.padded[frame.pc - 1], len(frame.stack)
     opcode = opcodes_of(frame.context.fork)[number]
     if opcode is None and ending.error == "invalid-opcode":
         return f"invalid opcode: {name_of(number, opcode)}"
     if opcode is not None and ending.error == "stack-underflow":
-        return f"stack underflow ({stack} <=> {opcode.takes})"
+        return f"stack underflow ({stack_size} <=> {opcode.takes})"
     if opcode is not None and ending.error == "stack-overflow":
-        return f"stack limit reached {stack} ({STACK_MAX + opcode.takes - opcode.leaves})"
+        return f"stack limit reached {stack_size} ({STACK_MAX + opcode.takes - opcode.leaves})"
     if ending.error == "out-of-gas" and has_returned(frame, ending):
         return "contract creation code storage out of gas"
     return words_of(ending.error or "")
@@ -150,76 +159,86 @@ def has_returned(frame: "Frame", ending: "CallResult") -> bool:
 def call_tracer(*, only_top: bool = False, with_logs: bool = False) -> Tracer:
     """Return a tracer of the nested calls."""
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        tree, logs_before = CallTree(turn.budget, only_top=only_top), turn.logs_before
-        result = turn.execute(tree)
-        shown = _with_logs(tree.calls, logs_before) if with_logs else ((call, []) for call in tree.calls)
-        return _nested(
-            ((call.level, _call_json(call, turn, result) | _some("logs", logs)) for call, logs in shown), turn
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        tree, logs_before = CallTree(replayed.budget, only_top=only_top), replayed.logs_before
+        result = replayed.execute(tree)
+        calls_with_logs = _with_logs(tree.calls, logs_before) if with_logs else ((call, []) for call in tree.calls)
+        return _encode_nested(
+            (
+                (call.level, _call_json(call, replayed, result) | _optional_field("logs", logs))
+                for call, logs in calls_with_logs
+            ),
+            replayed,
         )
 
     return trace
 
 
-def selector_tracer(turn: ReplayedTransaction) -> bytes:
+def selector_tracer(replayed: ReplayedTransaction) -> bytes:
     """Count the functions that a transaction called, as geth's 4byteTracer: by selector and bytes of arguments."""
-    tree, counts = CallTree(turn.budget), Counter[str]()
-    turn.execute(tree)
+    tree, counts = CallTree(replayed.budget), Counter[str]()
+    replayed.execute(tree)
     for call in tree.calls:
         if (
             not (call.creates or call.is_precompiled or call.kind == "SELFDESTRUCT")
             and len(call.data) >= SELECTOR_BYTES
         ):
             counts[f"{hex_data(call.data[:SELECTOR_BYTES])}-{len(call.data) - SELECTOR_BYTES}"] += 1
-    return turn.budget.encode(dict(counts))
+    return replayed.budget.encode(dict(counts))
 
 
-def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: ReplayedTransaction) -> bytes:
-    """Encode nested calls without recursion: they may nest a thousand deep, too deep for JSON encoders."""
-    parts, above = [], -1
+def _encode_nested(calls: Iterator[tuple[int, dict[str, Any]]], replayed: ReplayedTransaction) -> bytes:
+    """Encode (level, fields) pairs as nested JSON objects. Calls may nest a thousand deep, too deep for JSON encoders.
+
+    Each object is written without its closing brace, so that its `calls` can follow. It is closed when the next call is
+    at the same or an outer level.
+    """
+    parts, previous_level = [], -1
     for level, fields in calls:
-        if level > above:
+        if level > previous_level:
             parts.append(b',"calls":[' if level else b"")
         else:
-            parts.append(b"}" + b"]}" * (above - level) + b",")
-        parts.append(turn.budget.encode(fields)[:-1])
-        above = level
-    return b"".join((*parts, b"}", b"]}" * above))
+            parts.append(b"}" + b"]}" * (previous_level - level) + b",")
+        parts.append(replayed.budget.encode(fields)[:-1])
+        previous_level = level
+    return b"".join((*parts, b"}", b"]}" * previous_level))
 
 
 def _with_logs(calls: list[TracedCall], logs_before: int) -> Iterator[tuple[TracedCall, list[dict[str, Any]]]]:
     """Yield each call with its logs; there are none if it or an ancestor failed."""
-    failed = None
+    failed_level = None
     for call in calls:
-        if failed is not None and call.level <= failed:
-            failed = None
-        if failed is None and call.error is not None:
-            failed = call.level
-        yield call, [_log_json(written, logs_before) for written in call.logs if failed is None]
+        if failed_level is not None and call.level <= failed_level:
+            failed_level = None
+        if failed_level is None and call.error is not None:
+            failed_level = call.level
+        yield call, [_log_json(traced, logs_before) for traced in call.logs if failed_level is None]
 
 
-def _log_json(written: TracedLog, logs_before: int) -> dict[str, Any]:
+def _log_json(traced: TracedLog, logs_before: int) -> dict[str, Any]:
     return {
-        "address": hex_data(written.log.address),
-        "topics": list(map(hex_data, written.log.topics)),
-        "data": hex_data(written.log.data),
-        "index": hex(logs_before + written.place),
-        "position": hex(written.behind),
+        "address": hex_data(traced.log.address),
+        "topics": list(map(hex_data, traced.log.topics)),
+        "data": hex_data(traced.log.data),
+        "index": hex(logs_before + traced.place),
+        "position": hex(traced.behind),
     }
 
 
-def _call_json(call: TracedCall, turn: ReplayedTransaction, result: Result) -> dict[str, Any]:
+def _call_json(call: TracedCall, replayed: ReplayedTransaction, result: Result) -> dict[str, Any]:
     """Render a call. The outermost one reports the gas of the whole transaction."""
-    gas, used = (call.gas, call.gas_used) if call.level else (turn.message.gas, result.gas_used)
+    gas, used = (call.gas, call.gas_used) if call.level else (replayed.message.gas, result.gas_used)
     fields: dict[str, Any] = {"type": call.kind, "from": hex_data(call.sender), "gas": hex(gas), "gasUsed": hex(used)}
     if not (call.creates and call.error):
         fields["to"] = hex_data(call.to)
     fields["input"] = hex_data(call.data)
-    fields |= _some("output", hex_data(call.output) if call.output else "") | _some("error", call.error)
-    fields |= _some("revertReason", reason_of(call.output) if call.error else None)
+    fields |= _optional_field("output", hex_data(call.output) if call.output else "") | _optional_field(
+        "error", call.error
+    )
+    fields |= _optional_field("revertReason", reason_of(call.output) if call.error else None)
     return fields if call.value is None else {**fields, "value": hex(call.value)}
 
 
-def _some(name: str, value: Any) -> dict[str, Any]:
+def _optional_field(name: str, value: Any) -> dict[str, Any]:
     """Return the field, or no field if `value` is empty."""
     return {name: value} if value else {}

@@ -1,4 +1,7 @@
-"""Parsers of geth's tracer options. They raise ValueError."""
+"""Parsers that turn the options of geth's `debug_trace*` methods into tracers. They raise ValueError.
+
+Each `Kind` at the end is an RPC parameter type: its name, its text in the reference, its parser and an example.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -13,49 +16,60 @@ from raclette.rpc.traces.steps import StepOptions, step_tracer
 from raclette.rpc.traces.touched import PrestateOptions, state_tracer
 
 CALLS, STATE, FLAT, SELECTORS = "callTracer", "prestateTracer", "flatCallTracer", "4byteTracer"
+# The default tracer, which logs every opcode.
 STEPS: Tracer = step_tracer(StepOptions())
 
 
-def _switches(options: Any, names: Sequence[str]) -> list[bool]:
+def _read_flags(options: Any, names: Sequence[str]) -> list[bool]:
     """Read the named booleans, false by default. Other fields are ignored, as in geth."""
     options = read_object(options, names)
-    found = []
+    flags = []
     for name in names:
         try:
-            found.append(read_boolean(options.get(name) or False))
+            flags.append(read_boolean(options.get(name) or False))
         except ValueError as error:
             raise ValueError(f"{name}: {error}") from None
-    return found
+    return flags
 
 
 def read_tracer(value: Any) -> Tracer:
     """Build a tracer from `tracer` and `tracerConfig`, or from the options of the opcode logger."""
-    no_stack, no_storage, memory, returned = _switches(
+    no_stack, no_storage, memory, return_data = _read_flags(
         value, ("disableStack", "disableStorage", "enableMemory", "enableReturnData")
     )
     value = read_object(value, ("tracer", "tracerConfig", "limit"))
     name, options = value.get("tracer") or "", value.get("tracerConfig") or {}
     if name == CALLS:
-        only_top, with_logs = _switches(options, ("onlyTopCall", "withLog"))
+        only_top, with_logs = _read_flags(options, ("onlyTopCall", "withLog"))
         return call_tracer(only_top=only_top, with_logs=with_logs)
     if name == STATE:
-        changes, no_code, no_slots, empty = _switches(
+        diff_mode, no_code, no_slots, include_empty = _read_flags(
             options, ("diffMode", "disableCode", "disableStorage", "includeEmpty")
         )
-        return state_tracer(PrestateOptions(changes, not no_code, not no_slots, empty))
+        return state_tracer(
+            PrestateOptions(changes=diff_mode, code=not no_code, storage=not no_slots, empty=include_empty)
+        )
     if name == FLAT:
-        explain, precompiles = _switches(options, ("convertParityErrors", "includePrecompiles"))
-        return flat_call_tracer(precompiles=precompiles, explain=explain)
+        parity_errors, precompiles = _read_flags(options, ("convertParityErrors", "includePrecompiles"))
+        return flat_call_tracer(precompiles=precompiles, explain=parity_errors)
     if name == SELECTORS:
         return selector_tracer
     if name:
         accepted = ", ".join(f'"{each}"' for each in (CALLS, STATE, FLAT, SELECTORS))
         raise ValueError(f"tracer: {name!r:.80} is not known here; accepted: {accepted}, or none")
-    return step_tracer(StepOptions(not no_stack, not no_storage, memory, returned, read_count(value.get("limit") or 0)))
+    return step_tracer(
+        StepOptions(
+            stack=not no_stack,
+            storage=not no_storage,
+            memory=memory,
+            returned=return_data,
+            limit=read_count(value.get("limit") or 0),
+        )
+    )
 
 
 class CallOptions(NamedTuple):
-    """Options of `debug_traceCall`: tracer, overrides, and the transaction index before which the call runs."""
+    """Options of `debug_traceCall`: tracer, overrides, and the index (`place`) of the transaction to run before."""
 
     tracer: Tracer = STEPS
     accounts: Mapping[bytes, AccountOverride] = {}

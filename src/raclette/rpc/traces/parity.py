@@ -1,4 +1,8 @@
-"""Tracers in Parity's format: flat call lists and state diffs. Source: OpenEthereum's and Erigon's trace modules."""
+"""Tracers in Parity's format: flat call lists and state diffs. Source: OpenEthereum's and Erigon's trace modules.
+
+A tracer executes one transaction and returns encoded JSON. In a flat list, a call's `traceAddress` is its path of child
+indexes from the outermost call, and `subtraces` is its number of children.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -37,26 +41,29 @@ _ERRORS = {
 
 
 def list_calls(
-    calls: Sequence[TracedCall], place: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
+    calls: Sequence[TracedCall], location: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
 ) -> list[dict[str, Any]]:
-    """Flatten calls and add the fields of `place` to each. `explain` selects Parity's error messages over geth's.
+    """Render calls as a flat list, adding to each the fields of `location`, which name its block and transaction.
 
-    Calls that never began are omitted, as are precompile calls without value unless `precompiles` is set.
+    Calls that the EVM refused to start are omitted, as are nested precompile calls without value unless `precompiles`
+    is set. `explain` selects Parity's error messages instead of geth's.
     """
-    shown: list[dict[str, Any]] = []
-    above: list[dict[str, Any]] = []
+    entries: list[dict[str, Any]] = []
+    ancestors: list[dict[str, Any]] = []
     for call in calls:
         is_hidden = call.is_precompiled and call.level and not call.value and not precompiles
         if not call.has_begun or is_hidden:
             continue
-        del above[call.level :]
-        address: list[int] = []
-        if above:
-            address = [*above[-1]["traceAddress"], above[-1]["subtraces"]]
-            above[-1]["subtraces"] += 1
-        above.append({**_call_json(call, explain=explain), "subtraces": 0, "traceAddress": address, **place})
-        shown.append(above[-1])
-    return shown
+        del ancestors[call.level :]
+        trace_address: list[int] = []
+        if ancestors:
+            trace_address = [*ancestors[-1]["traceAddress"], ancestors[-1]["subtraces"]]
+            ancestors[-1]["subtraces"] += 1
+        ancestors.append(
+            {**_call_json(call, explain=explain), "subtraces": 0, "traceAddress": trace_address, **location}
+        )
+        entries.append(ancestors[-1])
+    return entries
 
 
 def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
@@ -71,28 +78,28 @@ def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
     else:
         action |= {"to": hex_data(call.to), "input": hex_data(call.data), "callType": call.kind.lower()}
         result["output"] = hex_data(call.output)
-    told = {"type": "create" if call.creates else "call", "action": action, "result": result}
+    entry = {"type": "create" if call.creates else "call", "action": action, "result": result}
     if call.error is None:
-        return told
-    error = next((words for begins, words in _ERRORS.items() if call.error.startswith(begins)), call.error)
-    shown = result if error == "Reverted" else None
-    return {**told, "error": error if explain else call.error, "result": shown}
+        return entry
+    error = next((text for prefix, text in _ERRORS.items() if call.error.startswith(prefix)), call.error)
+    revert_result = result if error == "Reverted" else None
+    return {**entry, "error": error if explain else call.error, "result": revert_result}
 
 
-def list_of_calls(turn: ReplayedTransaction) -> bytes:
+def list_of_calls(replayed: ReplayedTransaction) -> bytes:
     """Trace a transaction's calls as comma-separated JSON objects, each with its block position."""
-    tree = CallTree(turn.budget)
-    turn.execute(tree)
-    return b",".join(map(turn.budget.encode, list_calls(tree.calls, turn.place)))
+    tree = CallTree(replayed.budget)
+    replayed.execute(tree)
+    return b",".join(map(replayed.budget.encode, list_calls(tree.calls, replayed.place)))
 
 
 def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
     """Return geth's flatCallTracer: a call list in Parity's format."""
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        tree = CallTree(turn.budget)
-        turn.execute(tree)
-        return turn.budget.encode(list_calls(tree.calls, turn.place, precompiles=precompiles, explain=explain))
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        tree = CallTree(replayed.budget)
+        replayed.execute(tree)
+        return replayed.budget.encode(list_calls(tree.calls, replayed.place, precompiles=precompiles, explain=explain))
 
     return trace
 
@@ -100,38 +107,38 @@ def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
 def replayer(wanted: Sequence[str]) -> Tracer:
     """Return a tracer of the transaction's output and the `wanted` entries of `TYPES`."""
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        tree, opcodes = CallTree(turn.budget), OpcodeTree(turn.budget)
-        watchers = [watcher for name, watcher in ((CALLS, tree), (OPCODES, opcodes)) if name in wanted]
-        touched, output = execute_and_look(turn, _Several(watchers) if watchers else None)
-        told = {
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        tree, opcodes = CallTree(replayed.budget), OpcodeTree(replayed.budget)
+        observers = [observer for name, observer in ((CALLS, tree), (OPCODES, opcodes)) if name in wanted]
+        touched, output = execute_and_look(replayed, _ObserverGroup(observers) if observers else None)
+        result = {
             "output": hex_data(output),
             CALLS: list_calls(tree.calls, {}),
-            CHANGES: _changes_json(touched, turn.state) if CHANGES in wanted else None,
+            CHANGES: _changes_json(touched, replayed.state) if CHANGES in wanted else None,
             OPCODES: orjson.Fragment(opcodes.text()) if OPCODES in wanted else None,
         }
-        return turn.budget.encode(told)
+        return replayed.budget.encode(result)
 
     return trace
 
 
-class _Several:
-    """A `ExecutionObserver` that forwards each event to several others."""
+class _ObserverGroup:
+    """An `ExecutionObserver` that forwards each event to several others."""
 
-    def __init__(self, watchers: "Sequence[ExecutionObserver]") -> None:
-        self._watchers = watchers
+    def __init__(self, observers: "Sequence[ExecutionObserver]") -> None:
+        self._observers = observers
 
     def enter(self, call: "Call") -> None:
-        for watcher in self._watchers:
-            watcher.enter(call)
+        for observer in self._observers:
+            observer.enter(call)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        for watcher in self._watchers:
-            watcher.step(frame, opcode)
+        for observer in self._observers:
+            observer.step(frame, opcode)
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:
-        for watcher in self._watchers:
-            watcher.leave(frame, ending)
+        for observer in self._observers:
+            observer.leave(frame, ending)
 
 
 # State diff
@@ -139,22 +146,22 @@ class _Several:
 
 def _changes_json(touched: Sequence[Touched], state: StateReader) -> dict[str, Any]:
     changes = {}
-    for each in touched:
-        slots = {slot: words for slot, words in each.slots.items() if words[0] != words[1]}
-        if each.before == each.after and not slots:
+    for account in touched:
+        slots = {slot: (old, new) for slot, (old, new) in account.slots.items() if old != new}
+        if account.before == account.after and not slots:
             continue
-        before, after = _values(each.before, state), _values(each.after, state)
+        before, after = _account_fields(account.before, state), _account_fields(account.after, state)
         fields = {name: _change(before.get(name), after.get(name)) for name in before or after}
         fields["storage"] = {
-            _word(slot): _change(_word(old) if before else None, _word(new))
+            _hex_word(slot): _change(_hex_word(old) if before else None, _hex_word(new))
             for slot, (old, new) in slots.items()
             if after
         }
-        changes[hex_data(each.address)] = fields
+        changes[hex_data(account.address)] = fields
     return changes
 
 
-def _values(account: AccountRecord, state: StateReader) -> dict[str, str]:
+def _account_fields(account: AccountRecord, state: StateReader) -> dict[str, str]:
     """Return the account's fields; empty if it does not exist."""
     if account == NO_ACCOUNT:
         return {}
@@ -163,6 +170,7 @@ def _values(account: AccountRecord, state: StateReader) -> dict[str, str]:
 
 
 def _change(before: str | None, after: str | None) -> Any:
+    """Return Parity's notation of a change: "=" unchanged, "+" created, "-" deleted, "*" modified."""
     if before == after:
         return "="
     if before is None:
@@ -170,5 +178,5 @@ def _change(before: str | None, after: str | None) -> Any:
     return {"-": before} if after is None else {"*": {"from": before, "to": after}}
 
 
-def _word(number: int) -> str:
+def _hex_word(number: int) -> str:
     return f"0x{number:064x}"

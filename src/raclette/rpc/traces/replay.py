@@ -1,4 +1,11 @@
-"""Re-execution of transactions on their original state, for tracers."""
+"""Re-execution of transactions on their original state, for tracers.
+
+The node stores states only at block boundaries. So to trace a transaction, this module takes the state after the parent
+block, puts a writable overlay on it (`suppose`), runs the block's earlier transactions untraced (`ledger.advance`), and
+then calls the tracer. The work runs in a thread, within a `Budget` of time, steps and bytes.
+
+A `Message` is a transaction in the form that the EVM executes. A `free` message pays no fees.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -26,7 +33,11 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class ReplayedTransaction:
-    """A transaction to trace. `execute` advances `state` and `logs_before`, the block's log count, past it."""
+    """A transaction that is ready to be traced.
+
+    `logs_before` counts the logs of the block's earlier transactions. `execute` adds this transaction's logs to it, and
+    writes its changes to `state`.
+    """
 
     ledger: ContractLedger
     message: Message
@@ -34,11 +45,14 @@ class ReplayedTransaction:
     state: StateWriter
     budget: Budget
     logs_before: int = 0
-    # Block and transaction as Parity's traces name them; nothing for a call that is in no block.
+    # The JSON fields that name the block and transaction in Parity's traces; empty for a call outside any block.
     place: Mapping[str, Any] = field(default_factory=dict)
 
     def execute(self, watcher: "ExecutionObserver | None" = None, *, state: StateWriter | None = None) -> Result:
-        """Execute it; a watcher makes this slow. `state` may wrap `self.state`. Raises Refused."""
+        """Execute the transaction. Raises Refused if it is invalid.
+
+        A `watcher` needs the slow Python EVM. `state` is an optional wrapper of `self.state` to execute on.
+        """
         message, state = self.message, state or self.state
         result = self.ledger.try_out(message, self.context, state, strict=not message.free, watcher=watcher)
         self.logs_before += len(result.logs)
@@ -46,7 +60,7 @@ class ReplayedTransaction:
 
 
 Tracer: TypeAlias = Callable[[ReplayedTransaction], bytes]
-"""Executes a transaction, and answers JSON of what it did."""
+"""A function that executes a transaction and returns its trace as encoded JSON."""
 
 
 @dataclass(slots=True)
@@ -59,7 +73,7 @@ class _ReplayContext:
     before: StateReader
 
 
-async def _set(context: Context, block: Block, end: int) -> _ReplayContext:
+async def _prepare_replay(context: Context, block: Block, end: int) -> _ReplayContext:
     """Prepare the replay of the block's transactions before index `end`. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if not block.number:
@@ -68,18 +82,18 @@ async def _set(context: Context, block: Block, end: int) -> _ReplayContext:
     snapshot = await context.lookup.snapshot(view, parent)
     transactions = await context.lookup.transactions(view, block)
 
-    def hash_before(number: int) -> bytes:
+    def ancestor_hash(number: int) -> bytes:
         return parent.hash if number == parent.number else snapshot.block_hash(number)
 
-    surroundings = SimulatedContext.of(block.header, hash_before)
-    return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], surroundings, snapshot.state)
+    block_context = SimulatedContext.of(block.header, ancestor_hash)
+    return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], block_context, snapshot.state)
 
 
 def find_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
     """Return the block that contains the transaction and its index, or None."""
-    found = context.view.locate(transaction_hash)
-    block = None if found is None else context.view.block(found.header.hash)
-    return None if found is None or block is None else (block, found.index)
+    located = context.view.locate(transaction_hash)
+    block = None if located is None else context.view.block(located.header.hash)
+    return None if located is None or block is None else (block, located.index)
 
 
 def require_block(context: Context, ref: BlockRef) -> Block:
@@ -91,8 +105,8 @@ def require_block(context: Context, ref: BlockRef) -> Block:
     return block
 
 
-def place_of(block: Block, index: int) -> dict[str, Any]:
-    """Name a transaction by its place in a block, as Parity's traces do."""
+def location_fields(block: Block, index: int) -> dict[str, Any]:
+    """Return the JSON fields with which Parity's traces name a transaction and its block."""
     return {
         "blockHash": hex_data(block.hash),
         "blockNumber": block.number,
@@ -105,50 +119,50 @@ async def trace_again(
     context: Context, block: Block, tracer: Tracer, first: int, end: int, budget: Budget | None = None
 ) -> list[bytes]:
     """Trace the block's transactions `first` to `end` - 1. Several blocks may share `budget`. Raises RpcError."""
-    scene = await _set(context, block, end)
+    replay = await _prepare_replay(context, block, end)
     budget = budget or Budget(context.limits)
 
     def work() -> list[bytes]:
-        state = suppose(scene.before, {})
-        results = scene.ledger.advance(budget.each(scene.messages[:first]), scene.context, state)
-        logs, told = sum(len(result.logs) for result in results), []
-        for index, message in enumerate(budget.each(scene.messages[first:]), first):
-            turn = ReplayedTransaction(
-                scene.ledger, message, scene.context, state, budget, logs, place_of(block, index)
+        state = suppose(replay.before, {})
+        results = replay.ledger.advance(budget.each(replay.messages[:first]), replay.context, state)
+        log_count, traces = sum(len(result.logs) for result in results), []
+        for index, message in enumerate(budget.each(replay.messages[first:]), first):
+            replayed = ReplayedTransaction(
+                replay.ledger, message, replay.context, state, budget, log_count, location_fields(block, index)
             )
-            told.append(tracer(turn))
-            logs = turn.logs_before
-        return told
+            traces.append(tracer(replayed))
+            log_count = replayed.logs_before
+        return traces
 
-    return await _run(context, work)
+    return await _run_in_trace_thread(context, work)
 
 
 async def snapshot_within(context: Context, block: Block, index: int) -> StateSnapshot:
     """Return the state snapshot before the block's transaction `index`. Raises RpcError."""
     if index >= len(block.transactions):
         raise server_error(f"transaction index {index} out of range for block 0x{block.hash.hex()}")
-    scene = await _set(context, block, index)
+    replay = await _prepare_replay(context, block, index)
 
     def work() -> StateReader:
-        state = suppose(scene.before, {})
-        scene.ledger.advance(Budget(context.limits).each(scene.messages), scene.context, state)
+        state = suppose(replay.before, {})
+        replay.ledger.advance(Budget(context.limits).each(replay.messages), replay.context, state)
         return state
 
-    return StateSnapshot(await _run(context, work), scene.context.block_hash)
+    return StateSnapshot(await _run_in_trace_thread(context, work), replay.context.block_hash)
 
 
-async def trace_question(context: Context, question: ReadOnlyCall, tracer: Tracer) -> bytes:
+async def trace_question(context: Context, call: ReadOnlyCall, tracer: Tracer) -> bytes:
     """Trace a call that is in no block; it pays no fees. Raises RpcError."""
-    message = question.message._replace(free=True)
+    message = call.message._replace(free=True)
 
     def work() -> bytes:
-        state, budget = suppose(question.state, {}), Budget(context.limits)
-        return tracer(ReplayedTransaction(question.ledger, message, question.context, state, budget))
+        state, budget = suppose(call.state, {}), Budget(context.limits)
+        return tracer(ReplayedTransaction(call.ledger, message, call.context, state, budget))
 
-    return await _run(context, work)
+    return await _run_in_trace_thread(context, work)
 
 
-async def _run(context: Context, work: Callable[[], T]) -> T:
+async def _run_in_trace_thread(context: Context, work: Callable[[], T]) -> T:
     """Run `work` in the trace thread. Raises RpcError."""
     try:
         return await context.lookup.trace(context.client, work)

@@ -1,4 +1,8 @@
-"""Opcode-level tracer with stack, memory and storage. Source: geth's struct logger; execution-apis, opcode-tracer."""
+"""Opcode-level tracer with stack, memory and storage. Source: geth's struct logger; execution-apis, opcode-tracer.
+
+A *step* is one executed opcode. The EVM calls `StepLog.step` before the opcode at `frame.pc - 1` runs, so its gas cost
+and its effect on storage are known only at the next event: another step, or the start or end of a call.
+"""
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -18,7 +22,7 @@ class StepOptions(NamedTuple):
     stack: bool = True
     storage: bool = True
     memory: bool = False
-    returned: bool = False
+    returned: bool = False  # the return data of the last subcall
     limit: int = 0
 
 
@@ -33,23 +37,23 @@ class _Step(NamedTuple):
 class StepLog:
     """JSON of each step, in `steps`. Implements `ExecutionObserver`."""
 
-    def __init__(self, budget: Budget, wanted: StepOptions) -> None:
+    def __init__(self, budget: Budget, options: StepOptions) -> None:
         self.steps: list[bytes] = []
-        self._budget, self._wanted = budget, wanted
-        self._last: _Step | None = None
+        self._budget, self._options = budget, options
+        self._running: _Step | None = None
         # By contract, the slots that it has read or written so far.
         self._slots: dict[bytes, dict[str, str]] = {}
 
     def enter(self, call: "Call") -> None:
         """Finish the calling step. The gas forwarded to a contract creation is not part of its cost."""
-        self._settle(given=call.gas if call.creates else 0)
+        self._finish_step(forwarded_gas=call.gas if call.creates else 0)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
         """Log an opcode. The implicit STOP of empty code is not logged."""
         self._budget.step()
-        self._settle()
-        wanted = self._wanted
-        if not frame.code.raw or (wanted.limit and len(self.steps) >= wanted.limit):
+        self._finish_step()
+        options = self._options
+        if not frame.code.raw or (options.limit and len(self.steps) >= options.limit):
             return
         name = name_of(frame.code.padded[frame.pc - 1], opcode)
         fields = {
@@ -59,66 +63,70 @@ class StepLog:
             "gasCost": 0,
             "depth": frame.call.depth + 1,
         }
-        self._last = _Step(frame, fields | self._surroundings(frame), self._slot_of(frame, name))
+        self._running = _Step(frame, fields | self._machine_state(frame), self._accessed_slot(frame, name))
 
     def leave(self, frame: "Frame", ending: "CallResult") -> None:
-        """Finish the call's last step, and mark it with the error unless the returned code caused the failure."""
+        """Finish the call's last step, with the call's error if it failed.
+
+        If a creation failed only because its code could not be stored, the last step (RETURN) has succeeded.
+        """
         if ending.error is None or has_returned(frame, ending):
-            self._settle()
-        elif self._last is not None:
-            fields = self._last.fields
+            self._finish_step()
+        elif self._running is not None:
+            fields = self._running.fields
             if ending.error == "out-of-gas":
                 fields["gasCost"] = fields["gas"] - frame.gas
             fields["error"] = explain_failure(frame, ending)
-            self._keep(fields)
+            self._record(fields)
 
-    def _surroundings(self, frame: "Frame") -> dict[str, Any]:
-        wanted = self._wanted
-        found: dict[str, Any] = {}
-        if wanted.stack:
-            found["stack"] = list(map(hex, frame.stack))
-        if wanted.memory and frame.memory:
+    def _machine_state(self, frame: "Frame") -> dict[str, Any]:
+        options = self._options
+        fields: dict[str, Any] = {}
+        if options.stack:
+            fields["stack"] = list(map(hex, frame.stack))
+        if options.memory and frame.memory:
             digits = frame.memory.hex()
-            found["memory"] = [f"0x{digits[at : at + 64]}" for at in range(0, len(digits), 64)]
-        if wanted.returned and frame.returned:
-            found["returnData"] = hex_data(frame.returned)
+            fields["memory"] = [f"0x{digits[at : at + 64]}" for at in range(0, len(digits), 64)]
+        if options.returned and frame.returned:
+            fields["returnData"] = hex_data(frame.returned)
         if frame.world.refund:
-            found["refund"] = frame.world.refund
-        return found
+            fields["refund"] = frame.world.refund
+        return fields
 
-    def _slot_of(self, frame: "Frame", name: str) -> int | None:
-        return frame.stack[-1] if self._wanted.storage and name in ("SLOAD", "SSTORE") and frame.stack else None
+    def _accessed_slot(self, frame: "Frame", name: str) -> int | None:
+        return frame.stack[-1] if self._options.storage and name in ("SLOAD", "SSTORE") and frame.stack else None
 
-    def _settle(self, given: int = 0) -> None:
-        """Record the last step as successful."""
-        if self._last is None:
+    def _finish_step(self, forwarded_gas: int = 0) -> None:
+        """Record the running step, if there is one, as successful."""
+        if self._running is None:
             return
-        frame, fields, slot = self._last
-        fields["gasCost"] = fields["gas"] - frame.gas - given
+        frame, fields, slot = self._running
+        fields["gasCost"] = fields["gas"] - frame.gas - forwarded_gas
         if slot is not None:
             address = frame.call.address
             slots = self._slots.setdefault(address, {})
-            slots[_word(slot)] = _word(frame.world.slots(address)[slot])
+            slots[_hex_word(slot)] = _hex_word(frame.world.slots(address)[slot])
             fields["storage"] = slots
-        self._keep(fields)
+        self._record(fields)
 
-    def _keep(self, fields: dict[str, Any]) -> None:
-        self._last = None
+    def _record(self, fields: dict[str, Any]) -> None:
+        self._running = None
         self.steps.append(self._budget.encode(fields))
 
 
-def _word(number: int) -> str:
+def _hex_word(number: int) -> str:
     return f"0x{number:064x}"
 
 
-def step_tracer(wanted: StepOptions) -> Tracer:
+def step_tracer(options: StepOptions) -> Tracer:
     """Return a tracer that logs every step."""
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        log = StepLog(turn.budget, wanted)
-        result = turn.execute(log)
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        log = StepLog(replayed.budget, options)
+        result = replayed.execute(log)
         returned = result.output if result.error in (None, "revert") else b""
-        ending = {"gas": result.gas_used, "failed": not result.succeeded, "returnValue": hex_data(returned)}
-        return b"".join((turn.budget.encode(ending)[:-1], b',"structLogs":[', b",".join(log.steps), b"]}"))
+        summary = {"gas": result.gas_used, "failed": not result.succeeded, "returnValue": hex_data(returned)}
+        # The steps are encoded already, so splice them in before the summary's closing brace.
+        return b"".join((replayed.budget.encode(summary)[:-1], b',"structLogs":[', b",".join(log.steps), b"]}"))
 
     return trace

@@ -1,6 +1,9 @@
 """Tracer of the accounts and slots that a transaction accessed, before and after. Source: geth's prestateTracer.
 
 It observes state reads and writes instead of opcodes, so it can use the native EVM.
+
+A `Witness` wraps the state and records the original value of each accessed key. An account's key is its address; a
+storage slot's key is a prefix byte, the address and the slot number.
 """
 
 from collections.abc import Iterator, Mapping
@@ -35,28 +38,30 @@ class Touched(NamedTuple):
 
 
 def execute_and_look(
-    turn: ReplayedTransaction, watcher: "ExecutionObserver | None" = None
+    replayed: ReplayedTransaction, watcher: "ExecutionObserver | None" = None
 ) -> tuple[list[Touched], bytes]:
     """Execute the transaction; return the accessed accounts by address and its output. Raises Refused."""
-    witness, message = Witness(turn.state), turn.message
+    witness, message = Witness(replayed.state), replayed.message
     to = message.to or created_address(message.sender, message.nonce)
     signers = [each.authority for each in message.authorizations or () if each.authority is not None]
-    for address in (message.sender, to, turn.context.beneficiary, *signers):
+    # Read these accounts so that they are always reported. The signers are those of EIP-7702 authorisations.
+    for address in (message.sender, to, replayed.context.beneficiary, *signers):
         witness.get(address)
-    output = turn.execute(watcher, state=witness).output
-    return list(_touched(witness.touched, turn.state)), output
+    output = replayed.execute(watcher, state=witness).output
+    return list(_touched_accounts(witness.touched, replayed.state)), output
 
 
-def _touched(seen: Mapping[bytes, bytes | None], state: StateReader) -> Iterator[Touched]:
+def _touched_accounts(originals: Mapping[bytes, bytes | None], state: StateReader) -> Iterator[Touched]:
+    """Pair the original value of each accessed account and slot with its value in `state`, sorted by address."""
     slots: dict[bytes, dict[int, tuple[int, int]]] = {}
-    for key in sorted(filter(is_slot, seen)):
+    for key in sorted(filter(is_slot, originals)):
         address, slot = key[1 : 1 + ADDRESS_BYTES], int.from_bytes(key[1 + ADDRESS_BYTES :])
-        slots.setdefault(address, {})[slot] = decode_word(seen[key]), read_slot(state, address, slot)
-    for address in sorted(key for key in seen if len(key) == ADDRESS_BYTES):
-        record, now = seen[address], state.get(address)
-        before = NO_ACCOUNT if record is None else decode_account(record)
-        after = NO_ACCOUNT if now is None else decode_account(now)
-        is_gone = now is None and before.code_hash != EMPTY_CODE_HASH
+        slots.setdefault(address, {})[slot] = decode_word(originals[key]), read_slot(state, address, slot)
+    for address in sorted(key for key in originals if len(key) == ADDRESS_BYTES):
+        old_record, new_record = originals[address], state.get(address)
+        before = NO_ACCOUNT if old_record is None else decode_account(old_record)
+        after = NO_ACCOUNT if new_record is None else decode_account(new_record)
+        is_gone = new_record is None and before.code_hash != EMPTY_CODE_HASH
         yield Touched(address, before, after, is_gone, slots.get(address, {}))
 
 
@@ -72,55 +77,56 @@ class PrestateOptions(NamedTuple):
     empty: bool = False
 
 
-def state_tracer(shown: PrestateOptions) -> Tracer:
+def state_tracer(options: PrestateOptions) -> Tracer:
     """Return a tracer of the accounts before the transaction, or of its changes."""
 
-    def trace(turn: ReplayedTransaction) -> bytes:
-        touched, _ = execute_and_look(turn)
+    def trace(replayed: ReplayedTransaction) -> bytes:
+        touched, _ = execute_and_look(replayed)
         before: dict[str, Any] = {}
         after: dict[str, Any] = {}
-        for each in touched:
-            if shown.changes and not each.is_gone:
-                changes = _changes(each, turn.state, shown)
+        for account in touched:
+            if options.changes and not account.is_gone:
+                changes = _changes(account, replayed.state, options)
                 if changes is None:
                     continue
-                after[hex_data(each.address)] = changes
-            if each.before == NO_ACCOUNT and not shown.empty:
+                after[hex_data(account.address)] = changes
+            if account.before == NO_ACCOUNT and not options.empty:
                 continue
-            is_whole = not shown.changes or each.is_gone
-            slots = {slot: old for slot, (old, new) in each.slots.items() if is_whole or (old and old != new)}
-            before[hex_data(each.address)] = _account_json(each.before, slots, turn.state, shown)
-        return turn.budget.encode({"post": after, "pre": before} if shown.changes else before)
+            # A diff lists only the changed slots that were not zero, except for a self-destructed contract.
+            all_slots = not options.changes or account.is_gone
+            slots = {slot: old for slot, (old, new) in account.slots.items() if all_slots or (old and old != new)}
+            before[hex_data(account.address)] = _account_json(account.before, slots, replayed.state, options)
+        return replayed.budget.encode({"post": after, "pre": before} if options.changes else before)
 
     return trace
 
 
 def _account_json(
-    account: AccountRecord, slots: Mapping[int, int], state: StateReader, shown: PrestateOptions
+    account: AccountRecord, slots: Mapping[int, int], state: StateReader, options: PrestateOptions
 ) -> dict[str, Any]:
     fields: dict[str, Any] = {"balance": hex(account.balance)}
     if account.nonce:
         fields["nonce"] = account.nonce
-    if shown.code and account.code_hash != EMPTY_CODE_HASH:
+    if options.code and account.code_hash != EMPTY_CODE_HASH:
         fields |= _code_json(account, state)
-    if shown.storage and slots:
+    if options.storage and slots:
         fields["storage"] = _slots_json(slots)
     return fields
 
 
-def _changes(touched: Touched, state: StateReader, shown: PrestateOptions) -> dict[str, Any] | None:
+def _changes(touched: Touched, state: StateReader, options: PrestateOptions) -> dict[str, Any] | None:
     """Return the changed fields without cleared slots, or None if nothing changed."""
     _, before, after, _, slots = touched
-    changed = {slot: new for slot, (old, new) in slots.items() if old != new} if shown.storage else {}
+    changed = {slot: new for slot, (old, new) in slots.items() if old != new} if options.storage else {}
     fields: dict[str, Any] = {}
     if after.balance != before.balance:
         fields["balance"] = hex(after.balance)
     if after.nonce != before.nonce:
         fields["nonce"] = after.nonce
-    if shown.code and after.code_hash != before.code_hash:
+    if options.code and after.code_hash != before.code_hash:
         fields |= _code_json(after, state)
-    if left := {slot: new for slot, new in changed.items() if new}:
-        fields["storage"] = _slots_json(left)
+    if nonzero := {slot: new for slot, new in changed.items() if new}:
+        fields["storage"] = _slots_json(nonzero)
     return fields if fields or changed else None
 
 
