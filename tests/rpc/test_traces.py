@@ -31,9 +31,9 @@ from raclette.rpc.methods import method_table
 from raclette.rpc.methods.storage import storage_after
 from raclette.rpc.read_only_calls import SimulatedContext
 from raclette.rpc.table import Context
-from raclette.rpc.traces.budget import STEPS_PER_LOOK, Budget
+from raclette.rpc.traces.budget import STEPS_PER_CHECK, Budget
 from raclette.rpc.traces.options import read_tracer
-from raclette.rpc.traces.parity import list_of_calls
+from raclette.rpc.traces.parity import call_list_tracer
 from raclette.rpc.traces.replay import ReplayedTransaction
 
 RECORDED = json.loads((Path(__file__).parent / "geth_traces.json").read_text())
@@ -56,7 +56,7 @@ def test_trace_matches_the_recorded_answer_of_geth(case: dict[str, Any]) -> None
     message = ledger.decode(bytes.fromhex(case["input"][2:])).prepared
     state = suppose(DictState(ledger.genesis(case["alloc"])), {})
     turn = ReplayedTransaction(ledger, message, surroundings, state, Budget(RpcLimits()))
-    tracer = read_tracer(case["tracer"]) if isinstance(case["tracer"], dict) else list_of_calls
+    tracer = read_tracer(case["tracer"]) if isinstance(case["tracer"], dict) else call_list_tracer
     told = tracer(turn).decode()
     assert json.loads(told if isinstance(case["result"], dict) else f"[{told}]") == case["result"]
 
@@ -290,7 +290,7 @@ def test_searches_end_in_time_also_where_no_contract_runs() -> None:
     node = Node(RpcLimits(trace_s=-1))
     node.backend.mine(final=True)
     assert "execution timeout" in node("trace_filter", {"fromBlock": "0x0"})
-    slots = DictState({slot_key(bytes(20), number): b"\x01" for number in range(STEPS_PER_LOOK)})
+    slots = DictState({slot_key(bytes(20), number): b"\x01" for number in range(STEPS_PER_CHECK)})
     with pytest.raises(RpcError, match="execution timeout"):
         storage_after(slots, bytes(20), bytes(32), 1, Budget(RpcLimits(trace_s=-1)))
 

@@ -13,7 +13,7 @@ from raclette.ledgers.evm.tokens import transfer_in
 from raclette.rpc.account_history import events_of, notes_of
 from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import IndexHit, find, first_of, up_to_date
-from raclette.rpc.methods.explorers import CURSOR, PLACE_BEHIND, holders_of, page_of, tokens_of
+from raclette.rpc.methods.explorers import BALANCE_CURSOR, CURSOR, holders_of, page_of, tokens_of
 from raclette.rpc.parameter_types import Kind
 from raclette.rpc.render import hex_data
 
@@ -55,7 +55,7 @@ async def gather(reader: Reader, address: bytes, *, is_contract: bool) -> dict[s
     found |= {"creation": None, "has_transfers": False, "no_history": ""}
     found["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
     before, transfers = read_cursor(reader, "before"), read_cursor(reader, "transfers")
-    holdings, holders = read_cursor(reader, "tokens", PLACE_BEHIND), read_cursor(reader, "holders", PLACE_BEHIND)
+    holdings, holders = read_cursor(reader, "tokens", BALANCE_CURSOR), read_cursor(reader, "holders", BALANCE_CURSOR)
     try:
         found["transactions"] = await _account_rows(reader, address, before)
         hits, following = await page_of(context, (TOKEN, HOLDER), address, transfers, ROWS_A_PAGE)
@@ -79,7 +79,7 @@ async def subjects(reader: Reader, kind: int) -> tuple[dict[bytes, IndexHit], st
     """
     index = await up_to_date(reader.context)
     found: dict[bytes, IndexHit] = {}
-    address = read_cursor(reader, "after", PLACE_BEHIND) or b""
+    address = read_cursor(reader, "after", BALANCE_CURSOR) or b""
     for seen in range(ROWS_A_PAGE + 1):
         row = next(row_suffixes(index, kind, b"", address and address + b"\xff" * PLACE_BYTES), None)
         if row is None:

@@ -195,9 +195,8 @@ class Simulation:
             detail=detail,
             prepared=message,
         )
-        # `among` merges the logs of coin transfers into the call's own logs.
         return _CallOutcome(
-            transaction, result, watcher.among(result.logs) if watcher and plan.transfers else result.logs
+            transaction, result, watcher.merged_with(result.logs) if watcher and plan.transfers else result.logs
         )
 
 

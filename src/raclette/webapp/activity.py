@@ -48,7 +48,7 @@ def condition_of(context: Context) -> str | None:
     return str(worst["name"]) if (worst := worst_condition(context)) else None
 
 
-def note_on_past(context: Context) -> str:
+def missing_history_note(context: Context) -> str:
     """Return why the node's histories may lack early transactions, or "".
 
     The warning about the horizon is left out, since the pages have their own text for it.
@@ -63,7 +63,7 @@ def header_at(context: Context, number: int) -> Header | None:
     return None
 
 
-def ask(context: Context, path: str, *arguments: Any) -> Any:
+def query_head(context: Context, path: str, *arguments: Any) -> Any:
     """Query the ledger at the head. Raises Misuse if it has no such query, and RpcError without the state."""
     view = context.view
     if (state := view.state(view.head.hash)) is None:
@@ -77,11 +77,11 @@ def has_treasury(context: Context) -> bool:
 
 
 def _current_member_name(context: Context, address: bytes) -> str | None:
-    member = ask(context, "member", address)
+    member = query_head(context, "member", address)
     for _ in range(_RECOVERIES_MAX):
         if member["successor"] is None:
             break
-        member = ask(context, "member", member["successor"])
+        member = query_head(context, "member", member["successor"])
     name: str | None = member["name"]
     return name
 
@@ -90,7 +90,7 @@ def names_of(context: Context, addresses: list[bytes]) -> list[str | None]:
     """Return the registered name of each account, or null. A retired account has its successor's."""
     if has_treasury(context):
         return [_current_member_name(context, address) for address in addresses]
-    return [(ask(context, "account", address) or {}).get("name") for address in addresses]
+    return [(query_head(context, "account", address) or {}).get("name") for address in addresses]
 
 
 async def activity_of(
@@ -109,12 +109,12 @@ async def activity_of(
     page = {
         "rows": rows,
         "ready": is_ready(context),
-        "balance": str(ask(context, "balance", address)),
+        "balance": str(query_head(context, "balance", address)),
         "first": max(view.first, view.genesis.number),
         "finalized": {"number": view.finalized.number},
         "safe": view.safe.number,
         "safeHash": hex_data(view.safe.hash),
-        "note": note_on_past(context),
+        "note": missing_history_note(context),
     }
     end = Place.decode(cursor) if cursor else Place(view.head.number + 1, 0)
     async for hit in find(context, (SENT, MET), address, Place(min(after, view.head.number) + 1, 0), end):

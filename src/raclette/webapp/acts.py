@@ -15,7 +15,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.index_queries import IndexHit, find
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import note_on_past
+from raclette.webapp.activity import missing_history_note
 
 # Transactions that one call covers. The page is small because each transaction can name 200 accounts.
 PAGE = 50
@@ -36,7 +36,7 @@ async def acts_of(context: Context, cursor: bytes | None) -> dict[str, Any]:
     return {
         "acts": [_act_json(hit) for hit in hits if _is_act(hit)],
         "next": hex_data(hits[-1].place.encode()) if len(hits) == PAGE else None,
-        "note": note_on_past(context),
+        "note": missing_history_note(context),
     }
 
 

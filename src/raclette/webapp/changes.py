@@ -18,7 +18,7 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import up_to_date
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import ask, condition_of, has_treasury, header_at, is_ready
+from raclette.webapp.activity import condition_of, has_treasury, header_at, is_ready, query_head
 
 _DIGEST_BYTES = 8
 
@@ -38,9 +38,9 @@ class PageChanges:
             head = context.view.head.hash
             if head != self._cached_head and ELECTIONS in capabilities_of(context.view.ledger):
                 tallies = []
-                for name in ask(context, "elections"):
+                for name in query_head(context, "elections"):
                     await asyncio.sleep(0)
-                    if (tally := ask(context, "tally", name)) and not tally["final"]:
+                    if (tally := query_head(context, "tally", name)) and not tally["final"]:
                         tallies.append(tally)
                 self._cached_head, self._tallies = head, tallies
             return self._tallies
@@ -51,7 +51,7 @@ class PageChanges:
         for tally in await self._unfinished_tallies(context):
             await asyncio.sleep(0)
             is_open = tally["phase"] == "voting" and not tally["secret"]
-            ballot = ask(context, "ballot", tally["id"], address) if is_open else None
+            ballot = query_head(context, "ballot", tally["id"], address) if is_open else None
             elections.append({"id": tally["id"], "mayVote": ballot is not None and ballot["standing"] == "enrolled"})
         return elections
 
@@ -65,16 +65,16 @@ class PageChanges:
             horizon.doubt,  # why the node cannot tell whether it is up to date
             condition_of(context),
             context.is_halted(),
-            ask(context, "balance", address),
-            ask(context, "nonce", address),
+            query_head(context, "balance", address),
+            query_head(context, "nonce", address),
         ]
         if permissions_of(view.ledger) is not None:
-            facts.append(ask(context, PERMISSIONS, hex_data(address)))
+            facts.append(query_head(context, PERMISSIONS, hex_data(address)))
         if has_treasury(context):
-            member = ask(context, "member", address)
+            member = query_head(context, "member", address)
             # A recovery (the account's move to a new key) becomes due by time alone, without any change of the state.
             is_due = (member["recovery"] or {}).get("due", 0) <= time.time()
-            facts += [member, is_due, with_tallies and ask(context, "treasury")]
+            facts += [member, is_due, with_tallies and query_head(context, "treasury")]
         with suppress(RpcError):  # without an index, the page has no history
             # The account's newest row in the address index is enough to detect a new transaction. If that row is left
             # over from a reorganisation, the page merely reloads needlessly.

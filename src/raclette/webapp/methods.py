@@ -19,7 +19,16 @@ from raclette.rpc.methods.terms import terms
 from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
-from raclette.webapp.activity import PAGE, activity_of, ask, condition_of, has_treasury, header_at, is_ready, names_of
+from raclette.webapp.activity import (
+    PAGE,
+    activity_of,
+    condition_of,
+    has_treasury,
+    header_at,
+    is_ready,
+    names_of,
+    query_head,
+)
 from raclette.webapp.acts import acts_of
 from raclette.webapp.ballot_times import BallotTimes
 from raclette.webapp.batched_sender import BatchedSender
@@ -87,7 +96,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "faucetAddress": faucet and faucet["address"],
             "restrictsSending": permissions is not None and SEND in permissions.names,
             "permissions": list(permissions.names if permissions else ()),
-            "treasury": ask(context, "treasury") if has_treasury(context) else None,
+            "treasury": query_head(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
             "horizon": context.horizon().to_json(),
             "condition": condition_of(context),

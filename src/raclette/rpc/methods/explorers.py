@@ -177,14 +177,14 @@ def _read_page_size(value: Any) -> int:
 
 _CURSOR_HELP = "`next` of the previous page; omit it for the first page."
 CURSOR = Kind("cursor", _CURSOR_HELP, _cursor_parser(PLACE_BYTES), "0x0000000010000002000000")
-PLACE_BEHIND = Kind("cursor", _CURSOR_HELP, _cursor_parser(ADDRESS_BYTES), ADDRESS.example)
+BALANCE_CURSOR = Kind("cursor", _CURSOR_HELP, _cursor_parser(ADDRESS_BYTES), ADDRESS.example)
 PAGE_SIZE = Kind("page size", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, PAGE_DEFAULT)
 
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
-    cursor, balance_cursor = Parameter("cursor", CURSOR, None), Parameter("cursor", PLACE_BEHIND, None)
+    cursor, balance_cursor = Parameter("cursor", CURSOR, None), Parameter("cursor", BALANCE_CURSOR, None)
     count = Parameter("count", PAGE_SIZE, PAGE_DEFAULT)
     token, holder = Parameter("token", ADDRESS), Parameter("holder", ADDRESS)
     add(

@@ -45,7 +45,7 @@ from raclette.rpc.parameter_types import (
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.traces.calls import CallTree
-from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, trace_again
+from raclette.rpc.traces.replay import ReplayedTransaction, locate_transaction, trace_transactions
 
 # Version of Otterscan's API that this module implements.
 API_LEVEL = 8
@@ -245,7 +245,7 @@ async def contract_creator(context: Context, address: bytes) -> dict[str, str] |
 
 
 def _require_location(context: Context, transaction_hash: bytes) -> tuple[Block, int]:
-    location = find_placed(context, transaction_hash)
+    location = locate_transaction(context, transaction_hash)
     if location is None:
         raise not_found(context.view, "the transaction", f"transaction {hex_data(transaction_hash)} not found")
     return location
@@ -276,7 +276,7 @@ async def trace_transaction(context: Context, transaction_hash: bytes) -> Json:
         replayed.execute(tree)
         return b"[" + b",".join(map(replayed.budget.encode, _calls_json(tree))) + b"]"
 
-    return Json((await trace_again(context, block, trace, index, index + 1))[0])
+    return Json((await trace_transactions(context, block, trace, index, index + 1))[0])
 
 
 def _calls_json(tree: CallTree) -> Iterator[dict[str, Any]]:
@@ -303,7 +303,7 @@ async def transaction_error(context: Context, transaction_hash: bytes) -> Any:
         result = replayed.execute()
         return replayed.budget.encode(hex_data(result.output if result.error == "revert" else b""))
 
-    return Json((await trace_again(context, block, trace, index, index + 1))[0])
+    return Json((await trace_transactions(context, block, trace, index, index + 1))[0])
 
 
 # Extensions of Erigon and Parity

@@ -14,17 +14,17 @@ from raclette.rpc.encoding import Json
 from raclette.rpc.parameter_types import BLOCK, HASH, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
-from raclette.rpc.traces.parity import TYPES, list_of_calls, replayer
-from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, require_block, trace_again
+from raclette.rpc.traces.parity import TYPES, call_list_tracer, replay_tracer
+from raclette.rpc.traces.replay import ReplayedTransaction, locate_transaction, require_block, trace_transactions
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json | None:
     """List the transaction's calls with their positions in the tree. Needs the state before its block."""
-    location = find_placed(context, transaction_hash)
+    location = locate_transaction(context, transaction_hash)
     if location is None:
         return None
     block, index = location
-    traces = await trace_again(context, block, list_of_calls, index, index + 1)
+    traces = await trace_transactions(context, block, call_list_tracer, index, index + 1)
     return Json(b"[%b]" % traces[0])
 
 
@@ -33,7 +33,7 @@ async def trace_block(context: Context, ref: BlockRef) -> Json:
     block = require_block(context, ref)
     if not block.number:
         return Json(b"[]")
-    traces = await trace_again(context, block, list_of_calls, 0, len(block.transactions))
+    traces = await trace_transactions(context, block, call_list_tracer, 0, len(block.transactions))
     traces += map(orjson.dumps, rewards_of(context, block.header))
     return Json(b"[" + b",".join(traces) + b"]")
 
@@ -49,23 +49,23 @@ def rewards_of(context: Context, header: Header) -> list[dict[str, Any]]:
 
 async def replay_transaction(context: Context, transaction_hash: bytes, wanted: Sequence[str]) -> Json | None:
     """Return the transaction's `output` and the requested calls, state changes and opcodes."""
-    location = find_placed(context, transaction_hash)
+    location = locate_transaction(context, transaction_hash)
     if location is None:
         return None
     block, index = location
-    return Json((await trace_again(context, block, replayer(wanted), index, index + 1))[0])
+    return Json((await trace_transactions(context, block, replay_tracer(wanted), index, index + 1))[0])
 
 
 async def replay_block(context: Context, ref: BlockRef, wanted: Sequence[str]) -> Json:
     """Replay all transactions of the block; each entry has its `transactionHash`."""
     block = require_block(context, ref)
-    hashes, tracer = iter(block.transaction_hashes), replayer(wanted)
+    hashes, tracer = iter(block.transaction_hashes), replay_tracer(wanted)
 
     def trace(replayed: ReplayedTransaction) -> bytes:
         # Insert the hash as the object's first field; [1:] drops the object's own opening brace.
         return b'{"transactionHash":"0x%b",%b' % (next(hashes).hex().encode(), tracer(replayed)[1:])
 
-    traces = await trace_again(context, block, trace, 0, len(block.transactions)) if block.number else []
+    traces = await trace_transactions(context, block, trace, 0, len(block.transactions)) if block.number else []
     return Json(b"[" + b",".join(traces) + b"]")
 
 
@@ -75,12 +75,18 @@ def _read_type(value: Any) -> str:
     return str(value)
 
 
-WANTED = Kind("types", f"Any of `{'`, `'.join(TYPES)}`.", read_list(_read_type, len(TYPES)), ["trace", "stateDiff"])
+TRACE_TYPES = Kind(
+    "types", f"Any of `{'`, `'.join(TYPES)}`.", read_list(_read_type, len(TYPES)), ["trace", "stateDiff"]
+)
 
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    transaction_hash, block, wanted = Parameter("hash", HASH), Parameter("block", BLOCK), Parameter("types", WANTED)
+    transaction_hash, block, wanted = (
+        Parameter("hash", HASH),
+        Parameter("block", BLOCK),
+        Parameter("types", TRACE_TYPES),
+    )
     add = table.add
     add("trace_transaction", Reads.TRANSACTION, transaction_hash, returns="array of calls, or null")(trace_transaction)
     add("trace_block", Reads.BLOCK, block, returns="array of calls")(trace_block)

@@ -9,7 +9,7 @@ from raclette.rpc.encoding import Json
 from raclette.rpc.errors import invalid_parameters
 from raclette.rpc.logs import check_range
 from raclette.rpc.lookup import on_branch, require_header
-from raclette.rpc.methods.parity import WANTED, rewards_of
+from raclette.rpc.methods.parity import TRACE_TYPES, rewards_of
 from raclette.rpc.parameter_types import (
     BLOCK,
     CALL,
@@ -27,8 +27,8 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.calls import CallTree
-from raclette.rpc.traces.parity import list_calls, replayer
-from raclette.rpc.traces.replay import ReplayedTransaction, require_block, trace_again, trace_question
+from raclette.rpc.traces.parity import list_calls, replay_tracer
+from raclette.rpc.traces.replay import ReplayedTransaction, require_block, trace_read_only_call, trace_transactions
 
 # Addresses in one search, as for `eth_getLogs`.
 ADDRESSES_MAX = 1_000
@@ -100,13 +100,13 @@ async def find_calls(context: Context, what: Search) -> Json:
 async def _trace_block(context: Context, header: Header, trace: Any, budget: Budget) -> None:
     if header.gas_used:  # else it has no transactions
         block = require_block(context, BlockRef(hash=header.hash))
-        await trace_again(context, block, trace, 0, len(block.transactions), budget)
+        await trace_transactions(context, block, trace, 0, len(block.transactions), budget)
 
 
 async def trace_call(context: Context, fields: Mapping[str, Any], wanted: Sequence[str], ref: BlockRef) -> Json:
     """Trace a call in the format of `trace_replayTransaction`."""
     call = await prepare_call(context, fields, require_header(context.view, ref), {}, {})
-    return Json(await trace_question(context, call, replayer(wanted)))
+    return Json(await trace_read_only_call(context, call, replay_tracer(wanted)))
 
 
 def _read_search(value: Any) -> Search:
@@ -144,5 +144,5 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
     add("trace_filter", Finds.CALLS, Parameter("search", CALL_FILTER), returns="array of calls")(find_calls)
-    call, wanted, block = Parameter("call", CALL), Parameter("types", WANTED), Parameter("block", BLOCK, LATEST)
+    call, wanted, block = Parameter("call", CALL), Parameter("types", TRACE_TYPES), Parameter("block", BLOCK, LATEST)
     add("trace_call", Reads.STATE, call, wanted, block, returns="object")(trace_call)

@@ -1,7 +1,7 @@
 """geth's `debug_trace*` RPC methods.
 
 A `Tracer` executes one transaction and returns its trace as encoded JSON. `rpc.traces.options` builds it from the
-request's options. The default, `STEPS`, logs every opcode.
+request's options. The default, `OPCODE_TRACER`, logs every opcode.
 """
 
 from collections.abc import Mapping
@@ -12,25 +12,25 @@ from raclette.rpc.lookup import not_found, require_header
 from raclette.rpc.parameter_types import BLOCK, CALL, HASH, LATEST, BlockRef
 from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
-from raclette.rpc.traces.options import CALL_OPTIONS, STEPS, TRACER, CallOptions
+from raclette.rpc.traces.options import CALL_OPTIONS, OPCODE_TRACER, TRACER, CallOptions
 from raclette.rpc.traces.replay import (
     ReplayedTransaction,
     Tracer,
-    find_placed,
+    locate_transaction,
     require_block,
     snapshot_within,
-    trace_again,
-    trace_question,
+    trace_read_only_call,
+    trace_transactions,
 )
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes, tracer: Tracer | None) -> Json:
     """Trace a transaction by re-executing its block. Needs the state before that block."""
-    location = find_placed(context, transaction_hash)
+    location = locate_transaction(context, transaction_hash)
     if location is None:
         raise not_found(context.view, "the transaction", "transaction not found")
     block, index = location
-    return Json((await trace_again(context, block, tracer or STEPS, index, index + 1))[0])
+    return Json((await trace_transactions(context, block, tracer or OPCODE_TRACER, index, index + 1))[0])
 
 
 async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) -> Json:
@@ -39,9 +39,9 @@ async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) ->
     hashes = iter(block.transaction_hashes)
 
     def trace(replayed: ReplayedTransaction) -> bytes:
-        return b'{"txHash":"0x%b","result":%b}' % (next(hashes).hex().encode(), (tracer or STEPS)(replayed))
+        return b'{"txHash":"0x%b","result":%b}' % (next(hashes).hex().encode(), (tracer or OPCODE_TRACER)(replayed))
 
-    traces = await trace_again(context, block, trace, 0, len(block.transactions))
+    traces = await trace_transactions(context, block, trace, 0, len(block.transactions))
     return Json(b"[" + b",".join(traces) + b"]")
 
 
@@ -57,7 +57,7 @@ async def trace_call(context: Context, fields: Mapping[str, Any], ref: BlockRef,
     if index is not None:  # run before the block's transaction `index`, instead of after the block
         snapshot = await snapshot_within(context, require_block(context, BlockRef(hash=header.hash)), index)
     call = await prepare_call(context, fields, header, account_overrides, block_overrides, snapshot)
-    return Json(await trace_question(context, call, tracer))
+    return Json(await trace_read_only_call(context, call, tracer))
 
 
 def register(table: MethodTable) -> None:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:  # the Python EVM is imported only for tracing
 T = TypeVar("T")
 
 # Opcodes between two time checks: about half a millisecond.
-STEPS_PER_LOOK = 256
+STEPS_PER_CHECK = 256
 # A trace runs in a worker thread, and sleeps this long at each check to release the GIL. Otherwise each iteration of
 # the event loop would wait 5 ms for the GIL.
 PAUSE_S = 0.00001
@@ -32,7 +32,7 @@ class Budget:
     def step(self) -> None:
         """Count one opcode."""
         self._steps += 1
-        if not self._steps % STEPS_PER_LOOK:
+        if not self._steps % STEPS_PER_CHECK:
             self.pause_and_check()
 
     def pause_and_check(self) -> None:
@@ -53,7 +53,7 @@ class Budget:
             self.pause_and_check()
             yield item
 
-    def hold(self, size: int) -> None:
+    def charge_bytes(self, size: int) -> None:
         """Count `size` more bytes of output."""
         self._bytes += size
         if self._bytes > self._limits.response_bytes_max:
@@ -62,7 +62,7 @@ class Budget:
     def encode(self, value: Any) -> bytes:
         """Encode `value` as JSON and count its bytes."""
         text = encode_to_keep(value)
-        self.hold(len(text))
+        self.charge_bytes(len(text))
         return text
 
 

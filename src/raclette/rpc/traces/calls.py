@@ -91,7 +91,7 @@ class CallTree:
     def _add(self, traced: TracedCall) -> None:
         if self._only_top and self._call_stack:
             return
-        self._budget.hold(CALL_BYTES + len(traced.data))
+        self._budget.charge_bytes(CALL_BYTES + len(traced.data))
         if self._call_stack:
             self._call_stack[-1].calls += 1
         self.calls.append(traced)
@@ -102,7 +102,7 @@ class CallTree:
         logs = frame.world.logs
         if len(logs) > self._log_count:
             emitter = self._call_stack[-1]
-            self._budget.hold(CALL_BYTES + len(logs[-1].data))
+            self._budget.charge_bytes(CALL_BYTES + len(logs[-1].data))
             emitter.logs.append(TracedLog(logs[-1], self._log_count, emitter.calls))
             self._log_count = len(logs)
         if opcode is not None and opcode.number == Op.SELFDESTRUCT and frame.stack:
@@ -122,7 +122,7 @@ class CallTree:
         traced.gas_used, traced.output = frame.call.gas - ending.gas, ending.output
         traced.is_precompiled = frame.call.code_address in frame.context.precompiles
         traced.error = None if ending.error is None else explain_failure(frame, ending)
-        self._budget.hold(len(ending.output))
+        self._budget.charge_bytes(len(ending.output))
 
 
 def explain_failure(frame: "Frame", ending: "CallResult") -> str:
@@ -130,24 +130,24 @@ def explain_failure(frame: "Frame", ending: "CallResult") -> str:
     number, stack_size = frame.code.padded[frame.pc - 1], len(frame.stack)
     opcode = opcodes_of(frame.context.fork)[number]
     if opcode is None and ending.error == "invalid-opcode":
-        return f"invalid opcode: {name_of(number, opcode)}"
+        return f"invalid opcode: {opcode_name(number, opcode)}"
     if opcode is not None and ending.error == "stack-underflow":
         return f"stack underflow ({stack_size} <=> {opcode.takes})"
     if opcode is not None and ending.error == "stack-overflow":
         return f"stack limit reached {stack_size} ({STACK_MAX + opcode.takes - opcode.leaves})"
-    if ending.error == "out-of-gas" and has_returned(frame, ending):
+    if ending.error == "out-of-gas" and failed_to_store_code(frame, ending):
         return "contract creation code storage out of gas"
     return words_of(ending.error or "")
 
 
-def name_of(number: int, opcode: Opcode | None) -> str:
+def opcode_name(number: int, opcode: Opcode | None) -> str:
     """Return geth's name of an opcode; PREVRANDAO keeps its pre-merge name."""
     if opcode is None:
         return "INVALID" if number == Op.INVALID else f"opcode {number:#x} not defined"
     return "DIFFICULTY" if number == Op.PREVRANDAO else opcode.name
 
 
-def has_returned(frame: "Frame", ending: "CallResult") -> bool:
+def failed_to_store_code(frame: "Frame", ending: "CallResult") -> bool:
     """Return whether the init code succeeded but the returned code could not be stored."""
     is_about_code = ending.error in ("out-of-gas", "code-size", "reserved-code")
     return is_about_code and frame.pc > 0 and frame.code.padded[frame.pc - 1] == Op.RETURN and frame.gas >= 0

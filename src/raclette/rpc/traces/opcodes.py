@@ -108,7 +108,7 @@ class OpcodeTree:
         self._write((b'{"sub":null,' if running.cost is None else b",") + orjson.dumps(fields)[1:])
 
     def _write(self, part: bytes) -> None:
-        self._budget.hold(len(part))
+        self._budget.charge_bytes(len(part))
         self._parts.append(part)
 
 

@@ -17,7 +17,7 @@ from raclette.rpc.traces.touched import PrestateOptions, state_tracer
 
 CALLS, STATE, FLAT, SELECTORS = "callTracer", "prestateTracer", "flatCallTracer", "4byteTracer"
 # The default tracer, which logs every opcode.
-STEPS: Tracer = step_tracer(StepOptions())
+OPCODE_TRACER: Tracer = step_tracer(StepOptions())
 
 
 def _read_flags(options: Any, names: Sequence[str]) -> list[bool]:
@@ -51,7 +51,7 @@ def read_tracer(value: Any) -> Tracer:
         )
     if name == FLAT:
         parity_errors, precompiles = _read_flags(options, ("convertParityErrors", "includePrecompiles"))
-        return flat_call_tracer(precompiles=precompiles, explain=parity_errors)
+        return flat_call_tracer(precompiles=precompiles, parity_errors=parity_errors)
     if name == SELECTORS:
         return selector_tracer
     if name:
@@ -71,7 +71,7 @@ def read_tracer(value: Any) -> Tracer:
 class CallOptions(NamedTuple):
     """Options of `debug_traceCall`: tracer, overrides, and the index (`place`) of the transaction to run before."""
 
-    tracer: Tracer = STEPS
+    tracer: Tracer = OPCODE_TRACER
     accounts: Mapping[bytes, AccountOverride] = {}
     block: Mapping[str, Any] = {}
     place: int | None = None

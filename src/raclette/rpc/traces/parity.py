@@ -17,7 +17,7 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.traces.calls import CallTree, TracedCall
 from raclette.rpc.traces.opcodes import OpcodeTree
 from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
-from raclette.rpc.traces.touched import NO_ACCOUNT, Touched, execute_and_look
+from raclette.rpc.traces.touched import NO_ACCOUNT, Touched, execute_recording_accesses
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
@@ -41,12 +41,12 @@ _ERRORS = {
 
 
 def list_calls(
-    calls: Sequence[TracedCall], location: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
+    calls: Sequence[TracedCall], location: Mapping[str, Any], *, precompiles: bool = False, parity_errors: bool = True
 ) -> list[dict[str, Any]]:
     """Render calls as a flat list, adding to each the fields of `location`, which name its block and transaction.
 
     Calls that the EVM refused to start are omitted, as are nested precompile calls without value unless `precompiles`
-    is set. `explain` selects Parity's error messages instead of geth's.
+    is set. `parity_errors` selects Parity's error messages instead of geth's.
     """
     entries: list[dict[str, Any]] = []
     ancestors: list[dict[str, Any]] = []
@@ -60,13 +60,13 @@ def list_calls(
             trace_address = [*ancestors[-1]["traceAddress"], ancestors[-1]["subtraces"]]
             ancestors[-1]["subtraces"] += 1
         ancestors.append(
-            {**_call_json(call, explain=explain), "subtraces": 0, "traceAddress": trace_address, **location}
+            {**_call_json(call, parity_errors=parity_errors), "subtraces": 0, "traceAddress": trace_address, **location}
         )
         entries.append(ancestors[-1])
     return entries
 
 
-def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
+def _call_json(call: TracedCall, *, parity_errors: bool) -> dict[str, Any]:
     if call.kind == "SELFDESTRUCT":
         fields = {"address": hex_data(call.sender), "refundAddress": hex_data(call.to), "balance": hex(call.value or 0)}
         return {"type": "suicide", "action": fields, "result": None}
@@ -83,34 +83,36 @@ def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
         return entry
     error = next((text for prefix, text in _ERRORS.items() if call.error.startswith(prefix)), call.error)
     revert_result = result if error == "Reverted" else None
-    return {**entry, "error": error if explain else call.error, "result": revert_result}
+    return {**entry, "error": error if parity_errors else call.error, "result": revert_result}
 
 
-def list_of_calls(replayed: ReplayedTransaction) -> bytes:
+def call_list_tracer(replayed: ReplayedTransaction) -> bytes:
     """Trace a transaction's calls as comma-separated JSON objects, each with its block position."""
     tree = CallTree(replayed.budget)
     replayed.execute(tree)
     return b",".join(map(replayed.budget.encode, list_calls(tree.calls, replayed.place)))
 
 
-def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
+def flat_call_tracer(*, precompiles: bool, parity_errors: bool) -> Tracer:
     """Return geth's flatCallTracer: a call list in Parity's format."""
 
     def trace(replayed: ReplayedTransaction) -> bytes:
         tree = CallTree(replayed.budget)
         replayed.execute(tree)
-        return replayed.budget.encode(list_calls(tree.calls, replayed.place, precompiles=precompiles, explain=explain))
+        return replayed.budget.encode(
+            list_calls(tree.calls, replayed.place, precompiles=precompiles, parity_errors=parity_errors)
+        )
 
     return trace
 
 
-def replayer(wanted: Sequence[str]) -> Tracer:
+def replay_tracer(wanted: Sequence[str]) -> Tracer:
     """Return a tracer of the transaction's output and the `wanted` entries of `TYPES`."""
 
     def trace(replayed: ReplayedTransaction) -> bytes:
         tree, opcodes = CallTree(replayed.budget), OpcodeTree(replayed.budget)
         observers = [observer for name, observer in ((CALLS, tree), (OPCODES, opcodes)) if name in wanted]
-        touched, output = execute_and_look(replayed, _ObserverGroup(observers) if observers else None)
+        touched, output = execute_recording_accesses(replayed, _ObserverGroup(observers) if observers else None)
         result = {
             "output": hex_data(output),
             CALLS: list_calls(tree.calls, {}),

@@ -89,7 +89,7 @@ async def _prepare_replay(context: Context, block: Block, end: int) -> _ReplayCo
     return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], block_context, snapshot.state)
 
 
-def find_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
+def locate_transaction(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
     """Return the block that contains the transaction and its index, or None."""
     located = context.view.locate(transaction_hash)
     block = None if located is None else context.view.block(located.header.hash)
@@ -115,7 +115,7 @@ def location_fields(block: Block, index: int) -> dict[str, Any]:
     }
 
 
-async def trace_again(
+async def trace_transactions(
     context: Context, block: Block, tracer: Tracer, first: int, end: int, budget: Budget | None = None
 ) -> list[bytes]:
     """Trace the block's transactions `first` to `end` - 1. Several blocks may share `budget`. Raises RpcError."""
@@ -151,7 +151,7 @@ async def snapshot_within(context: Context, block: Block, index: int) -> StateSn
     return StateSnapshot(await _run_in_trace_thread(context, work), replay.context.block_hash)
 
 
-async def trace_question(context: Context, call: ReadOnlyCall, tracer: Tracer) -> bytes:
+async def trace_read_only_call(context: Context, call: ReadOnlyCall, tracer: Tracer) -> bytes:
     """Trace a call that is in no block; it pays no fees. Raises RpcError."""
     message = call.message._replace(free=True)
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.render import hex_data
 from raclette.rpc.traces.budget import Budget
-from raclette.rpc.traces.calls import explain_failure, has_returned, name_of
+from raclette.rpc.traces.calls import explain_failure, failed_to_store_code, opcode_name
 from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
@@ -55,7 +55,7 @@ class StepLog:
         options = self._options
         if not frame.code.raw or (options.limit and len(self.steps) >= options.limit):
             return
-        name = name_of(frame.code.padded[frame.pc - 1], opcode)
+        name = opcode_name(frame.code.padded[frame.pc - 1], opcode)
         fields = {
             "pc": frame.pc - 1,
             "op": name,
@@ -70,7 +70,7 @@ class StepLog:
 
         If a creation failed only because its code could not be stored, the last step (RETURN) has succeeded.
         """
-        if ending.error is None or has_returned(frame, ending):
+        if ending.error is None or failed_to_store_code(frame, ending):
             self._finish_step()
         elif self._running is not None:
             fields = self._running.fields

@@ -37,7 +37,7 @@ class Touched(NamedTuple):
     slots: Mapping[int, tuple[int, int]]
 
 
-def execute_and_look(
+def execute_recording_accesses(
     replayed: ReplayedTransaction, watcher: "ExecutionObserver | None" = None
 ) -> tuple[list[Touched], bytes]:
     """Execute the transaction; return the accessed accounts by address and its output. Raises Refused."""
@@ -81,7 +81,7 @@ def state_tracer(options: PrestateOptions) -> Tracer:
     """Return a tracer of the accounts before the transaction, or of its changes."""
 
     def trace(replayed: ReplayedTransaction) -> bytes:
-        touched, _ = execute_and_look(replayed)
+        touched, _ = execute_recording_accesses(replayed)
         before: dict[str, Any] = {}
         after: dict[str, Any] = {}
         for account in touched:

@@ -52,7 +52,7 @@ class Transfers(Bounded):
         log = Log(COIN_ADDRESS, (TRANSFER_TOPIC, *parties), amount.to_bytes(32))
         self._transfers.append((len(self._real_logs), log))
 
-    def among(self, logs: Sequence[Log]) -> tuple[Log, ...]:
+    def merged_with(self, logs: Sequence[Log]) -> tuple[Log, ...]:
         """Merge the transfer logs into the transaction's logs in execution order."""
         merged = list(logs)
         for index, log in reversed(self._transfers):
