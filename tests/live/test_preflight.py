@@ -212,7 +212,7 @@ def database_without_its_first_file(home: Home) -> None:
     [
         (timestamp_in_milliseconds, USAGE, "accepted: seconds since 1970"),
         (tracker_without_a_name, USAGE, "node.name: needed where network.tracker is set"),
-        (wallet_page_without_accounts, USAGE, "wallet_page.listen: data has neither"),
+        (wallet_page_without_accounts, USAGE, "wallet_page.listen: the ledger data cannot have a wallet page"),
         (faucet_without_accounts, USAGE, "has no accounts to fund"),
         (faucet_key_that_others_can_read, USAGE, "faucet.key: mode 0644"),
         (trusted_block_without_terms, USAGE, "does not support a trusted block"),

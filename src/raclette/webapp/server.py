@@ -20,7 +20,10 @@ def wallet_page_servers(process: NodeProcess, rpc: RpcConfig) -> list[RpcServer]
     """
     genesis, addresses = process.node.config.genesis, process.config.wallet_page.listen
     if not (traits := traits_of(genesis.ledger)).has_pages:
-        raise ConfigError(f"wallet_page.listen: {genesis.ledger} has neither payments and names nor elections")
+        raise ConfigError(
+            f"wallet_page.listen: the ledger {genesis.ledger} cannot have a wallet page, which needs either payments "
+            "and names, or elections; remove this setting"
+        )
     site, methods = StaticSite("index" if traits.has_wallet_page else "elections"), page_methods(process.genesis_hash)
     connections, waiting = map(process.config.page_limit, ("max_connections", "max_queued_requests"))
     limits = replace(rpc.limits, connections_max=connections, waiting_max=waiting)

@@ -191,7 +191,7 @@ async def _check_without_contracts(
     """Raise RpcError if the call is invalid."""
     name = context.view.ledger.name
     if accounts or block:
-        raise server_error(f"the {name} ledger has no contracts for which something could be overridden")
+        raise server_error(f"the {name} ledger has no contracts, so it does not support overrides; leave them out")
     _, state = await context.lookup.require_state(context.view, ref)
     _check_transfer(context, fields, state)
 

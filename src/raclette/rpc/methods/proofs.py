@@ -41,8 +41,8 @@ def not_verifiable(protocol: str) -> Refused:
     """Return the refusal for a protocol without terms."""
     return Refused(
         "no-terms",
-        f"answers of this chain cannot be verified: its protocol {protocol} has no certificates of validators that "
-        "follow from the genesis file; see `raclette docs verify`",
+        f"answers of this chain cannot be verified: its protocol {protocol} has no certificates that can be "
+        "traced back to the validators in the genesis file; see `raclette docs verify`",
     )
 
 

@@ -422,7 +422,7 @@ def _memo_json(block: Block, index: int, transaction: Transaction, detail: Ether
 
 def _read_scalar(value: Any) -> Any:
     if not isinstance(value, (str, int, bool, type(None))):
-        raise ValueError("arguments are strings, integers, booleans or null")
+        raise ValueError("each argument of a query must be a string, an integer, a boolean or null")
     return value
 
 

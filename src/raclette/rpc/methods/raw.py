@@ -69,7 +69,7 @@ def _require_block(context: Context, ref: BlockRef) -> Block:
     header = require_header(context.view, ref)
     block = context.view.block(header.hash)
     if block is None:
-        raise server_error(f"the transactions of block {header.number} are not here")
+        raise server_error(f"this node does not have the transactions of block {header.number}; ask another node")
     return block
 
 

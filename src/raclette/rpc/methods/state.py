@@ -119,7 +119,9 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
     # Verifying the proof yields the stored record, or None if the account does not exist.
     record = verify_proof(header.state_root, keccak256(address), nodes)
     if record is not None and not is_account(record):
-        raise server_error(f"{hex_data(address)} is the state key of another record, such as an election; no account")
+        raise server_error(
+            f"{hex_data(address)} is the state key of another record, such as an election; it is not an account"
+        )
     fields = (b"", b"", EMPTY_ROOT, EMPTY_CODE_HASH) if record is None else _account_fields(record)
     nonce, amount, storage_hash, code_hash = fields
     proofs: list[list[bytes]] | None = [[]] * len(slots)

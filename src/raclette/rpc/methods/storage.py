@@ -29,7 +29,7 @@ async def storage_range(
     They are sorted by key hash, from the hash `start` on. `nextKey` is the first one omitted.
     """
     if count > SLOTS_MAX:
-        raise server_error(f"{count} slots, at most {SLOTS_MAX} at once")
+        raise server_error(f"{count} slots are too many; request at most {SLOTS_MAX} at once")
     header = require_header(context.view, BlockRef(hash=block_hash))
     block = require_block(context, BlockRef(hash=header.hash))
     if index == len(block.transactions):
@@ -55,7 +55,9 @@ def storage_after(state: StateReader, address: bytes, start: bytes, count: int, 
         for key in state.keys(prefix):
             budget.step()  # contracts may have millions of slots
             if not is_slot(key):  # a marker: the contract has further slots on the remote chain
-                raise server_error("a fork cannot list the slots of a contract from before it: use eth_getStorageAt")
+                raise server_error(
+                    "a fork cannot list the slots of a contract that was created before the fork; use eth_getStorageAt"
+                )
             slot = key.removeprefix(prefix)
             if (slot_hash := keccak256(slot)) >= start:
                 yield slot_hash, slot

@@ -48,8 +48,10 @@ def no_terms(name: str) -> Refused:
     elif protocol.seals:
         advice = "any node takes part by mining: `raclette join` adds one, and stopping it removes it"
     else:
-        advice = "only custom protocols on the kit can change them: see `raclette docs write-a-protocol`"
-    return Refused("no-terms", f"the protocol {name} has no set of validators that approvals change; {advice}")
+        advice = "a custom protocol must use the protocol kit for this: see `raclette docs write-a-protocol`"
+    return Refused(
+        "no-terms", f"the protocol {name} has no set of validators that can be changed by approvals; {advice}"
+    )
 
 
 def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes] = ()) -> dict[str, Any]:

@@ -33,7 +33,7 @@ def register(table: MethodTable) -> None:
         `closed` says that a final block is dated at or after the end, so that no figure can change.
         """
         if TREASURY not in capabilities_of(context.view.ledger):
-            raise server_error("this chain has no money of its own, and so no books")
+            raise server_error("this chain has no money of its own (no treasury), so it keeps no accounting records")
         return await shared_books().page(context, start, end, skipped)
 
     table.add(
