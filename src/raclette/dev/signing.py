@@ -19,7 +19,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.rpc.errors import refusal, server_error
-from raclette.rpc.methods.fees import bid
+from raclette.rpc.methods.fees import fees_with_defaults
 from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, CALL, DATA
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
@@ -64,7 +64,7 @@ class Signing:
         sender, chain_id = fields.get("from") or next(iter(self._keys)), view.chain_id
         if fields.get("chainId", chain_id) != chain_id:
             raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={chain_id})")
-        tip, max_fee = bid(view, fields)
+        tip, max_fee = fees_with_defaults(view, fields)
         value, gas = fields.get("value", 0), fields.get("gas")
         to, data, access_list = fields.get("to"), fields.get("input", b""), fields.get("accessList", ())
         if gas is None:

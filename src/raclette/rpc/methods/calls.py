@@ -22,7 +22,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.errors import RpcError, refusal, server_error
 from raclette.rpc.lookup import has_contracts, require_accounts, require_contracts, require_header
-from raclette.rpc.methods.fees import bid
+from raclette.rpc.methods.fees import fees_with_defaults
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
@@ -99,7 +99,7 @@ async def _estimate_with_fees(context: Context, fields: Fields, prepared: ReadOn
     gas, message = await estimate(prepared, gas_cap), prepared.message
     if gas == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
         return gas
-    tip, max_fee = bid(context.view, fields)
+    tip, max_fee = fees_with_defaults(context.view, fields)
     max_fee = max(max_fee, prepared.context.base_fee)
     priced = replace(prepared, message=message._replace(max_priority_fee=tip, max_fee=max_fee))
     try:

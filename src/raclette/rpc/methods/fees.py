@@ -55,7 +55,7 @@ def gas_price(context: Context) -> str:
     return hex(lasting_fee(context.view.ledger, context.view.head) + suggested_tip(context.view))
 
 
-def bid(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
+def fees_with_defaults(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
     """Return (priority fee, max fee) of a transaction object, with defaults for missing fields."""
     price = fields.get("gasPrice")
     if price is not None:

@@ -9,7 +9,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error
 from raclette.rpc.lookup import require_accounts
 from raclette.rpc.methods.calls import estimate_gas
-from raclette.rpc.methods.fees import bid
+from raclette.rpc.methods.fees import fees_with_defaults
 from raclette.rpc.parameter_types import CALL, NEXT
 from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.render import hex_data, transaction_json
@@ -39,7 +39,7 @@ async def _with_defaults(context: Context, fields: Mapping[str, Any]) -> Ethereu
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
     if fields.get("to") is None and not fields.get("input"):
         raise server_error("contract creation without any data provided")
-    tip, max_fee = bid(view, fields)
+    tip, max_fee = fees_with_defaults(view, fields)
     gas = fields.get("gas")
     if gas is None:
         gas = int(await estimate_gas(context, fields, NEXT, accounts={}, block={}), 16)
