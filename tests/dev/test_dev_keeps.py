@@ -366,3 +366,12 @@ def test_instance_id_is_read_from_the_settings_of_0_22() -> None:
     open_dev(store)
     store.write(Batch((Table.CONSENSUS, b"dev/settings", row.encode())))
     assert open_dev(store).instance_id == instance
+
+
+def test_slots_that_a_loaded_state_deleted_stay_deleted_after_a_restart() -> None:
+    store = MemoryStore()
+    dev = open_dev(store)
+    for slot in (1, 2):
+        account = {"code": "0x00", "storage": {f"0x{slot:064x}": f"0x{7:064x}"}}
+        restore(read(json.dumps({"accounts": {"0x" + "08" * 20: account}})), dev)
+    assert write(open_dev(store)) == write(dev)

@@ -154,9 +154,8 @@ def restore(saved: Saved, dev: DevChain) -> None:
     entries: dict[bytes, bytes | None] = dict(dev.ledger.genesis(saved.accounts))
     if saved.genesis is None:  # the file has whole accounts, so their old slots are deleted
         entries |= _deletions(saved.accounts)
-        for address in filter(is_account_key, entries):
-            for key in dev.state.keys(slots_of(address)):
-                dev.state.set(key, None)
+        old_slots = [key for address in filter(is_account_key, entries) for key in dev.state.keys(slots_of(address))]
+        entries = dict.fromkeys(old_slots) | entries
     else:
         fork_block = fork_block_of(saved.genesis)
         if fork_block is None or dev.origin is None or fork_block.hash != dev.origin.fork_block.hash:
