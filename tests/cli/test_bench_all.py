@@ -102,3 +102,8 @@ def test_bench_all_gives_the_medians_of_three_live_runs(shell: Shell, monkeypatc
 
     outputs += [live["output"], {"error": "disk full"}, live["output"]]
     assert shell("bench", "all", "--only", "live", "--json").json["rows"][0]["error"] == "disk full"
+
+
+@pytest.mark.slow
+def test_bench_all_gives_no_time_for_a_command_that_fails() -> None:
+    assert list(bench_all.run("--no-such-option")) == ["error"]

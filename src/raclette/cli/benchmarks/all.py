@@ -196,20 +196,30 @@ def medians(outputs: list[dict[str, Any]]) -> dict[str, Any]:
 def _run_once(words: str) -> dict[str, Any]:
     errors.print(f"measuring: raclette {words.removeprefix(COLD_CACHE)}", highlight=False)
     if "bench" not in words:
-        return {CPU_S: min(_cpu_seconds(words) for _ in range(SHORT_RUNS))}
+        return _time_command(words)
     with tempfile.TemporaryDirectory() as folder:
         environment = {"XDG_CACHE_HOME": folder} if words.startswith(COLD_CACHE) else {}
         process = _run_raclette(f"{words.removeprefix(COLD_CACHE)} --json", environment)
     if process.returncode:
-        return {"error": (process.stderr.strip().splitlines() or [f"exit code {process.returncode}"])[-1]}
+        return _failure_of(process)
     output: dict[str, Any] = plain_json.loads(process.stdout)
     return output
 
 
-def _cpu_seconds(words: str) -> float:
-    before = cpu_seconds_of_children()
-    _run_raclette(words, {})
-    return cpu_seconds_of_children() - before
+def _time_command(words: str) -> dict[str, Any]:
+    """Return the least CPU time of several runs of a command, or `error` if one of them failed."""
+    times = []
+    for _ in range(SHORT_RUNS):
+        before = cpu_seconds_of_children()
+        process = _run_raclette(words, {})
+        if process.returncode:
+            return _failure_of(process)
+        times.append(cpu_seconds_of_children() - before)
+    return {CPU_S: min(times)}
+
+
+def _failure_of(process: subprocess.CompletedProcess[str]) -> dict[str, Any]:
+    return {"error": (process.stderr.strip().splitlines() or [f"exit code {process.returncode}"])[-1]}
 
 
 def _run_raclette(words: str, environment: dict[str, str]) -> subprocess.CompletedProcess[str]:
