@@ -149,7 +149,9 @@ def test_the_genesis_is_where_the_nodes_configuration_says(shell: Shell, data: P
 
 def test_without_a_genesis_only_the_records_can_be_read(shell: Shell, data: Path) -> None:
     (data.parent / "genesis.json").unlink()
-    assert "pass --genesis FILE, or use --records-only" in shell.refusal(2, "db", "check", str(data))
+    assert "pass --genesis FILE (`db check` also works without one, with --records-only)" in shell.refusal(
+        2, "db", "check", str(data)
+    )
     outcome = shell("db", "check", str(data), "--records-only", "--json")
     assert (outcome.code, outcome.json["ok"], outcome.json["chain_verified"]) == (0, True, False)
 

@@ -269,7 +269,10 @@ def matching_genesis(database: Path, genesis_file: Path | None, store: RocksStor
                 return genesis
         except ConfigError:
             continue  # an unrelated file of that name
-    raise ConfigError(f"no genesis file of this chain beside {database}: pass --genesis FILE, or use --records-only")
+    raise ConfigError(
+        f"no genesis file of this chain beside {database}: pass --genesis FILE "
+        "(`db check` also works without one, with --records-only)"
+    )
 
 
 def settings_nearby(database: Path) -> NodeConfigFile:
