@@ -1,4 +1,8 @@
-"""Rows of an account's page: its transactions and earnings, each with the account's own signed amounts."""
+"""Rows of an account's page: its transactions and earnings, each with the account's own signed amounts.
+
+`history` builds a row for each event that it finds in the address index: an `IndexHit` (a transaction that involves
+the account) or an `Earning` (a block's reward or fees). A *movement* is one transfer or fee within such an event.
+"""
 
 import asyncio
 from collections import Counter
@@ -16,7 +20,7 @@ from raclette.rpc.index_queries import IndexHit
 # Most tokens, or token ids, shown in one row.
 TOKENS_MAX = 5
 # Movements added up between two turns of the event loop: about a millisecond's work.
-_MOVEMENTS_A_TURN = 200
+_MOVEMENTS_PER_YIELD = 200
 
 
 class AccountRow(NamedTuple):
@@ -35,17 +39,22 @@ class AccountRow(NamedTuple):
 
 async def account_row(reader: Reader, event: IndexHit | Earning, address: bytes) -> AccountRow:
     """Add up the movements that `raclette_history` lists for a whole transaction, or for an earning."""
+    # The net change by (token contract, token id). The key (None, None) is the chain's own money.
     changes: Counter[tuple[bytes | None, int | None]] = Counter()
     fee = 0
-    for count, one in enumerate(movements_of(reader.context, event, address, all_logs=True), 1):
-        if one.kind == FEE:
-            fee += one.amount
+    for count, movement in enumerate(movements_of(reader.context, event, address, all_logs=True), 1):
+        if movement.kind == FEE:
+            fee += movement.amount
         else:
-            changes[one.token, one.token_id] += one.amount * ((one.receiver == address) - (one.sender == address))
-        if not count % _MOVEMENTS_A_TURN:
+            changes[movement.token, movement.token_id] += movement.amount * (
+                (movement.receiver == address) - (movement.sender == address)
+            )
+        if not count % _MOVEMENTS_PER_YIELD:
             await asyncio.sleep(0)
-    moved = [(token, number, amount) for (token, number), amount in changes.items() if token and amount]
-    shown = [(number, await with_unit(reader, amount, token, number)) for token, number, amount in moved[:TOKENS_MAX]]
+    moved = [(token, token_id, amount) for (token, token_id), amount in changes.items() if token and amount]
+    shown = [
+        (token_id, await with_unit(reader, amount, token, token_id)) for token, token_id, amount in moved[:TOKENS_MAX]
+    ]
     about = event if isinstance(event, Earning) else await _describe(reader, event, address)
     return AccountRow(about, changes[None, None], fee, shown, len(moved) - len(shown))
 

@@ -37,6 +37,7 @@ class Authorizations(NamedTuple):
 
 async def read_authorizations(reader: Reader, transaction: Transaction, *, replay: bool) -> Authorizations:
     """Return a transaction's authorizations. With `replay`, execute its block up to it to learn which were applied."""
+    # On the EVM ledger, `prepared` is the transaction in the form that the EVM executes.
     message = transaction.prepared
     entries = (message.authorizations or ()) if isinstance(message, Message) else ()
     if not (entries and replay):
@@ -50,10 +51,12 @@ async def read_authorizations(reader: Reader, transaction: Transaction, *, repla
 
 
 def _trace(chain_id: int, replayed: ReplayedTransaction) -> bytes:
+    """Act as the tracer of `trace_transaction`: return the skip reasons as JSON."""
     return orjson.dumps(list(_skip_reasons(chain_id, replayed)))
 
 
 def _skip_reasons(chain_id: int, replayed: ReplayedTransaction) -> Iterator[str | None]:
+    """Repeat the EVM's checks: yield why each authorization was skipped, or None if it was applied."""
     message, state = replayed.message, replayed.state
     # The EVM raises the sender's nonce first, and then the signer's nonce for each authorization that it applies.
     raised_nonces = {message.sender: message.nonce + 1}

@@ -34,7 +34,7 @@ class Event(NamedTuple):
 
 
 class Call(NamedTuple):
-    """One call of a call tree. `depth` is 0 for the outermost; a call around one that `is_undone` has failed."""
+    """One call of a call tree. `depth` is 0 for the outermost. `is_undone` means that an enclosing call failed."""
 
     depth: int
     kind: str
@@ -49,7 +49,10 @@ class Call(NamedTuple):
 
 
 class Change(NamedTuple):
-    """An account's state change: (before, after) for each changed field. `slots` are storage slots."""
+    """An account's state change. `balance` and `nonce` are (before, after), or None if unchanged.
+
+    `slots` lists (storage slot, before, after), and `more` counts the changed slots that are left out.
+    """
 
     account: bytes
     balance: tuple[int, int] | None
@@ -60,41 +63,43 @@ class Change(NamedTuple):
     has_new_code: bool = False
 
 
-def values_of(named: Decoded) -> list[NamedValue]:
+def values_of(decoded: Decoded) -> list[NamedValue]:
     """Return the values of a decoded call or event with their ABI names."""
-    return [value_shown(part, value) for part, value in zip(named.entry.inputs, named.values, strict=True)]
+    return [
+        value_shown(parameter, value) for parameter, value in zip(decoded.entry.inputs, decoded.values, strict=True)
+    ]
 
 
-def value_shown(part: Parameter, value: Value) -> NamedValue:
+def value_shown(parameter: Parameter, value: Value) -> NamedValue:
     """Format one ABI value for display."""
-    shown = AccountRef(value) if part.type == "address" else shown_value(plain_value(part.type, value))
-    return NamedValue(part.name, part.type, shown)
+    shown = AccountRef(value) if parameter.type == "address" else shown_value(plain_value(parameter.type, value))
+    return NamedValue(parameter.name, parameter.type, shown)
 
 
 async def read_event(reader: Reader, log: Log) -> Event:
     """Decode a log with its contract's ABI, falling back to the standard token ABI."""
-    known = await reader.contract(log.address)
-    named = (known.interface.event(log) if known else None) or STANDARD.event(log)
-    return Event(log.address, named.entry.name if named else "", values_of(named) if named else [], log)
+    contract = await reader.contract(log.address)
+    decoded = (contract.interface.event(log) if contract else None) or STANDARD.event(log)
+    return Event(log.address, decoded.entry.name if decoded else "", values_of(decoded) if decoded else [], log)
 
 
 async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call], int]:
     """Flatten the output of geth's callTracer in call order; also return the number of omitted calls."""
-    found: list[Call] = []
+    calls: list[Call] = []
     left_out = 0
-    for depth, is_undone, call in _flat(tree):
-        if len(found) == CALLS_MAX:
+    for depth, is_undone, call in _walk_calls(tree):
+        if len(calls) == CALLS_MAX:
             left_out += 1
             continue
         to = bytes.fromhex(call["to"][2:]) if "to" in call else None
         data = bytes.fromhex(call["input"][2:])
-        known = await reader.contract(to) if to else None
-        asked = (known.interface if known else STANDARD).asked(data) if data else None
+        contract = await reader.contract(to) if to else None
+        decoded = (contract.interface if contract else STANDARD).asked(data) if data else None
         error = call.get("error", "")
         reason = call.get("revertReason") or (
-            known.interface.reason(bytes.fromhex(call.get("output", "0x")[2:])) if known and error else None
+            contract.interface.reason(bytes.fromhex(call.get("output", "0x")[2:])) if contract and error else None
         )
-        found.append(
+        calls.append(
             Call(
                 depth,
                 call["type"],
@@ -102,27 +107,32 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
                 to,
                 int(call.get("value", "0x0"), 16),
                 int(call["gasUsed"], 16),
-                asked.entry.name if asked else f"0x{data[:4].hex()}" if data and "CREATE" not in call["type"] else "",
-                values_of(asked) if asked else [],
+                # Without an ABI, show the 4-byte selector. A creation's input is code, which has no selector.
+                decoded.entry.name
+                if decoded
+                else f"0x{data[:4].hex()}"
+                if data and "CREATE" not in call["type"]
+                else "",
+                values_of(decoded) if decoded else [],
                 f"{error}: {reason}" if reason else error,
                 is_undone,
             )
         )
-    return found, left_out
+    return calls, left_out
 
 
-def _flat(tree: Mapping[str, Any]) -> Iterator[tuple[int, bool, Mapping[str, Any]]]:
+def _walk_calls(tree: Mapping[str, Any]) -> Iterator[tuple[int, bool, Mapping[str, Any]]]:
     """Yield (depth, whether an outer call failed, call) without recursion, since calls may nest a thousand deep."""
-    waiting = [(0, False, tree)]
-    while waiting:
-        depth, is_undone, call = waiting.pop()
+    stack = [(0, False, tree)]
+    while stack:
+        depth, is_undone, call = stack.pop()
         yield depth, is_undone, call
-        waiting += ((depth + 1, is_undone or "error" in call, inner) for inner in reversed(call.get("calls", ())))
+        stack += ((depth + 1, is_undone or "error" in call, inner) for inner in reversed(call.get("calls", ())))
 
 
-def read_changes(told: Mapping[str, Any]) -> list[Change]:
+def read_changes(trace: Mapping[str, Any]) -> list[Change]:
     """Parse the output of geth's prestateTracer in diffMode."""
-    before, after = told["pre"], told["post"]
+    before, after = trace["pre"], trace["post"]
     return [_change(address, before.get(address), after.get(address, {})) for address in sorted({**before, **after})]
 
 
@@ -130,23 +140,23 @@ def _change(address: str, before: Mapping[str, Any] | None, after: Mapping[str, 
     old = before or {}
     slots = [*{**old.get("storage", {}), **after.get("storage", {})}]
     return Change(
-        bytes.fromhex(address[2:]),
-        _pair(old.get("balance", "0x0"), after.get("balance")),
-        _pair(old.get("nonce", 0), after.get("nonce")),
-        before is None,
-        [(slot, _word(old, slot), _word(after, slot)) for slot in sorted(slots)[:SLOTS_MAX]],
-        max(0, len(slots) - SLOTS_MAX),
+        account=bytes.fromhex(address[2:]),
+        balance=_before_and_after(old.get("balance", "0x0"), after.get("balance")),
+        nonce=_before_and_after(old.get("nonce", 0), after.get("nonce")),
+        is_new=before is None,
+        slots=[(slot, _slot_value(old, slot), _slot_value(after, slot)) for slot in sorted(slots)[:SLOTS_MAX]],
+        more=max(0, len(slots) - SLOTS_MAX),
         has_new_code="code" in after,
     )
 
 
-def _pair(old: str | int, new: str | int | None) -> tuple[int, int] | None:
+def _before_and_after(old: str | int, new: str | int | None) -> tuple[int, int] | None:
     if new is None:
         return None
     first, second = (int(value, 16) if isinstance(value, str) else value for value in (old, new))
     return first, second
 
 
-def _word(account: Mapping[str, Any], slot: str) -> str:
+def _slot_value(account: Mapping[str, Any], slot: str) -> str:
     """Return a storage slot's value in hex, without leading zeros."""
     return hex(int(account.get("storage", {}).get(slot, "0x0"), 16))

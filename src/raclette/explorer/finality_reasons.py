@@ -1,4 +1,8 @@
-"""Evidence of a block's finality: its signers, its election, or the work on top of it."""
+"""Evidence of a block's finality: its signers, its election, or the work on top of it.
+
+The block page shows it. A *term* is the period of one validator set, on protocols whose set can be changed. A
+validator's *seats* are its voting weight. In an *election*, voters choose among rival blocks of one height.
+"""
 
 from collections.abc import Mapping, Sequence, Set
 from math import exp
@@ -9,12 +13,13 @@ from raclette.explorer.reader import Reader
 from raclette.explorer.validator_changes import term_of
 from raclette.rpc.block_votes import Election, election_of
 
-# Most descendants searched for signers where there are no terms: certificates of earlier committees name none.
+# Most descendants searched for signers on a protocol without terms. There, the certificates of earlier committees
+# yield no signers, so the search could otherwise run on for long.
 ABOVE_MAX = 64
 # Most blocks whose work is added up for a page: about 20 milliseconds.
 WORK_BLOCKS_MAX = 2_000
 # Attacker shares of the hash power, in per cent, for which a page shows the chance of success.
-SHARES = (10, 25, 40)
+ATTACKER_PERCENTAGES = (10, 25, 40)
 
 
 class Voter(NamedTuple):
@@ -29,7 +34,8 @@ class Voter(NamedTuple):
 class Signed(NamedTuple):
     """A quorum's signatures on the block itself, or on its descendant `above`.
 
-    `needed` is 0 if the committee is no longer known; `voters` then lists only the signers.
+    The signers have `weight` of the `total` votes, and `needed` is the quorum. `needed` is 0 if the committee is no
+    longer known; `voters` then lists only the signers.
     """
 
     voters: list[Voter]
@@ -40,9 +46,10 @@ class Signed(NamedTuple):
 
 
 class Confirmations(NamedTuple):
-    """The `blocks` on top of a block, and (attacker share in per cent, probability of reverting the block).
+    """The proof of work that protects a block, which has `blocks` further blocks on top of it.
 
-    `work` is the hashes of the block and of these; it `is_partial` if they are too many to add up.
+    `work` sums the difficulty of all these blocks, itself included; `is_partial` means that only `WORK_BLOCKS_MAX`
+    were counted. `odds` lists (attacker's share of hash power in per cent, probability of reverting the block).
     """
 
     blocks: int
@@ -62,17 +69,22 @@ def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Ele
     if not header.number or not reader.is_canonical(header):
         return None
     if reader.voters:
-        return _signed(reader, header)
-    return _buried(reader, header) if "difficulty" in reader.consensus else None
+        return _find_signatures(reader, header)
+    return _count_confirmations(reader, header) if "difficulty" in reader.consensus else None
 
 
 def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
     """Return the current voting weights by node id, if the engine reports them."""
-    found = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
-    return {bytes.fromhex(node[2:]): weight for node, weight in found.items()} if found else {}
+    weights = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
+    return {bytes.fromhex(node[2:]): weight for node, weight in weights.items()} if weights else {}
 
 
-def _signed(reader: Reader, header: Header) -> Signed | None:
+def _find_signatures(reader: Reader, header: Header) -> Signed | None:
+    """Return the signatures on the block, or on its nearest descendant that has any; None if none are found.
+
+    The voters and the quorum come from the first available source: the block's term, the committee that was drawn
+    or elected for the signed block, or the current validators.
+    """
     head = reader.view.head.number
     last = min(header.number + ABOVE_MAX, head) if reader.view.terms() is None else head
     for number in range(header.number, last + 1):
@@ -104,11 +116,11 @@ def name_voters(
     return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in nodes]
 
 
-def _buried(reader: Reader, header: Header) -> Confirmations:
+def _count_confirmations(reader: Reader, header: Header) -> Confirmations:
     blocks = reader.view.head.number - header.number
     counted = map(reader.view.canonical, range(header.number, header.number + min(blocks + 1, WORK_BLOCKS_MAX)))
     work = sum(one.difficulty for one in counted if one is not None)
-    odds = [(share, catches_up(share / 100, blocks + 1)) for share in SHARES]
+    odds = [(share, catches_up(share / 100, blocks + 1)) for share in ATTACKER_PERCENTAGES]
     return Confirmations(blocks, work, odds, is_partial=blocks >= WORK_BLOCKS_MAX)
 
 
@@ -120,8 +132,8 @@ def catches_up(share: float, confirmations: int) -> float:
     """
     ratio = share / (1 - share)
     expected = confirmations * ratio
-    chance, found = 1.0, exp(-expected)
-    for blocks in range(confirmations + 1):
-        chance -= found * (1 - ratio ** (confirmations - blocks))
-        found *= expected / (blocks + 1)
+    chance, poisson = 1.0, exp(-expected)
+    for attacker_blocks in range(confirmations + 1):
+        chance -= poisson * (1 - ratio ** (confirmations - attacker_blocks))
+        poisson *= expected / (attacker_blocks + 1)
     return max(0.0, chance)

@@ -1,4 +1,10 @@
-"""Reads of the node's address index: an account's transactions, transfers and tokens; all tokens and contracts."""
+"""Reads of the node's address index: an account's transactions, transfers and tokens; all tokens and contracts.
+
+The index records each *mention* of an address in a transaction, by kind: CREATED (the transaction created the
+contract), TOKEN (the contract logged a token transfer) or HOLDER (the account sent or received a token). A `Place`
+is the mention's block, transaction and log. Lists are paged by cursors in the URL: a `CURSOR` is an encoded place,
+and a `PLACE_BEHIND` begins with an address.
+"""
 
 from typing import Any, NamedTuple
 
@@ -51,25 +57,29 @@ async def gather(reader: Reader, address: bytes, *, is_contract: bool) -> dict[s
     `gaps` name the blocks that the node lacks. Raises NotFound for a malformed query.
     """
     context = reader.context
-    found: dict[str, Any] = dict.fromkeys(("transactions", "transfers", "holdings", "holders"), History([]))
-    found |= {"creation": None, "has_transfers": False, "no_history": ""}
-    found["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
-    before, transfers = read_cursor(reader, "before"), read_cursor(reader, "transfers")
-    holdings, holders = read_cursor(reader, "tokens", BALANCE_CURSOR), read_cursor(reader, "holders", BALANCE_CURSOR)
+    values: dict[str, Any] = dict.fromkeys(("transactions", "transfers", "holdings", "holders"), History([]))
+    values |= {"creation": None, "has_transfers": False, "no_history": ""}
+    # Every page already shows the "horizon" note, which says that the node may be out of date.
+    values["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
+    before, transfers_cursor = read_cursor(reader, "before"), read_cursor(reader, "transfers")
+    tokens_cursor, holders_cursor = (
+        read_cursor(reader, "tokens", BALANCE_CURSOR),
+        read_cursor(reader, "holders", BALANCE_CURSOR),
+    )
     try:
-        found["transactions"] = await _account_rows(reader, address, before)
-        hits, following = await page_of(context, (TOKEN, HOLDER), address, transfers, ROWS_A_PAGE)
-        found["transfers"] = History([await _transfer_row(reader, hit) for hit in hits], following)
-        page = await tokens_of(context, address, holdings, ROWS_A_PAGE)
-        found["holdings"] = History([await _holding(reader, row) for row in page["tokens"]], page["next"])
+        values["transactions"] = await _account_rows(reader, address, before)
+        hits, next_cursor = await page_of(context, (TOKEN, HOLDER), address, transfers_cursor, ROWS_A_PAGE)
+        values["transfers"] = History([await _transfer_row(reader, hit) for hit in hits], next_cursor)
+        page = await tokens_of(context, address, tokens_cursor, ROWS_A_PAGE)
+        values["holdings"] = History([await _holding(reader, row) for row in page["tokens"]], page["next"])
         if is_contract:
-            found["creation"] = await first_of(find(context, (CREATED,), address))
-            found["has_transfers"] = await first_of(find(context, (TOKEN,), address)) is not None
-            page = await holders_of(context, address, holders, ROWS_A_PAGE)
-            found["holders"] = History([await _holding(reader, row, address) for row in page["holders"]], page["next"])
+            values["creation"] = await first_of(find(context, (CREATED,), address))
+            values["has_transfers"] = await first_of(find(context, (TOKEN,), address)) is not None
+            page = await holders_of(context, address, holders_cursor, ROWS_A_PAGE)
+            values["holders"] = History([await _holding(reader, row, address) for row in page["holders"]], page["next"])
     except (RpcError, ValueError) as error:
-        found["no_history"] = str(error)
-    return found
+        values["no_history"] = str(error)
+    return values
 
 
 async def subjects(reader: Reader, kind: int) -> tuple[dict[bytes, IndexHit], str | None]:
@@ -78,17 +88,19 @@ async def subjects(reader: Reader, kind: int) -> tuple[dict[bytes, IndexHit], st
     Addresses come in ascending order, at one seek each. Raises RpcError without an index, and NotFound.
     """
     index = await up_to_date(reader.context)
-    found: dict[bytes, IndexHit] = {}
+    newest_mentions: dict[bytes, IndexHit] = {}
     address = read_cursor(reader, "after", BALANCE_CURSOR) or b""
-    for seen in range(ROWS_A_PAGE + 1):
-        row = next(row_suffixes(index, kind, b"", address and address + b"\xff" * PLACE_BYTES), None)
+    # The extra iteration only finds out whether there is a next page.
+    for count in range(ROWS_A_PAGE + 1):
+        # A row is an address and a place. Seeking past the highest place skips to the next address.
+        row = next(row_suffixes(index, kind, subject=b"", after=address and address + b"\xff" * PLACE_BYTES), None)
         if row is None:
-            return found, None
-        if seen < ROWS_A_PAGE:
+            return newest_mentions, None
+        if count < ROWS_A_PAGE:
             address = row[:ADDRESS_BYTES]
             if (hit := await first_of(find(reader.context, (kind,), address))) is not None:
-                found[address] = hit
-    return found, f"0x{address.hex()}"
+                newest_mentions[address] = hit
+    return newest_mentions, f"0x{address.hex()}"
 
 
 def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
@@ -102,15 +114,16 @@ def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
 
 async def read_transfer(reader: Reader, log: Log) -> TokenTransfer | None:
     """Decode a log as a token transfer, or return None."""
-    found = transfer_in(log)
-    if found is None:
+    transfer = transfer_in(log)
+    if transfer is None:
         return None
-    shown = found.parts[:BATCH_MAX]
-    parts = [(number, await with_unit(reader, amount, log.address, number)) for number, amount in shown]
-    return TokenTransfer(found.sender, found.receiver, parts, len(found.parts) - len(parts))
+    shown = transfer.parts[:BATCH_MAX]
+    parts = [(token_id, await with_unit(reader, amount, log.address, token_id)) for token_id, amount in shown]
+    return TokenTransfer(transfer.sender, transfer.receiver, parts, len(transfer.parts) - len(parts))
 
 
 async def _account_rows(reader: Reader, address: bytes, cursor: bytes | None) -> History:
+    """Return a page of the account's transactions and block rewards before `cursor`, newest first."""
     rows: list[AccountRow] = []
     end = Place.decode(cursor) if cursor else END
     async for event in events_of(reader.context, address, end, once=True):
@@ -126,5 +139,6 @@ async def _transfer_row(reader: Reader, hit: IndexHit) -> tuple[bytes, Header, T
 
 
 async def _holding(reader: Reader, row: dict[str, Any], contract: bytes = b"") -> Holding:
+    """Convert a row of `holders_of` if `contract` is given, else a row of `tokens_of`."""
     of, token_id = bytes.fromhex(row["holder" if contract else "token"][2:]), int(row["id"], 16) if row["id"] else None
     return Holding(of, await with_unit(reader, int(row["balance"], 16), contract or of, token_id), token_id)

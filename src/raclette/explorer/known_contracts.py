@@ -32,10 +32,10 @@ PROVEN_BYTES_MAX = 16 * MEBIBYTE
 # Most lookups cached.
 KNOWN_MAX = 1_000
 # Seconds before a failed lookup is repeated.
-PATIENCE_S = 2.0
+RETRY_AFTER_S = 2.0
 NAME_LENGTH_MAX = 60
 # Names of uploaded files end with their digest. Such files count only if a contract's code verifies them.
-_SHOWN = re.compile(r"-([0-9a-f]{12})\.(?:json|sol|vy)$")
+_UPLOAD_NAME = re.compile(r"-([0-9a-f]{12})\.(?:json|sol|vy)$")
 
 
 class KnownContract(NamedTuple):
@@ -47,7 +47,10 @@ class KnownContract(NamedTuple):
 
 
 class _File(NamedTuple):
-    """The contracts in one file. `size` is 0 for the operator's files."""
+    """The contracts in one file, and its modification time in ns (`changed`).
+
+    `size` is the bytes of a saved upload. It is 0 for the operator's files, which marks them as trusted.
+    """
 
     changed: int
     size: int
@@ -60,13 +63,14 @@ class ArtifactIndex:
     def __init__(self, folders: Sequence[Path] = (), keep: Path | None = None) -> None:
         """Search `folders` and `keep`. Verified uploads are saved in `keep`; the operator may add files there."""
         self._folders = (*folders, keep) if keep else tuple(folders)
-        self._keep_in = keep
-        self._ours = [bundled(name) for name in NAMES]
+        self._upload_folder = keep
+        self._bundled = [bundled(name) for name in NAMES]
         self._proven: list[Compiled] = []
         # Parsed files by path.
         self._files: dict[str, _File] = {}
+        # By code hash: the results of successful searches, and the time of each failed one.
         self._known: OrderedDict[bytes, KnownContract] = OrderedDict()
-        self._missed: dict[bytes, float] = {}
+        self._missed_at: dict[bytes, float] = {}
 
     def recall(self, code: bytes) -> KnownContract | None:
         """Return a cached result of `find` without searching."""
@@ -75,12 +79,12 @@ class ArtifactIndex:
     def find(self, code: bytes) -> KnownContract | None:
         """Return the contract with this code, or None."""
         digest = keccak256(code)
-        if digest in self._known or monotonic() - self._missed.get(digest, -PATIENCE_S) < PATIENCE_S:
+        if digest in self._known or monotonic() - self._missed_at.get(digest, -RETRY_AFTER_S) < RETRY_AFTER_S:
             return self._known.get(digest)
         known = self._search(code)
         if known is None:
-            self._missed = {} if len(self._missed) > KNOWN_MAX else self._missed
-            self._missed[digest] = monotonic()
+            self._missed_at = {} if len(self._missed_at) > KNOWN_MAX else self._missed_at
+            self._missed_at[digest] = monotonic()
             return None
         self._known[digest] = known
         if len(self._known) > KNOWN_MAX:
@@ -88,61 +92,67 @@ class ArtifactIndex:
         return known
 
     def _search(self, code: bytes) -> KnownContract | None:
-        files = list(self._in_folders())
+        """Search all artifacts. A trusted one that matches the code takes precedence for the name and the ABI."""
+        files = list(self._scan_folders())
         trusted = [one for file in files if not file.size for one in file.contracts]
-        shown = [*self._proven, *(one for file in files if file.size for one in file.contracts)]
-        fitting = next((one for one in (*trusted, *self._ours) if one.runtime.matches(code)), None)
-        if fitting is not None and any(fitting is one for one in self._ours):
-            return KnownContract(fitting.name, fitting.interface, dict(fitting.sources))
-        proven = prove(code, (*trusted, *shown))
-        if fitting is None:
+        uploads = [*self._proven, *(one for file in files if file.size for one in file.contracts)]
+        matching = next((one for one in (*trusted, *self._bundled) if one.runtime.matches(code)), None)
+        if matching is not None and any(matching is one for one in self._bundled):
+            return KnownContract(matching.name, matching.interface, dict(matching.sources))
+        proven = prove(code, (*trusted, *uploads))
+        if matching is None:
             return proven
-        return KnownContract(fitting.name, fitting.interface, proven.sources if proven else {})
+        return KnownContract(matching.name, matching.interface, proven.sources if proven else {})
 
-    def keep(self, code: bytes, shown: Sequence[Compiled]) -> None:
+    def keep(self, code: bytes, uploads: Sequence[Compiled]) -> None:
         """Publish the parts of an upload that the contract's code verifies."""
-        known = prove(code, shown)
-        metadata = next((one.metadata for one in shown if one.metadata and is_noted_in(code, one.metadata)), "")
-        if known is None:
+        verified = prove(code, uploads)
+        metadata = next((one.metadata for one in uploads if one.metadata and is_noted_in(code, one.metadata)), "")
+        if verified is None:
             return
         published = self.find(code)
-        if published is not None and known.sources.keys() <= published.sources.keys():
+        if published is not None and verified.sources.keys() <= published.sources.keys():
             return
-        found = Compiled(known.name, b"\0", known.interface, metadata, known.sources)
-        self._proven.append(found)
+        # The uploaded bytecode is not verified, so one zero byte stands in for it.
+        artifact = Compiled(
+            verified.name, code=b"\0", interface=verified.interface, metadata=metadata, sources=verified.sources
+        )
+        self._proven.append(artifact)
         while sum(map(_size, self._proven)) > PROVEN_BYTES_MAX:
             self._proven.pop(0)
         self._known.clear()
-        self._missed.clear()
-        if self._keep_in is not None:
-            _write(self._keep_in, found)
+        self._missed_at.clear()
+        if self._upload_folder is not None:
+            _save_upload(self._upload_folder, artifact)
 
-    def _in_folders(self) -> Iterator[_File]:
+    def _scan_folders(self) -> Iterator[_File]:
         """Yield the artifact files, parsing only those that changed."""
-        seen = {}
-        left = PROVEN_BYTES_MAX
+        current_files = {}
+        upload_bytes_left = PROVEN_BYTES_MAX
         for path in self._paths():
             try:
-                changed = os.stat(path).st_mtime_ns
-                known = self._files.get(path)
-                file = known if known and known.changed == changed else _read(path, changed, left)
+                mtime_ns = os.stat(path).st_mtime_ns
+                cached = self._files.get(path)
+                file = (
+                    cached if cached and cached.changed == mtime_ns else _parse_file(path, mtime_ns, upload_bytes_left)
+                )
             except OSError:  # deleted meanwhile, or not readable
                 continue
-            left -= file.size
-            if left >= 0:
-                seen[path] = file
+            upload_bytes_left -= file.size
+            if upload_bytes_left >= 0:
+                current_files[path] = file
                 yield file
-        self._files = seen
+        self._files = current_files
 
     def _paths(self) -> Iterator[str]:
-        left = FILES_MAX
+        files_left = FILES_MAX
         for folder in self._folders:
-            for place, folders, files in os.walk(folder):
+            for directory, folders, files in os.walk(folder):
                 folders[:] = sorted(name for name in folders if not name.startswith("."))
                 for file in sorted(files):
-                    if left and not file.startswith(".") and file.endswith((".json", ".sol", ".vy")):
-                        left -= 1
-                        yield os.path.join(place, file)
+                    if files_left and not file.startswith(".") and file.endswith((".json", ".sol", ".vy")):
+                        files_left -= 1
+                        yield os.path.join(directory, file)
 
 
 def prove(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
@@ -151,7 +161,8 @@ def prove(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
     metadata = next((one.metadata for one in files if one.metadata and is_noted_in(code, one.metadata)), None)
     if metadata is None:
         return None
-    texts = {f"{place}/{name}": text for place, one in enumerate(files) for name, text in one.sources.items()}
+    # The index keeps sources of the same name apart.
+    texts = {f"{index}/{name}": text for index, one in enumerate(files) for name, text in one.sources.items()}
     name, abi = named_in(metadata)
     try:
         interface = Interface(abi)
@@ -170,30 +181,39 @@ def read_shown(text: str, name: str) -> list[Compiled]:
     if name.endswith((".sol", ".vy")):
         return [Compiled("", b"", Interface([]), sources={name: text})]
     try:
-        found = contracts_in(text, name)
+        contracts = contracts_in(text, name)
     except Misuse as error:
         raise ConfigError(f"{name}: {error}") from None
-    if not found:
+    if not contracts:
         raise ConfigError(f"{name} has no contract with code; accepted: what solc, Foundry or Hardhat write")
-    return found
+    return contracts
 
 
-def _size(one: Compiled) -> int:
-    return len(one.code) + len(one.metadata) + sum(map(len, one.sources.values()))
+def _size(artifact: Compiled) -> int:
+    return len(artifact.code) + len(artifact.metadata) + sum(map(len, artifact.sources.values()))
 
 
-def _write(folder: Path, found: Compiled) -> None:
+def _save_upload(folder: Path, artifact: Compiled) -> None:
     """Save a contract under a content-derived name, so that nothing is overwritten; skip if the folder is full."""
-    sources = {name: {"content": text} for name, text in found.sources.items()}
-    _, abi = named_in(found.metadata)
+    sources = {name: {"content": text} for name, text in artifact.sources.items()}
+    _, abi = named_in(artifact.metadata)
     text = json.dumps(
-        {"contractName": found.name, "abi": abi, "bytecode": "0x00", "rawMetadata": found.metadata, "sources": sources}
+        {
+            "contractName": artifact.name,
+            "abi": abi,
+            "bytecode": "0x00",
+            "rawMetadata": artifact.metadata,
+            "sources": sources,
+        }
     )
     folder.mkdir(parents=True, exist_ok=True)
-    if sum(file.stat().st_size for file in folder.iterdir() if _SHOWN.search(file.name)) + len(text) > PROVEN_BYTES_MAX:
+    if (
+        sum(file.stat().st_size for file in folder.iterdir() if _UPLOAD_NAME.search(file.name)) + len(text)
+        > PROVEN_BYTES_MAX
+    ):
         return
-    plain = "".join(letter for letter in found.name if letter.isalnum())[:40] or "contract"
-    file = folder / f"{plain}-{_digest(text)}.json"
+    stem = "".join(letter for letter in artifact.name if letter.isalnum())[:40] or "contract"
+    file = folder / f"{stem}-{_digest(text)}.json"
     write_file(file, text)
 
 
@@ -201,21 +221,21 @@ def _digest(text: str) -> str:
     return keccak256(text.encode()).hex()[:12]
 
 
-def _read(path: str, changed: int, shown_bytes_max: int) -> _File:
-    """Parse a file, ignoring unrelated JSON and uploads larger than `shown_bytes_max`. Raises OSError."""
-    named, size = _SHOWN.search(path), os.stat(path).st_size
-    if named and size > shown_bytes_max:
-        return _File(changed, size, [])
+def _parse_file(path: str, mtime_ns: int, upload_bytes_max: int) -> _File:
+    """Parse a file, ignoring unrelated JSON and uploads larger than `upload_bytes_max`. Raises OSError."""
+    name_match, size = _UPLOAD_NAME.search(path), os.stat(path).st_size
+    if name_match and size > upload_bytes_max:
+        return _File(mtime_ns, size, [])
     try:
         text = read_text(Path(path), size_max=FILE_BYTES_MAX)
-        is_shown = named is not None and named[1] == _digest(text)
+        is_upload = name_match is not None and name_match[1] == _digest(text)
         if not path.endswith(".json"):
-            found = [Compiled("", b"", Interface([]), sources={Path(path).name: text})]
+            contracts = [Compiled("", b"", Interface([]), sources={Path(path).name: text})]
         else:
-            found = contracts_in(text, path) if '"abi"' in text or '"sources"' in text else []
+            contracts = contracts_in(text, path) if '"abi"' in text or '"sources"' in text else []
     except (ConfigError, Misuse):
-        return _File(changed, 0, [])
-    return _File(changed, size if is_shown else 0, found)
+        return _File(mtime_ns, 0, [])
+    return _File(mtime_ns, size if is_upload else 0, contracts)
 
 
 def sources_of(code: bytes, files: Sequence[Compiled]) -> Mapping[str, str]:

@@ -22,7 +22,7 @@ log = logging.getLogger("raclette.explorer")
 
 # Least seconds between two updates, since a chain may make many blocks a second.
 PAUSE_S = 1.0
-# Most seconds of waiting for a change: the rate and the node's condition also change without a block.
+# Most seconds to wait for a change, since the transaction rate and the node's health also change without a block.
 AGE_MAX_S = 3.0
 _HEADERS = ((b"cache-control", b"no-store"),)
 
@@ -30,44 +30,47 @@ _HEADERS = ((b"cache-control", b"no-store"),)
 class Live:
     """The latest rendered update and the streams that wait for the next one."""
 
-    def __init__(self, renderer: Renderer, kept: ReaderCaches) -> None:
-        self._renderer, self._kept = renderer, kept
+    def __init__(self, renderer: Renderer, caches: ReaderCaches) -> None:
+        self._renderer, self._caches = renderer, caches
         self._viewers = 0
         self._task: asyncio.Task[None] | None = None
-        self._picture = b""
+        self._latest_update = b""
         # Set and replaced on each update.
-        self._fresh = asyncio.Event()
+        self._updated = asyncio.Event()
 
     def page(self, context: Context) -> Page:
         """Return the event stream."""
-        return Page(b"retry: 3000\n\n", kind="text/event-stream", headers=_HEADERS, more=self._watch(context))
+        return Page(b"retry: 3000\n\n", kind="text/event-stream", headers=_HEADERS, more=self._stream_updates(context))
 
-    async def _watch(self, context: Context) -> AsyncGenerator[bytes, None]:
-        """Yield the current update and later ones. A slow viewer skips some, but never the latest."""
+    async def _stream_updates(self, context: Context) -> AsyncGenerator[bytes, None]:
+        """Yield the current update and later ones. A slow viewer skips some, but never the latest.
+
+        The first viewer starts the task that renders updates, and the last one to leave cancels it.
+        """
         self._viewers += 1
         try:
             if self._task is None:
-                self._picture = b""
+                self._latest_update = b""
                 stream = context.backend.subscribe(NewHead, NewFinal, Accepted)
-                self._task = asyncio.create_task(self._work(context, stream))
+                self._task = asyncio.create_task(self._render_loop(context, stream))
             while True:
-                fresh = self._fresh
-                if self._picture:
-                    yield self._picture
-                await fresh.wait()
+                updated = self._updated
+                if self._latest_update:
+                    yield self._latest_update
+                await updated.wait()
         finally:
             self._viewers -= 1
             if not self._viewers and self._task is not None:
                 self._task.cancel()
                 self._task = None
 
-    async def _work(self, context: Context, stream: NoticeStream) -> None:
+    async def _render_loop(self, context: Context, stream: NoticeStream) -> None:
         """Render an update now, after each change and after AGE_MAX_S without one; at most once per PAUSE_S."""
         changed = asyncio.Event()
 
         async def listen() -> None:
             async for notice in stream:
-                self._kept.stopwatch.hear(notice, context.view)
+                self._caches.stopwatch.hear(notice, context.view)
                 changed.set()
 
         listening = asyncio.create_task(listen())
@@ -75,11 +78,11 @@ class Live:
             while True:
                 changed.clear()
                 try:
-                    self._picture = await self._draw(context)
+                    self._latest_update = await self._render_update(context)
                 except Exception:
                     log.exception("explorer: live")
-                self._fresh.set()
-                self._fresh = asyncio.Event()
+                self._updated.set()
+                self._updated = asyncio.Event()
                 await asyncio.sleep(PAUSE_S)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(AGE_MAX_S):
@@ -88,8 +91,8 @@ class Live:
             stream.close()
             listening.cancel()
 
-    async def _draw(self, context: Context) -> bytes:
-        reader = Reader(PageRequest("", {}, context), self._kept)
-        shown = await overview.show(reader)
-        html = self._renderer.draw(PageContent("overview-live.html", values=shown.values), reader)
+    async def _render_update(self, context: Context) -> bytes:
+        reader = Reader(PageRequest("", {}, context), self._caches)
+        content = await overview.show(reader)
+        html = self._renderer.draw(PageContent("overview-live.html", values=content.values), reader)
         return b"data: " + orjson.dumps(html.decode()) + b"\n\n"

@@ -1,4 +1,12 @@
-"""Read access to a chain for explorer pages, with caches."""
+"""`Reader`, through which the explorer's page handlers and templates read the chain, and its caches.
+
+`routes` creates one `Reader` for each request. Templates receive it as `reader`, so search them before you rename a
+member.
+
+An account's name has one of three sources: the node's operator (a *local* name), the *directory* in the chain's
+state (a *registered* name), or a peer that announces the account to the *tracker*, the peer discovery server. One
+name can therefore stand for several accounts; a `Meaning` is one of them, with the source.
+"""
 
 import statistics
 from collections import OrderedDict
@@ -47,7 +55,7 @@ from raclette.rpc.worst_condition import worst_condition
 SIZES_MAX = 10_000
 # Most transactions whose outcome is cached, about 100 bytes each.
 OUTCOMES_MAX = 30_000
-# Names looked up for one page: each takes some ten microseconds.
+# Most names looked up in the directory for one page: each takes some ten microseconds.
 NAMES_MAX = 200
 # Labels of addresses that have no private key.
 _LABELS = {
@@ -72,23 +80,23 @@ class Size(NamedTuple):
     bytes: int
 
 
-class Sizes:
+class BlockSizeCache:
     """Cache of block sizes, which never change and are slow to read."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[bytes, Size] = OrderedDict()
+        self._sizes: OrderedDict[bytes, Size] = OrderedDict()
 
-    def of(self, header: Header, read: Any) -> Size | None:
+    def of(self, header: Header, load_block: Any) -> Size | None:
         """Return a block's size, loading it with `read(hash)` if needed; None if its body is missing."""
-        found = self._known.get(header.hash)
-        if found is None:
-            block = read(header.hash)
+        size = self._sizes.get(header.hash)
+        if size is None:
+            block = load_block(header.hash)
             if block is None:
                 return None
-            found = self._known[header.hash] = Size(len(block.transactions), block_size(block))
-            if len(self._known) > SIZES_MAX:
-                self._known.popitem(last=False)
-        return found
+            size = self._sizes[header.hash] = Size(len(block.transactions), block_size(block))
+            if len(self._sizes) > SIZES_MAX:
+                self._sizes.popitem(last=False)
+        return size
 
 
 class ReaderCaches:
@@ -96,7 +104,7 @@ class ReaderCaches:
 
     def __init__(self, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         """Start empty. `names` are local account names, which override the chain's directory."""
-        self.sizes = Sizes()
+        self.sizes = BlockSizeCache()
         self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, weight_of)
         self.stopwatch = Stopwatch()
         self.artifacts, self.names = artifacts, names
@@ -120,10 +128,11 @@ class Reader:
     def __init__(self, visit: PageRequest, kept: ReaderCaches) -> None:
         self.visit = visit
         self.context = visit.context
+        # Read-only access to the node's blocks, state and mempool.
         self.view = visit.context.view
         self.kept = kept
         self._names: dict[bytes, str] = {}
-        self._unclear: dict[bytes, bool] = {}
+        self._needs_address: dict[bytes, bool] = {}
         self._state: StateReader | None = None
 
     # Blocks
@@ -137,24 +146,25 @@ class Reader:
     def latest(self, count: int, newest: int | None = None) -> list[BlockSummary]:
         """Summarise the last `count` blocks up to `newest`, newest first."""
         top = self.view.head.number if newest is None else min(newest, self.view.head.number)
+        # Blocks below `view.first` have been pruned.
         lowest = max(min(top, self.view.first), top - count + 1)
         headers = (self.view.canonical(number) for number in range(top, lowest - 1, -1))
         return [self.glance(header) for header in headers if header is not None]
 
     def find_header(self, name: str) -> Header:
         """Find a header by number, hash or a tag such as "latest". Raises NotFound."""
-        found = None
+        header = None
         if name.isdecimal() and len(name) < 20:
-            found = self.view.canonical(int(name))
-        elif (digest := as_bytes(name, 32)) is not None:
-            found = self.view.header(digest)
+            header = self.view.canonical(int(name))
+        elif (digest := as_bytes(name, size=32)) is not None:
+            header = self.view.header(digest)
         elif name in ("latest", "finalized", "safe"):
-            found = {"latest": self.view.head, "finalized": self.view.finalized, "safe": self.view.safe}[name]
-        if found is None:
+            header = {"latest": self.view.head, "finalized": self.view.finalized, "safe": self.view.safe}[name]
+        if header is None:
             first = self.view.genesis.number
-            why = f" This chain continues another one after block {first}." if first else ""
-            raise NotFound(f"There is no block {name[:80]} here.{why}")
-        return found
+            note = f" This chain continues another one after block {first}." if first else ""
+            raise NotFound(f"There is no block {name[:80]} here.{note}")
+        return header
 
     def block(self, header: Header) -> Block:
         """Return the full block. Raises NotFound."""
@@ -198,48 +208,51 @@ class Reader:
 
     def label(self, address: bytes) -> str:
         """Return the name that the operator or the ledger gives an account, or "". Members cannot choose it."""
+        # The reserve holds the part of the chain's own currency that is not in circulation.
         if address == RESERVE and self.currency:
             return "reserve"
         return self.kept.names.get(address) or _LABELS.get(address) or ""
 
     def name(self, address: bytes) -> str:
         """Return an account's local name, else its registered name, else ""."""
-        found = self._names.get(address)
-        if found is None:
-            found = self.label(address)
-            if not found and len(self._names) < NAMES_MAX:
-                found = self.registered_name(address)
-            self._names[address] = found
-        return found
+        name = self._names.get(address)
+        if name is None:
+            name = self.label(address)
+            if not name and len(self._names) < NAMES_MAX:
+                name = self.registered_name(address)
+            self._names[address] = name
+        return name
 
     @cached_property
     def _peers(self) -> PeerNames:
-        return PeerNames(self._host)
+        return PeerNames(self._host_info)
 
     def announced_names(self, address: bytes) -> list[str]:
-        """Return the names of the nodes that give the tracker this account, except local and registered names.
+        """Return the names of the peers that announce this account to the tracker.
 
-        A peer can give any account, so show the address beside them.
+        Names that are also local or registered names are left out. A peer can announce any account, so pages must
+        show the address beside these names.
         """
         return [peer.name for peer in self._peers.announcing(address) if self.whose(peer.name) is None]
 
     async def meanings(self, name: str) -> list[Meaning]:
         """Return all accounts that a name can mean, ignoring case, in order of precedence."""
-        asks = self._peers.has_tracker and len(name) <= NAME_BYTES_MAX and not is_like_address(name)
-        found = await self.context.backend.find_peer(name) if asks else None  # absent peers are not listed
-        at_tracker = [meaning for record in claimants_in(found) for meaning in meanings_in(record)]
-        return ranked([*self._given(name), *at_tracker, *self._peers.called(name)])
+        # `_peers` does not list peers that are offline, so ask the tracker too.
+        should_ask_tracker = self._peers.has_tracker and len(name) <= NAME_BYTES_MAX and not is_like_address(name)
+        reply = await self.context.backend.find_peer(name) if should_ask_tracker else None
+        at_tracker = [meaning for record in claimants_in(reply) for meaning in meanings_in(record)]
+        return ranked([*self._local_and_registered(name), *at_tracker, *self._peers.called(name)])
 
     def needs_address(self, address: bytes) -> bool:
-        """Return whether an account has no `name`, or one that also means another account."""
-        if address not in self._unclear:
+        """Return whether a page must show the address, because the account's name is missing or ambiguous."""
+        if address not in self._needs_address:
             name = self.name(address)
-            self._unclear[address] = not name or self.has_namesake(name, address)
-        return self._unclear[address]
+            self._needs_address[address] = not name or self.has_namesake(name, address)
+        return self._needs_address[address]
 
     def has_namesake(self, name: str, address: bytes) -> bool:
         """Return whether the operator, the directory or a listed peer gives the name to another account."""
-        return any(one.address != address for one in (*self._given(name), *self._peers.called(name)))
+        return any(one.address != address for one in (*self._local_and_registered(name), *self._peers.called(name)))
 
     def own_name(self, address: bytes) -> str:
         """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
@@ -254,16 +267,20 @@ class Reader:
 
     def whose(self, name: str) -> bytes | None:
         """Resolve a name of the operator or the directory, ignoring case; return None if it is unknown."""
-        return next((one.address for one in self._given(name)), None)
+        return next((one.address for one in self._local_and_registered(name)), None)
 
-    def _given(self, name: str) -> list[Meaning]:
+    def _local_and_registered(self, name: str) -> list[Meaning]:
         """Return the accounts to which the operator and the directory give a name."""
         key = name_key(name)
-        found = [Meaning(own, Source.OPERATOR, who) for who, own in self.kept.names.items() if name_key(own) == key]
-        known = self.ask("whois", key)
-        if known is not None and (address := as_bytes(known["address"], 20)):
-            found.append(Meaning(key, Source.DIRECTORY, address))
-        return found
+        meanings = [
+            Meaning(local, Source.OPERATOR, account)
+            for account, local in self.kept.names.items()
+            if name_key(local) == key
+        ]
+        entry = self.ask("whois", key)
+        if entry is not None and (address := as_bytes(entry["address"], size=20)):
+            meanings.append(Meaning(key, Source.DIRECTORY, address))
+        return meanings
 
     # Nodes
 
@@ -278,29 +295,29 @@ class Reader:
         return [bytes.fromhex(node[2:]) for node in self.consensus.get("validators", ())]
 
     @cached_property
-    def _host(self) -> dict[str, Any]:
+    def _host_info(self) -> dict[str, Any]:
         return self.context.backend.host_info()
 
     @cached_property
-    def _nodes(self) -> dict[str, str]:
-        return node_names(self.view.node_id, self._host)
+    def _node_names(self) -> dict[str, str]:
+        return node_names(self.view.node_id, self._host_info)
 
     @cached_property
     def _known_nodes(self) -> list[bytes]:
-        return known_nodes(self.consensus, self._nodes)
+        return known_nodes(self.consensus, self._node_names)
 
     @cached_property
     def committees(self) -> Committees:
         """The reader of committees that are drawn by stake or elected by mining."""
-        return Committees(self.view, self.declared, self._nodes)
+        return Committees(self.view, self.declared, self._node_names)
 
     def node_name(self, node_id: bytes) -> str:
         """Return a node's self-declared name, or a prefix of its id."""
-        return self._nodes.get(node_id.hex()) or node_id.hex()[:8]
+        return self._node_names.get(node_id.hex()) or node_id.hex()[:8]
 
     @cached_property
     def declared(self) -> Declaration:
-        """The declaration of the chain's protocol."""
+        """The declaration of the chain's protocol: its descriptions, and its hooks for reading blocks."""
         return declared_by(self.consensus["protocol"])
 
     def maker(self, header: Header) -> str:
@@ -316,7 +333,10 @@ class Reader:
         return ledger.code(address, self.state) if has_contracts(ledger) else b""
 
     async def contract(self, address: bytes) -> KnownContract | None:
-        """Return the known name, ABI and sources of the contract at an address, or None."""
+        """Return the known name, ABI and sources of the contract at an address, or None.
+
+        If there is no public ABI, the visitor's own unverified upload is used. Searches run in a helper thread.
+        """
         code = self.code(address)
         if not code:
             return None
@@ -334,7 +354,7 @@ class Reader:
 
     @cached_property
     def currency(self) -> Currency | None:
-        """The chain's own money; None for coins."""
+        """The currency that the chain defines for itself; None if it uses the default coin."""
         return optional_members(self.view.ledger).own_currency
 
     @cached_property
@@ -348,8 +368,11 @@ class Reader:
         return PAYMENTS in capabilities_of(self.view.ledger)
 
     def block_interval(self) -> float | None:
-        """Return the usual seconds between the newest blocks, however old those are; None if they span no time."""
-        times = [glance.header.timestamp for glance in self.latest(RATE_BLOCKS) if glance.header.number]
+        """Return the median seconds between the newest blocks; None if they span no time.
+
+        Timestamps are whole seconds, so the median can be 0. The mean is returned in that case.
+        """
+        times = [summary.header.timestamp for summary in self.latest(RATE_BLOCKS) if summary.header.number]
         gaps = [after - before for after, before in pairwise(times)]
         return (statistics.median(gaps) or statistics.fmean(gaps)) if any(gaps) else None
 
@@ -362,12 +385,15 @@ class Reader:
 
     @cached_property
     def chain_notice(self) -> str:
-        """That the chain has halted, or what the node lacks of it; empty if neither holds."""
+        """A warning that the chain has halted, or that this node may lack part of it; otherwise empty."""
         return "The chain has halted." if self.context.is_halted() else self.horizon.note
 
     @cached_property
     def notices(self) -> list[str]:
-        """What every page says of the node. The worst condition often explains `chain_notice`, so they form one."""
+        """The warnings shown on every page.
+
+        The node's worst health problem often explains `chain_notice`, so the two are joined into one warning.
+        """
         worst = worst_condition(self.context)
         problem = f"This node reports the problem {worst['name']}: {worst['detail']}." if worst else ""
         notice = f"{self.chain_notice} {problem}".strip()

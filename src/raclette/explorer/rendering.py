@@ -1,4 +1,8 @@
-"""HTML rendering of explorer pages, with template filters and static files. Templates escape all user input."""
+"""HTML rendering of explorer pages, with template filters and static files. Templates escape all user input.
+
+A handler in `pages` returns a `PageContent`, and `routes` passes it to `Renderer.draw`. Templates call the
+formatting functions as Jinja filters.
+"""
 
 import re
 import time
@@ -21,40 +25,50 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
 from raclette.store.times import ISO_UTC, format_time
 
-_KINDS = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
+_CONTENT_TYPES = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
 # The font of the wallet page.
 _FONT = "webapp/static/vendor/fontsource-variable-inter-5.3.2/files/inter-latin-wght-normal.woff2"
 # Hex digits shown at the start of an abbreviated hash.
-_ENDS = 6
-# Decimals of a rounded amount; significant digits if it is below 1.
-_DIGITS = 4
-_SPANS = ((31_536_000, "year"), (2_592_000, "month"), (86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
+_LEADING_HEX_DIGITS = 6
+# A rounded amount keeps this many decimals, or this many significant digits if it is below 1.
+_ROUNDED_DIGITS = 4
+# (seconds, name) of each time unit, largest first.
+_TIME_UNITS = (
+    (31_536_000, "year"),
+    (2_592_000, "month"),
+    (86_400, "day"),
+    (3_600, "hour"),
+    (60, "minute"),
+    (1, "second"),
+)
 # Characters that change the direction of text. In users' text they can reverse the words and amounts that follow it.
-_DIRECTIONS = re.compile("[\u202a-\u202e\u2066-\u2069]")
+_BIDI_CONTROLS = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
 
 @dataclass(frozen=True, slots=True)
 class PageContent:
-    """A page to render: template, title, values, a redirect target, and `rpc.http.site.Page.visitor`."""
+    """A handler's result: a template with its values, or else a redirect or a download."""
 
     template: str
     title: str = ""
     values: Mapping[str, Any] = field(default_factory=dict)
     status: int = 200
+    # The target of a redirect, relative to the explorer's root. "" is the front page.
     moved: str | None = None
+    # A session token that the redirect stores in the browser's cookie, or "".
     visitor: str = ""
     # Name and content of a CSV file that is sent in place of a page.
     download: tuple[str, bytes] | None = None
 
 
-def _places(ledger: Ledger) -> tuple[tuple[str, str], ...]:
+def _navigation(ledger: Ledger) -> tuple[tuple[str, str], ...]:
     """Return the navigation bar's entries (path, label)."""
     traits = traits_of(ledger.name)
     contracts = (("/tokens", "Tokens"), ("/contracts", "Contracts")) if CONTRACTS in capabilities_of(ledger) else ()
     chain = (("", "Overview"), ("/blocks", "Blocks"), ("/txs", "Transactions"))
     permissions = (("/permissions", "Permissions"),) if permissions_of(ledger) else ()
-    own = (("/treasury", "Treasury"), *traits.pages) if TREASURY in capabilities_of(ledger) else traits.pages
-    return *chain, *contracts, *own, ("/consensus", "Consensus"), ("/network", "Network"), *permissions
+    ledger_pages = (("/treasury", "Treasury"), *traits.pages) if TREASURY in capabilities_of(ledger) else traits.pages
+    return *chain, *contracts, *ledger_pages, ("/consensus", "Consensus"), ("/network", "Network"), *permissions
 
 
 class File(NamedTuple):
@@ -64,26 +78,26 @@ class File(NamedTuple):
     kind: str
 
 
-def _load() -> dict[str, File]:
+def _load_static_files() -> dict[str, File]:
     """Load the static files, keyed by a name that contains their content hash or version."""
-    found = {}
+    static_files = {}
     for entry in sorted((files("raclette.explorer") / "static").iterdir(), key=lambda entry: entry.name):
         stem, _, suffix = entry.name.partition(".")
-        if suffix in _KINDS:
+        if suffix in _CONTENT_TYPES:
             content = entry.read_bytes()
-            found[f"{stem}-{sha256(content).hexdigest()[:8]}.{suffix}"] = File(content, _KINDS[suffix])
-    found["inter-5.3.2.woff2"] = File((files("raclette") / _FONT).read_bytes(), "font/woff2")
-    return found
+            static_files[f"{stem}-{sha256(content).hexdigest()[:8]}.{suffix}"] = File(content, _CONTENT_TYPES[suffix])
+    static_files["inter-5.3.2.woff2"] = File((files("raclette") / _FONT).read_bytes(), "font/woff2")
+    return static_files
 
 
-FILES = _load()
+FILES = _load_static_files()
 
 
 def text_of(name: str) -> str:
     """Return the text of a static file such as "style.css", for self-contained pages."""
     stem, suffix = name.split(".")
-    found = next(key for key in FILES if key.startswith(f"{stem}-") and key.endswith(f".{suffix}"))
-    return FILES[found].content.decode()
+    hashed_name = next(key for key in FILES if key.startswith(f"{stem}-") and key.endswith(f".{suffix}"))
+    return FILES[hashed_name].content.decode()
 
 
 def make_environment() -> Environment:
@@ -103,10 +117,11 @@ class Renderer:
     def __init__(self, path: str) -> None:
         self._path = path
         self._environment = make_environment()
+        # Templates refer to a static file by its name without the hash or version.
         names = {name.rsplit("-", 1)[0]: name for name in FILES}
         self._environment.globals |= {
             "base": path,
-            "places": _places,
+            "places": _navigation,
             "files": {stem: f"{path}/files/{name}" for stem, name in names.items()},
         }
         self._environment.filters |= {
@@ -131,16 +146,16 @@ class Renderer:
         for name in self._environment.list_templates():
             self._environment.get_template(name)
 
-    def address(self, place: str) -> str:
+    def address(self, page_path: str) -> str:
         """Return the URL path of a page."""
-        return f"{self._path}/{place}".rstrip("/")
+        return f"{self._path}/{page_path}".rstrip("/")
 
-    def draw(self, shown: PageContent, reader: Reader) -> bytes:
+    def draw(self, content: PageContent, reader: Reader) -> bytes:
         """Render a page as HTML, with characters that change the text direction as visible escapes."""
-        template = self._environment.get_template(shown.template)
-        page = {"title": shown.title, "reader": reader, "view": reader.view, "now": int(time.time())}
-        html = template.render(**page, **shown.values)
-        return _DIRECTIONS.sub(lambda found: f"\\u{ord(found[0]):04x}", html).encode()
+        template = self._environment.get_template(content.template)
+        page = {"title": content.title, "reader": reader, "view": reader.view, "now": int(time.time())}
+        html = template.render(**page, **content.values)
+        return _BIDI_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", html).encode()
 
 
 def amount(wei: int) -> str:
@@ -150,12 +165,12 @@ def amount(wei: int) -> str:
 
 def scaled(number: int, decimals: int, *, exact: bool = True) -> str:
     """Format a fixed-point number. Unless `exact`, round it half up, and prefix "≈" if that changes its value."""
-    dropped = 0 if exact else max(0, min(decimals, len(str(number))) - _DIGITS)
-    step = 10**dropped
+    dropped_digits = 0 if exact else max(0, min(decimals, len(str(number))) - _ROUNDED_DIGITS)
+    step = 10**dropped_digits
     rounded = (number + step // 2) // step * step
     whole, rest = divmod(rounded, 10**decimals)
-    part = f".{rest:0{decimals}d}".rstrip("0") if rest else ""
-    return f"{'' if rounded == number else '≈'}{whole:,}{part}"
+    fraction = f".{rest:0{decimals}d}".rstrip("0") if rest else ""
+    return f"{'' if rounded == number else '≈'}{whole:,}{fraction}"
 
 
 def count(number: float) -> str:
@@ -166,31 +181,31 @@ def count(number: float) -> str:
 def ends(data: bytes) -> str:
     """Abbreviate a hash or address to its first and last digits."""
     text = checksum_address(data)[2:] if len(data) == 20 else data.hex()
-    return f"0x{text[:_ENDS]}…{text[-_ENDS // 2 - 1 :]}"
+    return f"0x{text[:_LEADING_HEX_DIGITS]}…{text[-_LEADING_HEX_DIGITS // 2 - 1 :]}"
 
 
-def _machine_time(stamp: int) -> str:
-    """Format a timestamp for scripts, clamped to the year 9999 since they need a date."""
-    return format_time(min(stamp, 253_402_300_799), ISO_UTC)
+def _machine_time(timestamp: int) -> str:
+    """Format a timestamp as ISO 8601 for the page's scripts. Times after the year 9999 are clamped."""
+    return format_time(min(timestamp, 253_402_300_799), ISO_UTC)
 
 
-def clock(stamp: int) -> str:
+def clock(timestamp: int) -> str:
     """Format a Unix timestamp as UTC date and time."""
-    return format_time(stamp)
+    return format_time(timestamp)
 
 
 def span(seconds: float) -> str:
     """Format a duration in its largest unit."""
     if 0 < seconds < 0.1:
         return "under 0.1 seconds"
-    size, unit = next((each for each in _SPANS if seconds >= each[0]), _SPANS[-1])
+    size, unit = next((each for each in _TIME_UNITS if seconds >= each[0]), _TIME_UNITS[-1])
     number = int(seconds // size) if seconds >= 1 or not seconds else round(seconds, 1)
     return f"{number} {unit}{'' if number == 1 else 's'}"
 
 
-def hue(data: bytes, place: int = 0) -> int:
-    """Derive a hue in degrees from an address or node id."""
-    return int.from_bytes(sha256(data).digest()[2 * place : 2 * place + 2]) % 360
+def hue(data: bytes, pair_index: int = 0) -> int:
+    """Derive a hue in degrees from an address or node id. `pair_index` selects which two bytes of its hash are used."""
+    return int.from_bytes(sha256(data).digest()[2 * pair_index : 2 * pair_index + 2]) % 360
 
 
 def percent(share: float) -> str:

@@ -33,9 +33,9 @@ from raclette.rpc.http.site import Page, PageRequest
 log = logging.getLogger("raclette.explorer")
 
 # A page handler; it takes the reader and the path segments after the first.
-Maker: TypeAlias = Callable[..., Awaitable[PageContent]]
+PageHandler: TypeAlias = Callable[..., Awaitable[PageContent]]
 # Handlers by first path segment and number of further segments. `block`, `tx`, `address` and `token` are EIP-3091's.
-_PAGES: dict[tuple[str, int], Maker] = {
+_PAGES: dict[tuple[str, int], PageHandler] = {
     ("", 0): overview.show,
     ("blocks", 0): blocks.show_many,
     ("block", 1): blocks.show_one,
@@ -60,8 +60,8 @@ _PAGES: dict[tuple[str, int], Maker] = {
 # First segments of earlier releases, which saved links contain.
 _ALIASES = {"transaction": "tx", "account": "address", "waiting": "pending"}
 # Static files are cached for a year: their URL changes with their content.
-_KEEP = (b"cache-control", b"public, max-age=31536000, immutable")
-_FRESH = (b"cache-control", b"no-store")
+_CACHE_FOREVER = (b"cache-control", b"public, max-age=31536000, immutable")
+_NO_CACHE = (b"cache-control", b"no-store")
 _READ_ONLY = (b"allow", b"GET, HEAD")
 
 
@@ -71,54 +71,58 @@ class Router:
     def __init__(self, path: str, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         self._renderer = Renderer(path)
         self._renderer.compile()
-        self._kept = ReaderCaches(artifacts, names)
-        self._live = Live(self._renderer, self._kept)
+        self._caches = ReaderCaches(artifacts, names)
+        self._live = Live(self._renderer, self._caches)
 
-    async def answer(self, visit: PageRequest) -> Page:
+    async def answer(self, request: PageRequest) -> Page:
         """Return the requested page, or an error page if its handler raises."""
-        first, *rest = visit.path.split("/")
-        if visit.method == "POST" and visit.path != "contracts":
+        first, *rest = request.path.split("/")
+        if request.method == "POST" and request.path != "contracts":
             return Page(b"method not allowed: this page accepts GET and HEAD\n", 405, "text/plain", (_READ_ONLY,))
         if first == "files" and len(rest) == 1:
-            return _file(rest[0])
+            return _static_file(rest[0])
         if first == "live" and not rest:
-            return self._live.page(visit.context)
+            return self._live.page(request.context)
+        # `static/presence.js` polls this path to learn whether the node still answers.
         if first == "presence" and not rest:
-            return Page(b"the node answers\n", kind="text/plain", headers=(_FRESH,))
-        reader = Reader(visit, self._kept)
+            return Page(b"the node answers\n", kind="text/plain", headers=(_NO_CACHE,))
+        reader = Reader(request, self._caches)
         try:
-            return await self._make(reader, first, rest)
+            return await self._dispatch(reader, first, rest)
         except NotFound as missing:
-            shown = PageContent("wrong.html", "Not found", {"text": str(missing)}, status=404)
+            error_page = PageContent("wrong.html", "Not found", {"text": str(missing)}, status=404)
         except Pruned as error:
             text = f"This node has pruned {error.what}. A node that keeps older blocks can show this page."
-            shown = PageContent("wrong.html", "Pruned", {"text": text}, status=410)
+            error_page = PageContent("wrong.html", "Pruned", {"text": text}, status=410)
         except RpcError as error:
-            shown = PageContent("wrong.html", "Not available", {"text": f"The node says: {error}."}, status=503)
+            error_page = PageContent("wrong.html", "Not available", {"text": f"The node says: {error}."}, status=503)
         except Exception:
-            log.exception("explorer: %s", visit.path)
-            shown = PageContent(
+            log.exception("explorer: %s", request.path)
+            error_page = PageContent(
                 "wrong.html", "Something went wrong", {"text": "The node's log has the details."}, status=500
             )
-        return Page(self._renderer.draw(shown, reader), shown.status, headers=(_FRESH,))
+        return Page(self._renderer.draw(error_page, reader), error_page.status, headers=(_NO_CACHE,))
 
-    async def _make(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
-        make = contracts.take if reader.visit.method == "POST" else _PAGES.get((_ALIASES.get(first, first), len(rest)))
-        if make is None:
+    async def _dispatch(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
+        """Run the page's handler, and turn its result into a download, a redirect or HTML."""
+        handler = (
+            contracts.take if reader.visit.method == "POST" else _PAGES.get((_ALIASES.get(first, first), len(rest)))
+        )
+        if handler is None:
             raise NotFound("There is no such page.")
-        shown = await make(reader, *rest)
-        if shown.download is not None:
-            name, content = shown.download
-            saved = (b"content-disposition", f'attachment; filename="{quote(name)}"'.encode())
-            return Page(content, kind="text/csv; charset=utf-8", headers=(_FRESH, saved))
-        if shown.moved is not None:
-            location = (b"location", self._renderer.address(shown.moved).encode())
-            return Page(b"", 303, headers=(location,), visitor=shown.visitor)
-        return Page(self._renderer.draw(shown, reader), shown.status, headers=(_FRESH,))
+        result = await handler(reader, *rest)
+        if result.download is not None:
+            name, content = result.download
+            disposition = (b"content-disposition", f'attachment; filename="{quote(name)}"'.encode())
+            return Page(content, kind="text/csv; charset=utf-8", headers=(_NO_CACHE, disposition))
+        if result.moved is not None:
+            location = (b"location", self._renderer.address(result.moved).encode())
+            return Page(b"", 303, headers=(location,), visitor=result.visitor)
+        return Page(self._renderer.draw(result, reader), result.status, headers=(_NO_CACHE,))
 
 
-def _file(name: str) -> Page:
-    found = FILES.get(name)
-    if found is None:
+def _static_file(name: str) -> Page:
+    file = FILES.get(name)
+    if file is None:
         return Page(b"no such file\n", 404, "text/plain")
-    return Page(found.content, kind=found.kind, headers=(_KEEP,))
+    return Page(file.content, kind=file.kind, headers=(_CACHE_FOREVER,))

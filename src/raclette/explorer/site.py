@@ -10,7 +10,7 @@ from raclette.rpc.http.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 
-Answer: TypeAlias = Callable[[PageRequest], Awaitable[Page]]
+RequestHandler: TypeAlias = Callable[[PageRequest], Awaitable[Page]]
 
 
 class Explorer:
@@ -32,24 +32,25 @@ class Explorer:
         self.path = path
         self._names = names or {}
         self._folders, self._keep_in = contracts, keep_in
-        self._answer: Answer | None = None
-        self._loading: asyncio.Future[Answer] | None = None
+        self._handler: RequestHandler | None = None
+        self._loading: asyncio.Future[RequestHandler] | None = None
 
     async def answer(self, visit: PageRequest) -> Page:
         """Return a page. The first request waits while a worker thread loads the explorer."""
-        if self._answer is None:
+        if self._handler is None:
             if self._loading is None:
                 self._loading = asyncio.ensure_future(visit.context.lookup.run_in_helper(self._load))
             try:
-                self._answer = await asyncio.shield(self._loading)
+                # Concurrent requests share the loading, so one that is cancelled must not cancel it.
+                self._handler = await asyncio.shield(self._loading)
             except OSError:  # such as too many open files: the next visitor tries again
                 self._loading = None
                 text = b"the explorer cannot be loaded now; the node's log has the details\n"
                 log.exception("explorer: loading")
                 return Page(text, 503, "text/plain")
-        return await self._answer(visit)
+        return await self._handler(visit)
 
-    def _load(self) -> Answer:
+    def _load(self) -> RequestHandler:
         from raclette.explorer.known_contracts import ArtifactIndex
         from raclette.explorer.routes import Router
 

@@ -18,7 +18,7 @@ KNOWN_MAX = 10_000
 # Most characters shown of a symbol, and most decimals accepted.
 SYMBOL_MAX, DECIMALS_MAX = 16, 77
 # Gas limit of each call.
-GAS = 100_000
+CALL_GAS_LIMIT = 100_000
 
 
 class Token(NamedTuple):
@@ -38,9 +38,13 @@ class TokenProfile(NamedTuple):
 
 
 class Tokens:
-    """Cache of contracts' answers. Each holds for one head: a proxy, or another branch, can answer differently."""
+    """Cache of the values that token contracts return.
+
+    A value is valid for one head block only, since a proxy contract or another branch can return a different one.
+    """
 
     def __init__(self) -> None:
+        # (contract, function name) -> (hash of the head at the call, returned value or None)
         self._answers: OrderedDict[tuple[bytes, str], tuple[bytes, Any]] = OrderedDict()
 
     def recall(self, address: bytes) -> Token | None:
@@ -49,20 +53,22 @@ class Tokens:
 
     async def of(self, context: Context, address: bytes) -> Token | None:
         """Return a contract's token unit, or None if it is not a token."""
-        symbol = await self._answer(context, address, "symbol")
-        return None if symbol is None else _unit(symbol, await self._answer(context, address, "decimals"))
+        symbol = await self._cached_call(context, address, "symbol")
+        return None if symbol is None else _unit(symbol, await self._cached_call(context, address, "decimals"))
 
     async def profile(self, context: Context, address: bytes) -> TokenProfile:
         """Return a token's name, unit and current supply."""
         token = await self.of(context, address)
-        name, symbol, supply = [await self._answer(context, address, one) for one in ("name", "symbol", "totalSupply")]
+        name, symbol, supply = [
+            await self._cached_call(context, address, one) for one in ("name", "symbol", "totalSupply")
+        ]
         return TokenProfile(name or "", (symbol or "")[:SYMBOL_MAX], token.decimals if token else None, supply)
 
-    async def _answer(self, context: Context, address: bytes, function: str) -> Any:
+    async def _cached_call(self, context: Context, address: bytes, function: str) -> Any:
         head = context.view.head.hash
-        asked_at, answer = self._answers.get((address, function), (b"", None))
-        if asked_at != head:
-            answer = await _ask(context, address, function)
+        cached_head, answer = self._answers.get((address, function), (b"", None))
+        if cached_head != head:
+            answer = await _call_getter(context, address, function)
             # Invisible characters can reverse the text direction and spoof another symbol.
             answer = printable(answer) if isinstance(answer, str) else answer
             self._answers[address, function] = head, answer
@@ -77,12 +83,12 @@ def _unit(symbol: str | None, decimals: int | None) -> Token | None:
     return Token(symbol[:SYMBOL_MAX], decimals)
 
 
-async def _ask(context: Context, address: bytes, function: str) -> Any:
+async def _call_getter(context: Context, address: bytes, function: str) -> Any:
     """Call a function without arguments at the head; return None if that fails."""
-    fields = {"to": address, "input": STANDARD.call(function), "gas": GAS}
+    fields = {"to": address, "input": STANDARD.call(function), "gas": CALL_GAS_LIMIT}
     try:
-        question = await prepare_call(context, fields, context.view.head, {}, {})
-        result = await question.ask()
+        call = await prepare_call(context, fields, context.view.head, accounts={}, block={})
+        result = await call.ask()
         return STANDARD.answer(function, result.output) if result.succeeded else None
     except (RpcError, DecodeError):
         return None

@@ -1,4 +1,9 @@
-"""Rows of transaction tables: method, parties, value, fee and outcome, for every ledger."""
+"""Rows of transaction tables: method, parties, value, fee and outcome, for every ledger.
+
+A transaction's `detail` is its ledger's decoded form: an `EthereumTransaction`, a `Spend` on the UTXO ledger
+`coins`, or another type. A `Story` is a one-sentence summary, as a tuple of parts that begins with the sender. A
+`Place` is a block number and a position in that block.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -29,10 +34,13 @@ from raclette.rpc.state_snapshots import has_snapshots
 
 ROWS_A_PAGE = 25
 # Headers read between two turns of the event loop: about a millisecond's work.
-_HEADERS_A_TURN = 100
-_METHODS = {None: "Create", DIRECTORY_ADDRESS: "Register", ROLL_ADDRESS: "Validator"}
-_REQUESTS: dict[type, str] = {Entry: "Register", RollChange: "Validator"}
-_PARTS = {POLL_ADDRESS: "Election", ENTRIES_ADDRESS: "Entry", NOTARY_ADDRESS: "Stamp"}
+_HEADERS_PER_YIELD = 100
+# Labels for the column "Method", by recipient. A contract creation has no recipient.
+_METHOD_BY_RECIPIENT = {None: "Create", DIRECTORY_ADDRESS: "Register", ROLL_ADDRESS: "Validator"}
+# Labels by the type of request that a `Spend` carries in `asks`, besides its payment.
+_METHOD_BY_REQUEST: dict[type, str] = {Entry: "Register", RollChange: "Validator"}
+# Labels by recipient for a `PartTransaction`, which goes to a built-in service of the ledger `community`.
+_METHOD_BY_SERVICE = {POLL_ADDRESS: "Election", ENTRIES_ADDRESS: "Entry", NOTARY_ADDRESS: "Stamp"}
 
 
 class TransactionRow(NamedTuple):
@@ -58,21 +66,21 @@ class TransactionRow(NamedTuple):
 
     @property
     def is_unpaid(self) -> bool:
-        """Whether a failure has kept its value from moving. On `coins`, only a request beside the payment can fail."""
+        """Whether the transaction failed and its value did not move. A failed `Spend` still makes its payment."""
         return self.has_failed and not isinstance(self.transaction.detail, Spend)
 
 
 async def make_row(
     reader: Reader, transaction: Transaction, header: Header | None = None, outcome: Outcome | None = None
 ) -> TransactionRow:
-    """Describe a transaction."""
+    """Build a transaction's row. `header` and `outcome` are None if it is not in a block."""
     story, detail = await story_of(reader, transaction, outcome), transaction.detail
-    row = TransactionRow(transaction, header, outcome, story, "", [], None, None)
-    named = [part.address for part in story[1:] if isinstance(part, AccountRef)]
+    row = TransactionRow(transaction, header, outcome, story, method="", to=[], value=None, fee=None)
+    other_accounts = [part.address for part in story[1:] if isinstance(part, AccountRef)]
     if isinstance(detail, Spend):
         paid = Coins(sum(part.wei for part in story if isinstance(part, Coins)))
-        method = _REQUESTS.get(type(detail.asks), "Payment")
-        return row._replace(method=method, to=named or [detail.owner], value=paid, fee=detail.fee)
+        method = _METHOD_BY_REQUEST.get(type(detail.asks), "Payment")
+        return row._replace(method=method, to=other_accounts or [detail.owner], value=paid, fee=detail.fee)
     if not isinstance(detail, EthereumTransaction):
         return row
     fee = outcome.gas * detail.price(header.base_fee) if header and outcome else detail.gas * detail.max_fee
@@ -81,49 +89,52 @@ async def make_row(
         action = action_of(detail)
         verb = "withdrawal" if action is None else verb_of(action)
         moved = Coins(detail.value + (outcome.moved if outcome else 0))
-        return row._replace(method=verb.capitalize(), to=named[:1] or [RESERVE], value=moved)
+        return row._replace(method=verb.capitalize(), to=other_accounts[:1] or [RESERVE], value=moved)
     tokens = next((part for part in story if isinstance(part, Tokens)), None)
     if tokens is not None and row.method in ("transfer", "mint"):
-        return row._replace(to=named, value=tokens)
+        return row._replace(to=other_accounts, value=tokens)
     return row._replace(to=[detail.to or created_address(transaction.sender, detail.nonce)], value=Coins(detail.value))
 
 
 async def _method(reader: Reader, transaction: Transaction) -> str:
     """Return the called function's name or selector, or the kind of an Ethereum transaction that calls none."""
     detail = transaction.detail
-    if detail.to in _METHODS:
-        return _METHODS[detail.to]
+    if detail.to in _METHOD_BY_RECIPIENT:
+        return _METHOD_BY_RECIPIENT[detail.to]
     if detail.to == PERMISSIONS_ADDRESS and permissions_of(reader.view.ledger) is not None:
         return "Permission"
     if isinstance(transaction, PartTransaction):
-        return _PARTS[detail.to]
+        return _METHOD_BY_SERVICE[detail.to]
     if is_letter(transaction):
         return "Message"
     if only_authorizes(detail):
         return "Authorization"
     if len(detail.data) < SELECTOR_BYTES:
         return "Payment"
-    asked = await call_of(reader, detail)
-    return asked.entry.name if asked else f"0x{detail.data[:SELECTOR_BYTES].hex()}"
+    call = await call_of(reader, detail)
+    return call.entry.name if call else f"0x{detail.data[:SELECTOR_BYTES].hex()}"
 
 
 async def outcomes_of(reader: Reader, block: Block) -> tuple[Outcome, ...]:
-    """Return the outcomes of a block's transactions; none without its receipts, as if it was never adopted."""
+    """Return the cached outcomes of a block's transactions.
 
-    async def find() -> tuple[Outcome, ...]:
+    The result is empty if the node has no receipts, for example because the block was never on its chain.
+    """
+
+    async def load() -> tuple[Outcome, ...]:
         receipts = await reader.context.lookup.receipts(reader.view, block)
-        return tuple(Outcome.at(receipts, place) for place in range(len(receipts)))
+        return tuple(Outcome.at(receipts, index) for index in range(len(receipts)))
 
     try:
-        return await reader.kept.outcomes.recall(block.hash, find)
+        return await reader.kept.outcomes.recall(block.hash, load)
     except RpcError:
         return ()
 
 
-async def _decode(reader: Reader, block: Block, places: slice) -> Sequence[Transaction]:
+async def _decode(reader: Reader, block: Block, positions: slice) -> Sequence[Transaction]:
     """Decode a slice of a block's transactions; large slices run in a thread, as sender recovery is slow."""
     decode = reader.view.decode if has_snapshots(reader.view) else reader.view.ledger.decode
-    raws = block.transactions[places]
+    raws = block.transactions[positions]
     if len(raws) <= DECODE_IN_PLACE_MAX:
         return [decode(raw) for raw in raws]
     return await reader.context.lookup.run_in_helper(lambda: [decode(raw) for raw in raws])
@@ -133,8 +144,8 @@ async def rows_of(reader: Reader, block: Block, first: int, end: int) -> list[Tr
     """Describe a block's transactions from position `first` to before `end`."""
     outcomes = await outcomes_of(reader, block)
     return [
-        await make_row(reader, one, block.header, outcomes[place] if outcomes else None)
-        for place, one in enumerate(await _decode(reader, block, slice(first, end)), first)
+        await make_row(reader, transaction, block.header, outcomes[index] if outcomes else None)
+        for index, transaction in enumerate(await _decode(reader, block, slice(first, end)), first)
     ]
 
 
@@ -145,21 +156,22 @@ async def latest_rows(
 
     Also return the position at which to continue, or None at the start of the chain.
     """
-    found: list[TransactionRow] = []
+    rows: list[TransactionRow] = []
     view = reader.view
     top = min(view.head.number, before.number if before.position else before.number - 1)
+    # Stop above genesis, or at the oldest block that is not pruned (`view.first`).
     for number in range(top, max(view.genesis.number, view.first - 1), -1):
         if top - number == blocks_max:
-            return found, Place(number + 1, 0)
-        if not number % _HEADERS_A_TURN:
+            return rows, Place(number + 1, 0)
+        if not number % _HEADERS_PER_YIELD:
             await asyncio.sleep(0)
         header = view.canonical(number)
         if header is None or header.transactions_root == EMPTY_ROOT:
             continue
         block = reader.block(header)
         end = min(len(block.transactions), before.position) if number == before.number else len(block.transactions)
-        first = max(0, end - count + len(found))
-        found += reversed(await rows_of(reader, block, first, end))
-        if first:
-            return found, Place(number, first)
-    return found, None
+        first = max(0, end - count + len(rows))
+        rows += reversed(await rows_of(reader, block, first, end))
+        if first:  # the page is full, and this block has earlier transactions
+            return rows, Place(number, first)
+    return rows, None

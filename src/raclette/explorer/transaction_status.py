@@ -1,4 +1,8 @@
-"""Lookup of a transaction in the chain, the mempool and the list of removals, as `raclette chain tx` does it."""
+"""Lookup of a transaction in the chain, the mempool and the list of removals, as `raclette chain tx` does it.
+
+The transaction page and the search box use it. A *removal* records that a reorganisation took a transaction out of
+the chain. Such a transaction may be back in the mempool, and then counts as pending.
+"""
 
 from typing import NamedTuple
 
@@ -12,7 +16,10 @@ from raclette.wallet.status_reasons import explain_gap, explain_removal
 
 
 class KnownTransaction(NamedTuple):
-    """A transaction and its place in the chain. Without one it is pending or removed, and may have a `reason`."""
+    """A transaction and `where` it is in the chain.
+
+    If `where` is None, the transaction is pending or removed, and `reason` may tell the visitor why.
+    """
 
     transaction: Transaction
     where: Located | None = None
@@ -25,10 +32,10 @@ def find_transaction(reader: Reader, digest: bytes) -> KnownTransaction | None:
     view = reader.view
     if (where := view.locate(digest)) is not None:
         return KnownTransaction(where.transaction, where)
-    pooled, gap = view.pooled(digest), None
+    pooled, nonce_gap = view.pooled(digest), None
     if pooled is not None and isinstance(pooled.detail, EthereumTransaction):
-        gap = explain_gap(pooled.detail.nonce, view.next_nonce(pooled.sender))
+        nonce_gap = explain_gap(pooled.detail.nonce, view.next_nonce(pooled.sender))
     if isinstance(view, KeepsRemovals) and (removed := removal(reader.context, digest)) is not None:
         transaction = pooled or view.ledger.decode(view.removals()[digest].raw)
-        return KnownTransaction(transaction, None, pooled is None, explain_removal(removed, gap))
-    return None if pooled is None else KnownTransaction(pooled, reason=gap)
+        return KnownTransaction(transaction, is_removed=pooled is None, reason=explain_removal(removed, nonce_gap))
+    return None if pooled is None else KnownTransaction(pooled, reason=nonce_gap)

@@ -1,4 +1,9 @@
-"""Summaries of transactions that need the chain: the called contract's ABI and unit, or the treasury."""
+"""Summarise a transaction for the explorer, using its outcome and what the node knows of the called contract.
+
+`transaction_summaries` words the sentence; this module looks up its inputs and corrects it by the outcome. The
+sentence is a `Story`: a tuple of strings, accounts and amounts, whose first part is the sender. A transaction's
+`detail` is its ledger's decoded form.
+"""
 
 from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.ledger import Transaction
@@ -35,36 +40,48 @@ async def call_of(reader: Reader, detail: EthereumTransaction) -> Decoded | None
 async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | None) -> Story:
     """Summarise a transaction, using the ABI of the contract that it calls. `outcome` is None until it has run."""
     detail = transaction.detail
-    asked = await call_of(reader, detail) if isinstance(detail, EthereumTransaction) else None
-    token = await reader.token(detail.to) if asked and is_move(asked) else None
+    call = await call_of(reader, detail) if isinstance(detail, EthereumTransaction) else None
+    token = await reader.token(detail.to) if call and is_move(call) else None
     if is_for_reserve(reader, transaction):
         story = tell_treasury(transaction)
     else:
-        story = tell(transaction, asked, token, reader.view.ledger)
+        story = tell(transaction, call, token, reader.view.ledger)
     if outcome and outcome.succeeded:
-        is_told_as_move = any(isinstance(part, Tokens) for part in story)
-        return _as_logged(story, transaction, asked, outcome) if asked and is_told_as_move else story
+        has_token_amount = any(isinstance(part, Tokens) for part in story)
+        return _as_logged(story, transaction, call, outcome) if call and has_token_amount else story
     if outcome and isinstance(detail, EthereumTransaction) and only_authorizes(detail):
-        # A failed call does not undo authorizations, so they were more than an attempt.
+        # EIP-7702 authorizations stay in effect when the call fails, so do not word them as an attempt.
         return story[0], *tell_authorizations(detail), "; the transaction's call failed"
     return as_attempt(story, "tried to" if outcome else "submitted a transaction to")
 
 
-def _as_logged(story: Story, transaction: Transaction, asked: Decoded, outcome: Outcome) -> Story:
-    """Give a token call's summary the amount of the token's events: a call can succeed and move less, or nothing."""
-    function, contract = asked.entry.name, transaction.detail.to
-    *accounts, named = asked.values
-    first = {"mint": ZERO_ADDRESS, "transferFrom": accounts[0]}.get(function, transaction.sender)
+def _as_logged(story: Story, transaction: Transaction, call: Decoded, outcome: Outcome) -> Story:
+    """Replace the amount in a token call's summary with the amount that the token's events report.
+
+    A call can succeed and yet move less than it requested, or nothing.
+    """
+    function, contract = call.entry.name, transaction.detail.to
+    *accounts, requested = call.values
+    source = {"mint": ZERO_ADDRESS, "transferFrom": accounts[0]}.get(function, transaction.sender)
     event = "Approval" if function == "approve" else "Transfer"
-    amounts = [one.amount for one in outcome.events if one[:-1] == (contract, event, first, accounts[-1])]
+    # Compare all fields of each `TokenEvent` but the last, which is the amount.
+    amounts = [one.amount for one in outcome.events if one[:-1] == (contract, event, source, accounts[-1])]
     if not amounts:
         missing = f"; no {event.lower()} to the named account was logged"
         return story[0], " called ", Quoted(function), " of ", AccountRef(contract), missing
     logged = amounts[-1] if function == "approve" else sum(amounts)
-    told = tuple(part._replace(amount=logged) if isinstance(part, Tokens) else part for part in story)
-    return told if logged == named else (*told, "; the call named ", *(one for one in story if isinstance(one, Tokens)))
+    corrected = tuple(part._replace(amount=logged) if isinstance(part, Tokens) else part for part in story)
+    return (
+        corrected
+        if logged == requested
+        else (*corrected, "; the call named ", *(one for one in story if isinstance(one, Tokens)))
+    )
 
 
 def is_for_reserve(reader: Reader, transaction: Transaction) -> bool:
-    """Return whether the transaction is a withdrawal or an action of the chain's treasury."""
+    """Return whether the transaction is a withdrawal or an action of the chain's treasury.
+
+    Both are sent to the *reserve*, the account that holds the part of a chain's own currency that is not in
+    circulation.
+    """
     return reader.currency is not None and transaction.detail.to == RESERVE

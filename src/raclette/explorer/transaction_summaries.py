@@ -1,4 +1,9 @@
-"""One-sentence summaries of transactions, made of parts that pages can link."""
+"""One-sentence summaries of transactions, made of parts that pages can link.
+
+A summary is a `Story`, such as `(AccountRef(ann), " paid ", AccountRef(bo), " ", Coins(5))`. The first part is the
+sender, and the second begins with a verb that must be in `_INFINITIVES`. The private helpers return the sentence
+without the sender. A transaction's `detail` is its ledger's decoded form.
+"""
 
 from contextlib import suppress
 from typing import NamedTuple, TypeAlias, assert_never
@@ -26,7 +31,7 @@ from raclette.primitives.sealed_memos import MEMO_OVERHEAD_BYTES, is_sealed
 from raclette.primitives.shared_file import SharedFile
 
 # Functions that move or approve tokens.
-_MOVES = (
+_TOKEN_FUNCTIONS = (
     "transfer(address,uint256)",
     "approve(address,uint256)",
     "mint(address,uint256)",
@@ -69,7 +74,7 @@ _INFINITIVES = {
     "wrote": "write",
 }
 # Characters of an entry that a summary shows.
-EXCERPT_LETTERS = 60
+EXCERPT_CHARS = 60
 
 
 class AccountRef(NamedTuple):
@@ -110,26 +115,30 @@ Story: TypeAlias = tuple[Part, ...]
 
 
 def tell(
-    transaction: Transaction, asked: Decoded | None = None, token: Token | None = None, ledger: Ledger | None = None
+    transaction: Transaction, call: Decoded | None = None, token: Token | None = None, ledger: Ledger | None = None
 ) -> Story:
-    """Summarise a transaction. `asked` is its decoded call and `token` the contract's unit, where known.
+    """Summarise a transaction. `call` is its decoded call and `token` the contract's unit, where known.
 
-    A `ledger` without elections or permissions treats their addresses as plain accounts. None stands for one with both.
+    If `ledger` has no elections or no permissions, the system address of that feature counts as a plain account. If
+    `ledger` is None, both features are assumed.
     """
     match transaction.detail:
         case EthereumTransaction() as detail:
-            return AccountRef(transaction.sender), *_tell_ethereum(transaction, detail, asked, token, ledger)
+            return AccountRef(transaction.sender), *_summarise_ethereum(transaction, detail, call, token, ledger)
         case Spend() as spend:
-            return AccountRef(spend.owner), *_tell_spend(spend)
+            return AccountRef(spend.owner), *_summarise_spend(spend)
         case Entry() as entry:
-            told = _tell_change(change_data(transaction), ledger) or (" wrote ", Quoted(excerpt(entry.data)))
-            return AccountRef(entry.author), *told
+            action = _summarise_permission_change(change_data(transaction), ledger) or (
+                " wrote ",
+                Quoted(excerpt(entry.data)),
+            )
+            return AccountRef(entry.author), *action
         case _:
             return AccountRef(transaction.sender), " sent a transaction"
 
 
 def tell_treasury(transaction: Transaction) -> Story:
-    """Summarise a transaction to the reserve of a chain that has one."""
+    """Summarise a transaction to the treasury, which manages a community's own currency and its members."""
     sender = AccountRef(transaction.sender)
     action = treasury.action_of(transaction.detail)
     match action:
@@ -137,7 +146,7 @@ def tell_treasury(transaction: Transaction) -> Story:
             return sender, " issued ", Coins(amount)
         case treasury.Invite(amount, until, tickets):
             counted = f"{len(tickets)} invitation{'s' * (len(tickets) != 1)}"
-            if not until:
+            if not until:  # an expiry time of 0 withdraws the invitations
                 return sender, f" withdrew {counted}"
             return sender, f" created {counted} with ", Coins(amount), " of starting money"
         case treasury.Join(member):
@@ -156,11 +165,11 @@ def tell_treasury(transaction: Transaction) -> Story:
             assert_never(action)
 
 
-def as_attempt(story: Story, words: str) -> Story:
-    """Reword a summary whose action has not happened: with `words` "tried to", "paid" becomes "tried to pay"."""
+def as_attempt(story: Story, prefix: str) -> Story:
+    """Reword a summary whose action has not happened: with `prefix` "tried to", "paid" becomes "tried to pay"."""
     sender, action, *rest = story
     verb = str(action).split()[0]
-    return sender, str(action).replace(verb, f"{words} {_INFINITIVES[verb]}", 1), *rest
+    return sender, str(action).replace(verb, f"{prefix} {_INFINITIVES[verb]}", 1), *rest
 
 
 def is_letter(transaction: Transaction) -> bool:
@@ -184,65 +193,66 @@ def letter_bytes(transaction: Transaction) -> int:
     return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
 
 
-def _tell_ethereum(
+def _summarise_ethereum(
     transaction: Transaction,
     detail: EthereumTransaction,
-    asked: Decoded | None,
+    call: Decoded | None,
     token: Token | None,
     ledger: Ledger | None,
 ) -> Story:
     if detail.to is None:
         return " created the contract ", AccountRef(created_address(transaction.sender, detail.nonce))
     if detail.to == directory.DIRECTORY_ADDRESS:
+        # The name follows a public key of 33 bytes.
         return " registered the name ", Quoted(excerpt(detail.data[33:]))
     if detail.to == ROLL_ADDRESS:
         return (" registered a validator",) if detail.data else (" deregistered a validator",)
-    if not detail.value and (change := _tell_change(permissions.change_data(transaction), ledger)):
+    if not detail.value and (change := _summarise_permission_change(permissions.change_data(transaction), ledger)):
         return change
     if detail.to == POLL_ADDRESS and (ledger is None or ELECTIONS in capabilities_of(ledger)):
-        return _tell_action(detail.data, transaction.sender)
+        return _summarise_election_action(detail.data, transaction.sender)
     if isinstance(transaction, PartTransaction) and detail.to == ENTRIES_ADDRESS:
         return " wrote ", Quoted(excerpt(detail.data))
     if isinstance(transaction, PartTransaction) and detail.to == NOTARY_ADDRESS:
         return " stamped a file with the SHA-256 ", Quoted(detail.data.hex())
     payment: Story = (" paid ", AccountRef(detail.to), " ", Coins(detail.value))
     if is_sealed(detail.data):
-        letter: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
-        return (*payment, ", with an encrypted message") if detail.value else letter
+        memo: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
+        return (*payment, ", with an encrypted message") if detail.value else memo
     if only_authorizes(detail):
         return tell_authorizations(detail)
     if not detail.data:
         return payment
-    if asked is not None and token is not None and not detail.value:
-        return _tell_move(asked, token, detail.to)
-    called: Story = (Quoted(asked.entry.name), " of ") if asked else ()
+    if call is not None and token is not None and not detail.value:
+        return _summarise_token_call(call, token, detail.to)
+    called: Story = (Quoted(call.entry.name), " of ") if call else ()
     sent: Story = (" with ", Coins(detail.value)) if detail.value else ()
     return " called ", *called, AccountRef(detail.to), *sent
 
 
-def _tell_change(data: bytes | None, ledger: Ledger | None) -> Story:
-    """Summarise a change of permissions; () if the data is none, or the ledger has no permissions."""
+def _summarise_permission_change(data: bytes | None, ledger: Ledger | None) -> Story:
+    """Summarise a change of permissions; return () if `data` does not encode one, or the ledger has no permissions."""
     if data is None or (ledger is not None and permissions.permissions_of(ledger) is None):
         return ()
     try:
-        grants, names, (first, *others) = permissions.Change.decode(data)
+        is_grant, names, (first, *others) = permissions.Change.decode(data)
     except Refused:
         return ()
-    action = f" granted {', '.join(names)} to " if grants else f" revoked {', '.join(names)} from "
+    action = f" granted {', '.join(names)} to " if is_grant else f" revoked {', '.join(names)} from "
     subject = f"node 0x{first.hex()[:8]}…" if permissions.CONNECT in names else AccountRef(first)
     return action, subject, *([f" and {len(others)} more"] if others else [])
 
 
-def is_move(asked: Decoded) -> bool:
+def is_move(call: Decoded) -> bool:
     """Return whether a call has the signature of a standard function that moves or approves tokens."""
-    return asked.entry.signature in _MOVES
+    return call.entry.signature in _TOKEN_FUNCTIONS
 
 
-def _tell_move(asked: Decoded, token: Token, contract: bytes) -> Story:
+def _summarise_token_call(call: Decoded, token: Token, contract: bytes) -> Story:
     """Summarise a token call; the last argument of each such function is the amount."""
-    *who, amount = asked.values
-    tokens, first, last = Tokens(amount, token, contract), AccountRef(who[0]), AccountRef(who[-1])
-    match asked.entry.name:
+    *accounts, amount = call.values
+    tokens, first, last = Tokens(amount, token, contract), AccountRef(accounts[0]), AccountRef(accounts[-1])
+    match call.entry.name:
         case "mint":
             return " minted ", tokens, " for ", last
         case "approve":
@@ -253,7 +263,7 @@ def _tell_move(asked: Decoded, token: Token, contract: bytes) -> Story:
             return " sent ", tokens, " to ", last
 
 
-def _tell_action(data: bytes, sender: bytes) -> Story:
+def _summarise_election_action(data: bytes, sender: bytes) -> Story:
     try:
         action = decode_action(data, sender)
     except Refused:
@@ -297,10 +307,11 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
             assert_never(action)
 
 
-def _tell_spend(spend: Spend) -> Story:
+def _summarise_spend(spend: Spend) -> Story:
     """Summarise a UTXO payment and its request, omitting change outputs."""
-    # Only the request can fail: its payment is made in any case. So the request has the verb for `as_attempt`.
-    request = () if spend.asks is None else _tell_request(spend.asks)
+    # A spend may carry a request (`asks`), such as registering a name. Only the request can fail, while the payment
+    # is always made. So the request comes first, where `as_attempt` rewords its verb.
+    request = () if spend.asks is None else _summarise_request(spend.asks)
     verb = ", paying " if request else " paid "
     paid: Story = ()
     for output in spend.outputs:
@@ -310,7 +321,7 @@ def _tell_spend(spend: Spend) -> Story:
     return (*request, *paid) or (" moved own money",)
 
 
-def _tell_request(request: Request) -> Story:
+def _summarise_request(request: Request) -> Story:
     match request:
         case RollChange(node_id):
             return (" registered a validator",) if node_id else (" deregistered a validator",)
@@ -324,15 +335,16 @@ def _text(data: bytes) -> str:
     return data.decode("utf-8", "replace")
 
 
-def excerpt(data: bytes, most: int = EXCERPT_LETTERS) -> str:
+def excerpt(data: bytes, max_chars: int = EXCERPT_CHARS) -> str:
     """Return the start of `data` as text, or as hex if it is binary; for a shared file, its name and size."""
     with suppress(DecodeError):
         data = SharedFile.decode(data).summary.encode()
     try:
-        text = data[: 4 * most].decode("utf-8", "strict" if len(data) <= 4 * most else "ignore")
-        is_text = all(letter.isprintable() or letter in "\n\t" for letter in text)
+        # A character has up to 4 bytes. Cutting longer data may split a character, so errors are then ignored.
+        text = data[: 4 * max_chars].decode("utf-8", "strict" if len(data) <= 4 * max_chars else "ignore")
+        is_text = all(char.isprintable() or char in "\n\t" for char in text)
     except UnicodeDecodeError:
         is_text = False
     if not is_text:
-        text = "0x" + data[:most].hex()
-    return text if len(text) <= most else text[:most] + "…"
+        text = "0x" + data[:max_chars].hex()
+    return text if len(text) <= max_chars else text[:max_chars] + "…"

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
 
-# Parts of a form: its fields and files. Bytes of the headers of one part.
+# Most parts (fields and files) of a form, and most header bytes of one part.
 PARTS_MAX = 100
 PART_HEADER_BYTES_MAX = 1_024
 # RFC 2046 allows 70 characters.
@@ -29,34 +29,35 @@ class Form(NamedTuple):
 
 def read_form(body: bytes) -> Form:
     """Read a form. Raises ConfigError if it has too many parts or breaks the format."""
-    first, _, _ = body[: BOUNDARY_BYTES_MAX + 4].partition(b"\r\n")
-    if len(first) < 3 or not first.startswith(b"--") or len(first) > BOUNDARY_BYTES_MAX + 2:
+    # The first line is "--", the boundary, and a line break of two bytes.
+    delimiter, _, _ = body[: BOUNDARY_BYTES_MAX + 4].partition(b"\r\n")
+    if len(delimiter) < 3 or not delimiter.startswith(b"--") or len(delimiter) > BOUNDARY_BYTES_MAX + 2:
         raise ConfigError("the form has no boundary; accepted: multipart/form-data, as browsers send it")
     # The first boundary has no line break before it.
-    parts = (b"\r\n" + body).split(b"\r\n" + first, PARTS_MAX + 2)[1:]
+    parts = (b"\r\n" + body).split(b"\r\n" + delimiter, PARTS_MAX + 2)[1:]
     if len(parts) > PARTS_MAX + 1:
         raise ConfigError(f"the form has more than {PARTS_MAX} parts")
-    found = Form({}, [])
+    form = Form({}, [])
     for part in parts:
-        if part.startswith(b"--"):
-            return found
-        _read_part(part, found)
+        if part.startswith(b"--"):  # the closing boundary ends with "--"
+            return form
+        _read_part(part, form)
     raise ConfigError("the form ends before its last boundary")
 
 
 def _read_part(part: bytes, form: Form) -> None:
     """Add one field or file. The part begins with the rest of its boundary's line."""
-    end = part.find(b"\r\n\r\n", 0, PART_HEADER_BYTES_MAX)
-    if end < 0:
+    headers_end = part.find(b"\r\n\r\n", 0, PART_HEADER_BYTES_MAX)
+    if headers_end < 0:
         raise ConfigError(f"a part of the form has no headers, or more than {PART_HEADER_BYTES_MAX} bytes of them")
-    disposition = _DISPOSITION.search(part[:end])
-    given = (
+    disposition = _DISPOSITION.search(part[:headers_end])
+    parameters = (
         {key.lower(): quoted or bare for key, quoted, bare in _PARAMETER.findall(disposition[1])} if disposition else {}
     )
-    content = part[end + 4 :]
-    if b"filename" in given:
-        name = re.sub(rb"\\(.)", rb"\1", given[b"filename"]).decode("utf-8", "replace")
+    content = part[headers_end + 4 :]
+    if b"filename" in parameters:
+        name = re.sub(rb"\\(.)", rb"\1", parameters[b"filename"]).decode("utf-8", "replace")
         if name:  # a browser sends an empty name where no file was chosen
             form.files.append((PurePath(name).name, content))
-    elif b"name" in given:
-        form.fields[given[b"name"].decode("utf-8", "replace")] = content.decode("utf-8", "replace")
+    elif b"name" in parameters:
+        form.fields[parameters[b"name"].decode("utf-8", "replace")] = content.decode("utf-8", "replace")

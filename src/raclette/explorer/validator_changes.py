@@ -1,4 +1,9 @@
-"""Descriptions of a chain's terms and of the proposals for the next one."""
+"""Descriptions of a chain's terms and of the proposals for the next one.
+
+The consensus page and the block page show them. A *term* is the period of one validator set, and its last block is
+a *border*. A `TermRecord` holds a term's validators, their votes (`seats`) and the protocol's settings. A
+*proposal* is a record for the next term that is collecting approvals.
+"""
 
 import json
 from collections.abc import Iterator
@@ -18,7 +23,7 @@ class TermStart(NamedTuple):
 
 
 class OpenProposal(NamedTuple):
-    """A proposal: the record's `hash`, its `changes`, the names of the approvers, and what it `lacks`."""
+    """A proposal: the record's `hash`, its `changes`, and the approvers' names. `lacks` says what it waits for."""
 
     hash: bytes
     changes: list[str]
@@ -33,7 +38,10 @@ def term_of(reader: Reader, header: Header) -> Term | None:
 
 
 def term_starts(reader: Reader, count: int, above: Header | None = None) -> list[TermStart]:
-    """Return the last `count` terms after term 0, newest first; with `above`, only those that begin above it."""
+    """Return the last `count` terms after term 0, newest first.
+
+    With `above`, return only the terms that begin directly after that block, which is then their `base`.
+    """
     terms = reader.view.terms()
     pairs = [pair for pair in pairwise(terms.all if terms else ()) if above is None or pair[1].base.hash == above.hash]
     return [TermStart(new, list(_changes(reader, old.record, new.record))) for old, new in reversed(pairs[-count:])]
@@ -43,14 +51,16 @@ def open_proposals(reader: Reader) -> list[OpenProposal]:
     """Return the proposals for the next term that this node holds."""
     if (terms := reader.view.terms()) is None:
         return []
-    found = []
+    proposals = []
     for approvals, shortfall in reader.view.proposals():
         record, lacks = approvals.record, shortfall
         for node in record.validators:
             lacks = lacks.replace("0x" + node.hex(), reader.node_name(node))
         approvers = sorted(map(reader.node_name, approvals.signers))
-        found.append(OpenProposal(record.hash, list(_changes(reader, terms.current.record, record)), approvers, lacks))
-    return found
+        proposals.append(
+            OpenProposal(record.hash, list(_changes(reader, terms.current.record, record)), approvers, lacks)
+        )
+    return proposals
 
 
 def _changes(reader: Reader, old: TermRecord, new: TermRecord) -> Iterator[str]:
@@ -61,9 +71,9 @@ def _changes(reader: Reader, old: TermRecord, new: TermRecord) -> Iterator[str]:
         elif weight != before[node]:
             yield f"votes of {reader.node_name(node)}: {before[node]} → {weight}"
     yield from (f"{reader.node_name(node)} removed" for node in before if node not in after)
-    was, now = json.loads(old.settings), json.loads(new.settings)
-    for name in sorted(was.keys() | now.keys()):
-        if was.get(name) != now.get(name):
-            yield f"{name}: {was.get(name, 'default')} → {now.get(name, 'default')}"
+    old_settings, new_settings = json.loads(old.settings), json.loads(new.settings)
+    for name in sorted(old_settings.keys() | new_settings.keys()):
+        if old_settings.get(name) != new_settings.get(name):
+            yield f"{name}: {old_settings.get(name, 'default')} → {new_settings.get(name, 'default')}"
     if old.rules != new.rules:
         yield f"rules: {old.rules} → {new.rules}"

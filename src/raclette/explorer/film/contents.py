@@ -1,4 +1,8 @@
-"""Transaction summaries for the blocks of a film, worded as in the explorer."""
+"""Transaction summaries for the blocks of a film, worded as in the explorer.
+
+A *film* is the HTML replay of a simulated run. Its `Scenes` list the blocks without their transactions, so these
+are read from the simulated nodes. Block 0 is genesis, and is skipped.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -13,7 +17,7 @@ from raclette.sim.revenue import beneficiary_of
 from raclette.sim.simulate import Simulation, view_of
 
 # Most transactions summarised per block and per film: each takes about 0.1 ms.
-TOLD_A_BLOCK, TOLD_MAX = 12, 3_000
+SUMMARIES_PER_BLOCK, TOLD_MAX = 12, 3_000
 # Smaller amounts are shown in wei, not coins.
 _WEI_MAX = 10**12
 
@@ -30,39 +34,39 @@ def read_contents(simulation: Simulation, scenes: Scenes) -> dict[int, Contents]
     views = [view_of(host) for host in simulation.world.hosts if host.honest]
     names = {sample_key(number).address: f"account {number}" for number in range(simulation.config.accounts)}
     names |= {beneficiary_of(host.node_id): f"node {host.index}" for host in simulation.world.hosts}
-    found: dict[int, Contents] = {}
-    left = TOLD_MAX
-    for number, shown in enumerate(scenes.blocks):
-        block = next((block for view in views if number and (block := view.block(shown.hash)) is not None), None)
+    contents: dict[int, Contents] = {}
+    budget = TOLD_MAX
+    for number, film_block in enumerate(scenes.blocks):
+        block = next((block for view in views if number and (block := view.block(film_block.hash)) is not None), None)
         if block is not None:
-            told = _tell(simulation, block, names, min(left, TOLD_A_BLOCK))
-            left -= len(told)
-            found[number] = Contents(len(block.transactions), told)
-    return found
+            sentences = _summarise_block(simulation, block, names, min(budget, SUMMARIES_PER_BLOCK))
+            budget -= len(sentences)
+            contents[number] = Contents(len(block.transactions), sentences)
+    return contents
 
 
-def _tell(simulation: Simulation, block: Block, names: Mapping[bytes, str], count: int) -> tuple[str, ...]:
+def _summarise_block(simulation: Simulation, block: Block, names: Mapping[bytes, str], count: int) -> tuple[str, ...]:
     sentences = []
     for raw in block.transactions[:count]:
         try:
             parts = _reorder(tell(simulation.decode(raw)))
         except Refused:
             parts = ["something that cannot be read"]
-        text = "".join(_write(part, names) for part in parts)
+        text = "".join(_format_part(part, names) for part in parts)
         sentences.append(text[:1].upper() + text[1:])
     return tuple(sentences)
 
 
 def _reorder(parts: Sequence[Part]) -> list[Part]:
     """Put the amount before the recipient, since "paid account 61 500 wei" is hard to read."""
-    found = list(parts)
-    for place, (who, space, coins) in enumerate(zip(parts, parts[1:], parts[2:], strict=False)):
-        if isinstance(who, AccountRef) and space == " " and isinstance(coins, Coins):
-            found[place : place + 3] = coins, " to ", who
-    return found
+    reordered = list(parts)
+    for index, (recipient, space, coins) in enumerate(zip(parts, parts[1:], parts[2:], strict=False)):
+        if isinstance(recipient, AccountRef) and space == " " and isinstance(coins, Coins):
+            reordered[index : index + 3] = coins, " to ", recipient
+    return reordered
 
 
-def _write(part: Part, names: Mapping[bytes, str]) -> str:
+def _format_part(part: Part, names: Mapping[bytes, str]) -> str:
     match part:
         case AccountRef(address):
             return names.get(address) or ends(address)

@@ -2,6 +2,10 @@
 
 Large networks are grouped by region, with the number of nodes per head at sampled moments. This reduces 10,000 nodes
 and 100 blocks (a million arrivals) to a few hundred kilobytes.
+
+A *film* is the HTML replay of a simulated run, and `Scenes` is its data. An *actor* is a node or a group of nodes.
+Blocks are indices, and block 0 is genesis. `record.reached[block][node]` is an arrival time in virtual ns. If
+`record.by_node` is false, those times identify no node, so the whole network becomes one actor.
 """
 
 from bisect import bisect_left
@@ -18,16 +22,17 @@ from raclette.sim.record import NEVER, RunRecord
 
 # More nodes than this are shown in groups.
 NODES_MAX = 400
-# Display names of the three parties that instant fidelity has instead of nodes.
+# The simulator's coarsest model (fidelity "instant") has three parties instead of nodes, and records them as
+# regions. These are their display names.
 RACERS = {
     "attacker": "the attacker",
     "hears the attacker first": "the near group",
     "hears the honest first": "the far group",
 }
 # Percentiles of a block's arrival times at which heads are sampled.
-_MARKS = (0, 2, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 98, 100)
-# Film time units in which a new block reaches half of the network.
-_HALF_UNITS = 4
+_SAMPLE_PERCENTILES = (0, 2, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 98, 100)
+# `Scenes.unit` is chosen so that a typical block reaches half of the network in this many units.
+_UNITS_TO_REACH_HALF = 4
 
 
 def is_crowd(record: RunRecord) -> bool:
@@ -41,25 +46,31 @@ def actors_of(record: RunRecord) -> list[Actor]:
     total = sum(power) or 1
     actors = []
     for node in range(record.nodes):
-        lie = record.liars.get(str(node), "")
-        known = LIARS.get(lie.split()[0]) if lie else None
+        behaviour = record.liars.get(str(node), "")
+        strategy = LIARS.get(behaviour.split()[0]) if behaviour else None
         share = power[node] / total if power else 0.0
         region = record.regions[node] if record.regions else ""
         name = RACERS.get(region, f"node {node}")
         actors.append(
-            Actor(name, 1, "" if region in RACERS else in_words(region), known.summary if known else lie, share)
+            Actor(
+                name,
+                size=1,
+                region="" if region in RACERS else region_name(region),
+                lie=strategy.summary if strategy else behaviour,
+                power=share,
+            )
         )
     return actors
 
 
-def in_words(region: str) -> str:
+def region_name(region: str) -> str:
     """Return a region's display name, such as "North America"."""
     return region.replace("-", " ").title()
 
 
 def develop(record: RunRecord) -> Scenes:
     """Build the scenes of a record, per node or per group."""
-    groups = _group(record)
+    groups = _group_nodes(record)
     actors = actors_of(record) if groups is None else _actors_of_groups(record, groups)
     blocks = [
         Block(bytes.fromhex(block.hash[2:]), block.height, block.miner, block.born, block.parent)
@@ -68,27 +79,27 @@ def develop(record: RunRecord) -> Scenes:
     if groups is not None:
         for block in blocks:
             block.maker = groups[block.maker] if block.maker != NO_ACTOR else NO_ACTOR
-    halves = [delays[len(delays) // 2] for place in range(1, len(blocks)) if (delays := record.delays(place))]
-    unit = max(1, median_low(halves) // _HALF_UNITS) if halves else 1
-    scenes = Scenes(actors, record.end, unit, blocks, [])
+    median_delays = [delays[len(delays) // 2] for index in range(1, len(blocks)) if (delays := record.delays(index))]
+    unit = max(1, median_low(median_delays) // _UNITS_TO_REACH_HALF) if median_delays else 1
+    scenes = Scenes(actors, record.end, unit, blocks, heads=[])
     heights = [block.height for block in blocks]
     if groups is None:
         scenes.heads = [ChainPosition(change.time, change.node, change.block) for change in record.heads]
         scenes.heads = scenes.heads or sorted(
-            ChainPosition(time, node, place)
+            ChainPosition(time, node, index)
             for node, reached in enumerate(zip(*record.reached, strict=True))
-            for time, place in _heads(heights, reached)
+            for time, index in _heads(heights, reached)
         )
         scenes.finals = [ChainPosition(final.time, final.node, final.block) for final in record.finals]
         for node in sorted(int(liar) for liar in record.liars):
-            reveal(scenes, node, [(block.born, place) for place, block in enumerate(blocks) if block.maker == node])
+            reveal(scenes, node, [(block.born, index) for index, block in enumerate(blocks) if block.maker == node])
     else:
         scenes.heads = _heads_of_groups(record, groups, len(actors))
         scenes.finals = _finals_of_all(record)
     return scenes
 
 
-def _group(record: RunRecord) -> Sequence[int] | None:
+def _group_nodes(record: RunRecord) -> Sequence[int] | None:
     """Return each node's group, or None if nodes are shown individually."""
     if not is_crowd(record):
         return None
@@ -103,50 +114,55 @@ def _actors_of_groups(record: RunRecord, groups: Sequence[int]) -> list[Actor]:
     if not record.by_node:
         return [Actor("the network", record.nodes)]
     names = sorted(set(record.regions))
-    return [Actor(in_words(name), sizes[number], in_words(name)) for number, name in enumerate(names)]
+    return [Actor(region_name(name), sizes[number], region_name(name)) for number, name in enumerate(names)]
 
 
 def _heads(heights: Sequence[int], reached: Sequence[int]) -> Iterator[tuple[int, int]]:
     """Yield (time, block) for each head of a node: the first block to arrive at the greatest height so far."""
     top = 0
-    for time, place in sorted(zip(reached, range(len(reached)), strict=True)):
-        if heights[place] > top and time != NEVER:
-            top = heights[place]
-            yield time, place
+    for time, index in sorted(zip(reached, range(len(reached)), strict=True)):
+        if heights[index] > top and time != NEVER:
+            top = heights[index]
+            yield time, index
 
 
-def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> list[ChainPosition]:
-    marks = sorted({mark for place in range(1, len(record.blocks)) for mark in _marks(record, place)})
-    # Per group and mark: the change in the number of nodes that have each block as head.
-    changes: list[list[dict[int, int]]] = [[{} for _ in marks] for _ in range(count)]
+def _heads_of_groups(record: RunRecord, groups: Sequence[int], group_count: int) -> list[ChainPosition]:
+    """Return how many nodes of each group have each head, at the sampled times when that changes.
+
+    First assign each node's head changes to the next sample time, then add them up. A group's own head is the one
+    that most of its nodes have.
+    """
+    sample_times = sorted({sample for index in range(1, len(record.blocks)) for sample in _sample_times(record, index)})
+    # Per group and sample time: the change in the number of nodes that have each block as head.
+    changes: list[list[dict[int, int]]] = [[{} for _ in sample_times] for _ in range(group_count)]
     heights = [block.height for block in record.blocks]
     for group, reached in zip(groups, zip(*record.reached, strict=True), strict=True):
-        before, mine = 0, changes[group]
-        for time, place in _heads(heights, reached):
-            change = mine[bisect_left(marks, time)]
-            change[place] = change.get(place, 0) + 1
-            change[before] = change.get(before, 0) - 1
-            before = place
-    stands = []
-    for group, mine in enumerate(changes):
+        old_head, group_changes = 0, changes[group]
+        for time, index in _heads(heights, reached):
+            change = group_changes[bisect_left(sample_times, time)]
+            change[index] = change.get(index, 0) + 1
+            change[old_head] = change.get(old_head, 0) - 1
+            old_head = index
+    positions = []
+    for group, group_changes in enumerate(changes):
         counts = Counter({0: sum(1 for each in groups if each == group)})
-        for time, change in zip(marks, mine, strict=True):
+        for time, change in zip(sample_times, group_changes, strict=True):
             if change:
                 counts.update(change)
-                now = tuple((block, number) for block, number in sorted(counts.items()) if number)
-                stands.append(ChainPosition(time, group, max(now, key=lambda each: each[1])[0], now))
-    return sorted(stands)
+                head_counts = tuple((block, number) for block, number in sorted(counts.items()) if number)
+                positions.append(ChainPosition(time, group, max(head_counts, key=lambda each: each[1])[0], head_counts))
+    return sorted(positions)
 
 
-def _marks(record: RunRecord, place: int) -> Iterator[int]:
+def _sample_times(record: RunRecord, index: int) -> Iterator[int]:
     """Yield the times at which a block's propagation is sampled, including its last arrival."""
-    times = sorted(time for time in record.reached[place] if time != NEVER)
+    times = sorted(time for time in record.reached[index] if time != NEVER)
     if times:
-        yield from (times[(len(times) - 1) * mark // 100] for mark in _MARKS)
+        yield from (times[(len(times) - 1) * percentile // 100] for percentile in _SAMPLE_PERCENTILES)
 
 
 def _finals_of_all(record: RunRecord) -> list[ChainPosition]:
-    """Return the median time at which nodes finalised each block."""
+    """Return the median time at which nodes finalised each block, attributed to actor 0."""
     times: dict[int, list[int]] = {}
     for final in record.finals:
         times.setdefault(final.block, []).append(final.time)
@@ -160,33 +176,33 @@ def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ())
     """Narrate block propagation, forks and violations of a grouped run."""
     steps = [*tell_broken(scenes, broken)]
     steps += [Step(0, f"{record.nodes:,} nodes start from the genesis block.")]
-    heights: dict[int, int] = {}
-    for place, block in enumerate(record.blocks):
-        if not place:
+    first_by_height: dict[int, int] = {}
+    for index, block in enumerate(record.blocks):
+        if not index:
             continue
-        rival = heights.setdefault(block.height, place)
-        maker = scenes.blocks[place].maker
+        first = first_by_height.setdefault(block.height, index)
+        maker = scenes.blocks[index].maker
         where = f" in {scenes.actors[maker].name}" if maker != NO_ACTOR and scenes.actors[maker].region else ""
         text = f"A node{where} makes block {block.height}."
-        if rival != place:
+        if first != index:
             text = (
                 f"Block {block.height} is still propagating when a node{where} makes a rival: the chain forks, "
                 "and each node builds on the block that it receives first."
             )
-        steps.append(Step(block.born, text, Weight.TURN if rival != place else Weight.STEP, maker, place))
-        steps += _spread(record, place, scenes.finals != [])
+        steps.append(Step(block.born, text, Weight.TURN if first != index else Weight.STEP, maker, index))
+        steps += _narrate_propagation(record, index, has_finality=scenes.finals != [])
     return sorted(steps, key=lambda step: step.time)
 
 
-def _spread(record: RunRecord, place: int, decided: bool) -> Iterator[Step]:
+def _narrate_propagation(record: RunRecord, index: int, has_finality: bool) -> Iterator[Step]:
     """Yield the steps at which half, and all, of the nodes had a block."""
-    block, times = record.blocks[place], sorted(time for time in record.reached[place] if time != NEVER)
+    block, times = record.blocks[index], sorted(time for time in record.reached[index] if time != NEVER)
     if not times:
         return
-    has = f"knows that block {block.height} is final" if decided else f"has block {block.height}"
+    has = f"knows that block {block.height} is final" if has_finality else f"has block {block.height}"
     half, last = times[len(times) // 2], times[-1]
     text = f"Half of the network {has}, after {lasting(half - block.born)}."
-    yield Step(half, text, Weight.DETAIL, NO_ACTOR, place)
+    yield Step(half, text, Weight.DETAIL, NO_ACTOR, index)
     if len(times) == record.nodes:
         text = f"Every node {has}, after {lasting(last - block.born)}."
-        yield Step(last, text, Weight.STEP, NO_ACTOR, place)
+        yield Step(last, text, Weight.STEP, NO_ACTOR, index)

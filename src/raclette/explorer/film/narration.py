@@ -1,4 +1,10 @@
-"""Narration of a simulated run, for readers who are new to blockchains."""
+"""Narration of a simulated run, for readers who are new to blockchains.
+
+`tell` turns a recorded run (`Scenes`) into the timed sentences of a *film*, the HTML replay of that run. Actors
+(nodes) and blocks are indices into the lists of `Scenes`; block 0 is genesis. An actor is Byzantine if its `lie` is
+not empty. `scenes.said` lists the messages, and a message's `teller` is its sender. Times are virtual ns, and a
+*unit* is the run's typical message delay. A *term* is the period of one validator set.
+"""
 
 from bisect import bisect, bisect_left
 from collections import Counter, defaultdict
@@ -16,12 +22,12 @@ from raclette.primitives.units import MILLISECOND
 CHATTY_MAX = 10
 # Most sentences in a film; the least important are dropped first.
 STEPS_MAX = 8_000
-# A block that is shown later than this many units after it was found was kept secret.
-_SECRET_UNITS = 4
+# A Byzantine node's block counts as withheld if it is published more than this many units after it was found.
+_WITHHELD_UNITS = 4
 # A node's repeated request for missing blocks is narrated again after this many units.
-_ASKING_UNITS = 40
+_SYNC_REPEAT_UNITS = 40
 # A gap between final blocks of this many times the median counts as a stall.
-_STANDSTILL = 6
+_STALL_FACTOR = 6
 # Most nodes that a sentence lists by name.
 _NAMED_MAX = 4
 # Ranks for `Step.attack`. A publication of withheld blocks ranks one higher for each block that it displaces, up to a
@@ -31,7 +37,7 @@ _DISPLACED_MAX = 3
 
 
 class Weight(IntEnum):
-    """Importance of a step."""
+    """Importance of a step. TURN is a turning point, which the page lists; BROKEN is a violated property."""
 
     DETAIL = 0
     STEP = 1
@@ -54,11 +60,14 @@ class Step(NamedTuple):
 
 
 def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
-    """Narrate the run. `quorum` is the number of votes that decide, if every validator has one."""
+    """Narrate the run, with the violations in `broken`.
+
+    `quorum` is the number of votes that decide if each validator has exactly one vote, and otherwise 0.
+    """
     narrator = Narrator(scenes, quorum)
-    steps = [*narrator.troubles(), *narrator.lies(), *narrator.borders()]
-    steps += narrator.words(sorted(step.time for step in steps if step.weight >= Weight.TURN))
-    steps += [*narrator.beginning(), *narrator.finds(), *narrator.forks()]
+    steps = [*narrator.troubles(), *narrator.equivocations(), *narrator.term_changes()]
+    steps += narrator.messages(sorted(step.time for step in steps if step.weight >= Weight.TURN))
+    steps += [*narrator.beginning(), *narrator.mining(), *narrator.forks()]
     steps += narrator.finality([step.time for step in steps if step.weight >= Weight.TURN])
     steps += tell_broken(scenes, broken)
     steps.sort(key=lambda step: (step.time, step.weight == Weight.BROKEN))
@@ -74,11 +83,13 @@ def _shorten(steps: list[Step]) -> list[Step]:
 
 def tell_broken(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
     """Yield a step for each violation; only the first of each checker is a turning point."""
-    told: set[str] = set()
-    for each in sorted(broken, key=lambda each: each.time if each.time >= 0 else scenes.end):
-        weight = Weight.STEP if each.checker in told else Weight.BROKEN
-        told.add(each.checker)
-        yield Step(_moment_of(scenes, each), f"{say_broken(each)}.", weight, each.node, attack=_VIOLATION)
+    reported_checkers: set[str] = set()
+    for violation in sorted(broken, key=lambda violation: violation.time if violation.time >= 0 else scenes.end):
+        weight = Weight.STEP if violation.checker in reported_checkers else Weight.BROKEN
+        reported_checkers.add(violation.checker)
+        yield Step(
+            _moment_of(scenes, violation), f"{say_broken(violation)}.", weight, violation.node, attack=_VIOLATION
+        )
 
 
 def say_broken(broken: Broken) -> str:
@@ -87,11 +98,15 @@ def say_broken(broken: Broken) -> str:
 
 
 def _moment_of(scenes: Scenes, broken: Broken) -> int:
-    """Refine a violation's time, which may be rounded to milliseconds, to the node's last event in it."""
+    """Return a violation's exact time, or the end of the run if it has no time.
+
+    Its reported time may be rounded down to a millisecond, so use the node's last change of head or final block
+    within that millisecond.
+    """
     time = broken.time if broken.time >= 0 else scenes.end
     if broken.node >= 0:
-        done = [stand.time for stand in (*scenes.heads, *scenes.finals) if stand.actor == broken.node]
-        time = max((each for each in done if time <= each < time + MILLISECOND), default=time)
+        event_times = [position.time for position in (*scenes.heads, *scenes.finals) if position.actor == broken.node]
+        time = max((each for each in event_times if time <= each < time + MILLISECOND), default=time)
     return min(time, scenes.end)
 
 
@@ -101,33 +116,33 @@ class Narrator:
     def __init__(self, scenes: Scenes, quorum: int) -> None:
         self._scenes = scenes
         self._quorum = quorum
-        self._nodes = sum(actor.size for actor in scenes.actors)
-        self._heights = Counter(block.height for block in scenes.blocks)
+        self._node_count = sum(actor.size for actor in scenes.actors)
+        self._blocks_per_height = Counter(block.height for block in scenes.blocks)
         # The heads of each honest actor.
-        self._honest: dict[int, list[ChainPosition]] = defaultdict(list)
-        for stand in scenes.heads:
-            if not scenes.actors[stand.actor].lie:
-                self._honest[stand.actor].append(stand)
+        self._honest_heads: dict[int, list[ChainPosition]] = defaultdict(list)
+        for position in scenes.heads:
+            if not scenes.actors[position.actor].lie:
+                self._honest_heads[position.actor].append(position)
         # When each actor had each block, when a message first named it, and when it first left its maker.
-        self._known = [scenes.known_to(actor) for actor in range(len(scenes.actors))]
-        self._shown: dict[int, int] = {}
-        for said in scenes.said:
-            if said.block != UNKNOWN:
-                self._shown.setdefault(said.block, said.sent)
-        self._elsewhere: dict[int, int] = {}
-        for actor, known in enumerate(self._known):
+        self._adopted_at = [scenes.known_to(actor) for actor in range(len(scenes.actors))]
+        self._first_named_at: dict[int, int] = {}
+        for message in scenes.said:
+            if message.block != UNKNOWN:
+                self._first_named_at.setdefault(message.block, message.sent)
+        self._left_maker_at: dict[int, int] = {}
+        for actor, known in enumerate(self._adopted_at):
             for number, time in known.items():
                 if scenes.blocks[number].maker != actor:
-                    self._elsewhere[number] = min(time, self._elsewhere.get(number, time))
+                    self._left_maker_at[number] = min(time, self._left_maker_at.get(number, time))
 
     # Names
 
-    def who(self, actor: int) -> str:
+    def name_actor(self, actor: int) -> str:
         """Return an actor's name, capitalised for the start of a sentence."""
         name = self._scenes.actors[actor].name
         return name[:1].upper() + name[1:]
 
-    def them(self, actors: Iterable[int]) -> str:
+    def name_actors(self, actors: Iterable[int]) -> str:
         """Return the names of a few actors, or the number of many."""
         names = [self._scenes.actors[actor].name for actor in sorted(set(actors))]
         if len(names) == 1:
@@ -139,242 +154,273 @@ class Narrator:
             return f"nodes {', '.join(numbers[:-1])} and {numbers[-1]}"
         return f"{', '.join(names[:-1])} and {names[-1]}"
 
-    def what(self, block: int, speaker: int = NO_ACTOR) -> str:
+    def name_block(self, block: int, speaker: int = NO_ACTOR) -> str:
         """Name a block; add its maker if the block has rivals and the maker is not `speaker`."""
         if block == UNKNOWN:
             return "a block"
-        found = self._scenes.blocks[block]
-        rivals = self._heights[found.height] > 1 and found.maker not in (UNKNOWN, speaker)
-        return f"block {found.height}" + (f" of {self._scenes.actors[found.maker].name}" if rivals else "")
+        details = self._scenes.blocks[block]
+        needs_maker = self._blocks_per_height[details.height] > 1 and details.maker not in (UNKNOWN, speaker)
+        return f"block {details.height}" + (f" of {self._scenes.actors[details.maker].name}" if needs_maker else "")
 
     # Events
 
     def beginning(self) -> Iterator[Step]:
         """Yield the opening sentence."""
         liars = [number for number, actor in enumerate(self._scenes.actors) if actor.lie]
-        few = f" Byzantine: {self.them(liars)}." if liars else ""
-        founders = "".join(
-            f" Validators: {self.them(t.validators)}; the others are faded." for t in self._scenes.terms[:1]
+        byzantine_note = f" Byzantine: {self.name_actors(liars)}." if liars else ""
+        validators_note = "".join(
+            f" Validators: {self.name_actors(t.validators)}; the others are faded." for t in self._scenes.terms[:1]
         )
-        yield Step(0, f"{self._nodes:,} nodes start from the genesis block.{founders}{few}")
+        yield Step(0, f"{self._node_count:,} nodes start from the genesis block.{validators_note}{byzantine_note}")
 
-    def borders(self) -> Iterator[Step]:
+    def term_changes(self) -> Iterator[Step]:
         """Narrate the start of each term."""
         for number, (old, new) in enumerate(pairwise(self._scenes.terms), 1):
             joined, left = set(new.validators) - set(old.validators), set(old.validators) - set(new.validators)
             text = f"Block {new.above} ends term {number - 1}."
-            text += f" New validators: {self.them(joined)}." if joined else ""
-            text += f" Removed: {self.them(left)}." if left else ""
+            text += f" New validators: {self.name_actors(joined)}." if joined else ""
+            text += f" Removed: {self.name_actors(left)}." if left else ""
             yield Step(new.start, f"{text} Term {number} needs {new.quorum} of {sum(new.weights)} seats.", Weight.TURN)
 
-    def words(self, troubles: Sequence[int]) -> Iterator[Step]:
+    def messages(self, troubles: Sequence[int]) -> Iterator[Step]:
         """Narrate proposals, votes and timeouts.
 
         Leader changes can repeat during a fault, so only the first after each of the `troubles` (times, ascending) is a
         turning point.
         """
-        known: dict[Role, int] = {}
+        # For each role of message, how many troubles had occurred when it was last narrated.
+        troubles_at_last: dict[Role, int] = {}
         voters: dict[tuple[Any, ...], set[int]] = defaultdict(set)
         proposers: dict[int, set[int]] = {}
-        asked: dict[int, int] = {}
+        last_sync_request: dict[int, int] = {}
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
-        for said in self._scenes.said:
-            kind = kind_of(said.kind)
-            if not kind.tells or said.passed_on:
+        for message in self._scenes.said:
+            kind = kind_of(message.kind)
+            if not kind.tells or message.passed_on:
                 continue
-            who, block = self.who(said.teller), self.what(said.block, said.teller)
+            who, block = self.name_actor(message.teller), self.name_block(message.block, message.teller)
             text = f"{who} {kind.tells.format(block=block)}"
             if kind.role is BLOCK:
-                proposers[said.block] = {said.teller}
-                yield Step(said.sent, f"{text}.", Weight.STEP, said.teller, said.block)
+                proposers[message.block] = {message.teller}
+                yield Step(message.sent, f"{text}.", Weight.STEP, message.teller, message.block)
             elif kind.role in (VOTE, PROMISE):
-                if said.block != UNKNOWN:
+                if message.block != UNKNOWN:
                     # Votes add up only within one view, in which a proposal counts as its author's vote.
-                    first = set(proposers.get(said.block, ()) if kind.role is VOTE else ())
-                    yield from self._votes(said, text, voters.setdefault((kind.role, said.block, said.turn), first))
-            elif said.kind == "get-headers":
-                if said.sent - asked.get(said.teller, -self._scenes.end) > _ASKING_UNITS * self._scenes.unit:
-                    yield Step(said.sent, f"{text}.", Weight.STEP, said.teller)
-                asked[said.teller] = said.sent
-            elif said.teller not in (asking := voters[(kind.role, bisect(starts, said.sent), *said.turn[:1])]):
-                asking.add(said.teller)
-                trouble = bisect(troubles, said.sent)
-                weight = Weight.STEP if known.get(kind.role) == trouble else Weight.TURN
-                known[kind.role] = trouble
-                if len(asking) == 1 or self._nodes <= CHATTY_MAX:
-                    yield Step(said.sent, f"{text}.", weight, said.teller)
+                    initial_voters = set(proposers.get(message.block, ()) if kind.role is VOTE else ())
+                    yield from self._votes(
+                        message, text, voters.setdefault((kind.role, message.block, message.turn), initial_voters)
+                    )
+            elif message.kind == "get-headers":
+                if (
+                    message.sent - last_sync_request.get(message.teller, -self._scenes.end)
+                    > _SYNC_REPEAT_UNITS * self._scenes.unit
+                ):
+                    yield Step(message.sent, f"{text}.", Weight.STEP, message.teller)
+                last_sync_request[message.teller] = message.sent
+            elif message.teller not in (
+                senders := voters[(kind.role, bisect(starts, message.sent), *message.turn[:1])]
+            ):
+                # A message about a leader change. Each sender counts once per role, term and view.
+                senders.add(message.teller)
+                trouble_count = bisect(troubles, message.sent)
+                weight = Weight.STEP if troubles_at_last.get(kind.role) == trouble_count else Weight.TURN
+                troubles_at_last[kind.role] = trouble_count
+                if len(senders) == 1 or self._node_count <= CHATTY_MAX:
+                    yield Step(message.sent, f"{text}.", weight, message.teller)
 
-    def _votes(self, said: SentMessage, text: str, voters: set[int]) -> Iterator[Step]:
-        if said.teller in voters:
+    def _votes(self, message: SentMessage, text: str, voters: set[int]) -> Iterator[Step]:
+        """Add the sender to `voters`, and narrate its vote unless it is a repetition."""
+        if message.teller in voters:
             return
-        voters.add(said.teller)
-        term = self._scenes.term_of(said.block) if self._quorum else None
-        quorum, size = (self._quorum, self._nodes) if term is None else (term.quorum, len(term.validators))
-        count, enough = len(voters), len(voters) == quorum
-        if self._nodes > CHATTY_MAX and count > 1 and not enough:
+        voters.add(message.teller)
+        term = self._scenes.term_of(message.block) if self._quorum else None
+        quorum, size = (self._quorum, self._node_count) if term is None else (term.quorum, len(term.validators))
+        count, completes_quorum = len(voters), len(voters) == quorum
+        if self._node_count > CHATTY_MAX and count > 1 and not completes_quorum:
             return
         if self._quorum:
             text += f": {count} of {size}"
-        if enough and kind_of(said.kind).role is PROMISE:
-            text += f", a quorum. A node that receives them all knows that {self.what(said.block)} is final"
-        elif enough:
+        if completes_quorum and kind_of(message.kind).role is PROMISE:
+            text += f", a quorum. A node that receives them all knows that {self.name_block(message.block)} is final"
+        elif completes_quorum:
             text += ", a quorum"
-        yield Step(said.sent, f"{text}.", Weight.STEP if enough else Weight.DETAIL, said.teller, said.block)
+        yield Step(
+            message.sent, f"{text}.", Weight.STEP if completes_quorum else Weight.DETAIL, message.teller, message.block
+        )
 
-    def finds(self) -> Iterator[Step]:
+    def mining(self) -> Iterator[Step]:
         """Narrate the mining, withholding and publication of blocks."""
-        proposed = {said.block for said in self._scenes.said if kind_of(said.kind).tells}
-        shown: dict[tuple[int, int], list[int]] = defaultdict(list)
-        secrets = set()
+        proposed = {message.block for message in self._scenes.said if kind_of(message.kind).tells}
+        # Withheld blocks by (time of publication, miner).
+        publications: dict[tuple[int, int], list[int]] = defaultdict(list)
+        withheld = set()
         for number, block in enumerate(self._scenes.blocks):
             if not number or number in proposed or block.maker == UNKNOWN:
                 continue
-            text, weight = f"{self.who(block.maker)} finds block {block.height}", Weight.STEP
-            if self._is_secret(number):
-                secrets.add(number)
+            text, weight = f"{self.name_actor(block.maker)} finds block {block.height}", Weight.STEP
+            if self._is_withheld(number):
+                withheld.add(number)
                 text += " and withholds it"
-                weight = Weight.STEP if block.parent in secrets else Weight.TURN
-                if number in self._shown or number in self._elsewhere:
-                    shown[self._told_at(number), block.maker].append(number)
+                weight = Weight.STEP if block.parent in withheld else Weight.TURN
+                if number in self._first_named_at or number in self._left_maker_at:
+                    publications[self._published_at(number), block.maker].append(number)
             else:
                 yield from self._spread(number)
             yield Step(block.born, f"{text}.", weight, block.maker, number)
-        for (time, maker), blocks in shown.items():
+        for (time, maker), blocks in publications.items():
             heights = sorted({self._scenes.blocks[block].height for block in blocks})
             span = f"block {heights[0]}" if len(heights) == 1 else f"blocks {heights[0]} to {heights[-1]}"
-            text = f"{self.who(maker)} publishes {span}, which it had withheld."
+            text = f"{self.name_actor(maker)} publishes {span}, which it had withheld."
             yield Step(time, text, Weight.TURN, maker, blocks[-1], _PUBLICATION + self._displaced(blocks[-1], time))
 
     def _displaced(self, tip: int, time: int) -> int:
         """Count the honest blocks, up to a limit, that the branch of `tip` outgrows when it is published at `time`."""
         scenes = self._scenes
         heads = {
-            stands[place - 1].block
-            for stands in self._honest.values()
-            if (place := bisect_left(stands, time, key=lambda stand: stand.time))
+            positions[index - 1].block
+            for positions in self._honest_heads.values()
+            if (index := bisect_left(positions, time, key=lambda position: position.time))
         }
         behind = [head for head in heads if scenes.blocks[head].height < scenes.blocks[tip].height]
         return min(_DISPLACED_MAX, max((len(scenes.given_up(head, tip)) for head in behind), default=0))
 
     def _spread(self, number: int) -> Iterator[Step]:
         """Yield the step at which the last honest node had the block, if all got it."""
-        honest = [known for known, actor in zip(self._known, self._scenes.actors, strict=True) if not actor.lie]
+        honest = [known for known, actor in zip(self._adopted_at, self._scenes.actors, strict=True) if not actor.lie]
         if len(honest) > 1 and all(number in known for known in honest):
             block, last = self._scenes.blocks[number], max(known[number] for known in honest)
             if last > block.born:
-                who = "Every node" if len(honest) == len(self._known) else "Every honest node"
-                text = f"{who} has {self.what(number)}, {lasting(last - block.born)} after it was found."
+                who = "Every node" if len(honest) == len(self._adopted_at) else "Every honest node"
+                text = f"{who} has {self.name_block(number)}, {lasting(last - block.born)} after it was found."
                 yield Step(last, text, Weight.STEP, NO_ACTOR, number)
 
-    def _told_at(self, block: int) -> int:
-        return min(self._shown.get(block, self._scenes.end), self._elsewhere.get(block, self._scenes.end))
+    def _published_at(self, block: int) -> int:
+        return min(self._first_named_at.get(block, self._scenes.end), self._left_maker_at.get(block, self._scenes.end))
 
-    def _is_secret(self, number: int) -> bool:
+    def _is_withheld(self, number: int) -> bool:
         block = self._scenes.blocks[number]
-        lies = bool(self._scenes.actors[block.maker].lie)
-        return lies and self._told_at(number) > block.born + _SECRET_UNITS * self._scenes.unit
+        is_byzantine = bool(self._scenes.actors[block.maker].lie)
+        return is_byzantine and self._published_at(number) > block.born + _WITHHELD_UNITS * self._scenes.unit
 
     def forks(self) -> Iterator[Step]:
         """Narrate reorganisations."""
         heads: dict[int, int] = {}
         switches: dict[tuple[int, int], list[ChainPosition]] = {}
-        for stand in self._scenes.heads:
-            old = heads.get(stand.actor, 0)
-            heads[stand.actor] = stand.block
-            if not self._scenes.is_ancestor(old, stand.block):
-                switches.setdefault((old, stand.block), []).append(stand)
-        for (old, new), stands in switches.items():
-            left = self._scenes.given_up(old, new)
-            honest = {stand.actor for stand in stands if not self._scenes.actors[stand.actor].lie}
-            who = honest or {stand.actor for stand in stands}
-            lost = self.what(left[-1], next(iter(who)) if len(who) == 1 else NO_ACTOR)
-            lost = lost if len(left) == 1 else f"{len(left)} blocks, from {lost} on,"
-            verb = "gives" if len(who) == 1 else "give"
-            weight = Weight.TURN if honest and len(who) + len(left) > 2 else Weight.STEP
-            text = f"{_capital(self.them(who))} {verb} up {lost} for the branch with {self.what(new)}."
+        for position in self._scenes.heads:
+            old = heads.get(position.actor, 0)
+            heads[position.actor] = position.block
+            if not self._scenes.is_ancestor(old, position.block):
+                switches.setdefault((old, position.block), []).append(position)
+        for (old, new), positions in switches.items():
+            abandoned = self._scenes.given_up(old, new)
+            honest = {position.actor for position in positions if not self._scenes.actors[position.actor].lie}
+            switchers = honest or {position.actor for position in positions}
+            lost = self.name_block(abandoned[-1], next(iter(switchers)) if len(switchers) == 1 else NO_ACTOR)
+            lost = lost if len(abandoned) == 1 else f"{len(abandoned)} blocks, from {lost} on,"
+            verb = "gives" if len(switchers) == 1 else "give"
+            # It is not a turning point if a single node gives up a single block.
+            weight = Weight.TURN if honest and len(switchers) + len(abandoned) > 2 else Weight.STEP
+            text = (
+                f"{_capitalise(self.name_actors(switchers))} {verb} up {lost} "
+                f"for the branch with {self.name_block(new)}."
+            )
             is_attack = honest and any(actor.lie for actor in self._scenes.actors)
-            yield Step(stands[0].time, text, weight, stands[0].actor, new, _REORGANISATION if is_attack else 0)
+            yield Step(positions[0].time, text, weight, positions[0].actor, new, _REORGANISATION if is_attack else 0)
 
     def troubles(self) -> Iterator[Step]:
         """Narrate crashes, partitions, disconnections and evidence."""
         caught: set[int] = set()
-        apart = False
+        is_partitioned = False
         for (time, what), group in groupby(self._scenes.news, key=lambda entry: (entry.time, entry.what)):
             entries = list(group)
             if what == "partition":
-                apart = True
+                is_partitioned = True
                 sides = sorted({tuple(entry.detail["with"]) for entry in entries})
-                first, *others = (self.them(side) for side in sides)
+                first, *others = (self.name_actors(side) for side in sides)
                 rest = ", ".join(f"{other} on another" for other in others)
                 how = " in one direction" if entries[0].detail.get("one_way") else ""
                 yield Step(time, f"The network is partitioned{how}: {first} on one side, {rest}.", Weight.TURN)
             elif what == "heal":
-                if apart:
+                if is_partitioned:
                     yield Step(time, "The partition heals.", Weight.TURN)
-                apart = False
+                is_partitioned = False
             elif what == "evidence":
                 for entry in entries:
                     liar = entry.detail["against"]
-                    name = "another node" if liar == UNKNOWN else self.them([liar])
-                    text = f"{self.who(entry.node)} holds proof that {name} misbehaved."
+                    name = "another node" if liar == UNKNOWN else self.name_actors([liar])
+                    text = f"{self.name_actor(entry.node)} holds proof that {name} misbehaved."
                     yield Step(time, text, Weight.DETAIL if liar in caught else Weight.TURN, entry.node)
                     caught.add(liar)
             elif what == "drop":
                 for entry in entries:
-                    peer = self.them([entry.detail["peer"]]) if entry.detail["peer"] is not None else "an unknown peer"
-                    text = f"{self.who(entry.node)} disconnects from {peer}."
+                    peer = (
+                        self.name_actors([entry.detail["peer"]])
+                        if entry.detail["peer"] is not None
+                        else "an unknown peer"
+                    )
+                    text = f"{self.name_actor(entry.node)} disconnects from {peer}."
                     yield Step(time, text, Weight.STEP, entry.node)
             else:
                 for entry in entries:
                     weight = Weight.TURN if what in ("crash", "restart", "failed") else Weight.STEP
-                    yield Step(time, f"{self.who(entry.node)} {TROUBLES[what]}.", weight, entry.node)
+                    yield Step(time, f"{self.name_actor(entry.node)} {TROUBLES[what]}.", weight, entry.node)
 
-    def lies(self) -> Iterator[Step]:
+    def equivocations(self) -> Iterator[Step]:
         """Narrate equivocations."""
-        first: dict[tuple[Any, ...], SentMessage] = {}
-        told: set[tuple[Any, ...]] = set()
-        known: set[int] = set()
-        for said in self._scenes.said:
-            if not said.author or not said.turn or said.block == UNKNOWN or said.passed_on:
+        first_messages: dict[tuple[Any, ...], SentMessage] = {}
+        reported: set[tuple[Any, ...]] = set()
+        equivocators: set[int] = set()
+        for message in self._scenes.said:
+            if not message.author or not message.turn or message.block == UNKNOWN or message.passed_on:
                 continue
-            key = (said.kind, said.author, said.turn)
-            other = first.setdefault(key, said)
-            if other.block == said.block or key in told:
+            key = (message.kind, message.author, message.turn)
+            other = first_messages.setdefault(key, message)
+            if other.block == message.block or key in reported:
                 continue
-            told.add(key)
-            this, that = ({receiver for receiver, _ in each.heard} for each in (other, said))
-            to = f", one to {self.them(this)}, the other to {self.them(that)}" if this and that and this != that else ""
-            height = self._scenes.blocks[said.block].height
-            text = f"{self.who(said.teller)} equivocates: it signs two conflicting messages for block {height}{to}."
-            weight = Weight.STEP if said.teller in known else Weight.TURN
-            known.add(said.teller)
-            yield Step(said.sent, text, weight, said.teller, said.block, _EQUIVOCATION)
+            reported.add(key)
+            this, that = ({receiver for receiver, _ in each.heard} for each in (other, message))
+            to = (
+                f", one to {self.name_actors(this)}, the other to {self.name_actors(that)}"
+                if this and that and this != that
+                else ""
+            )
+            height = self._scenes.blocks[message.block].height
+            text = (
+                f"{self.name_actor(message.teller)} equivocates: "
+                f"it signs two conflicting messages for block {height}{to}."
+            )
+            weight = Weight.STEP if message.teller in equivocators else Weight.TURN
+            equivocators.add(message.teller)
+            yield Step(message.sent, text, weight, message.teller, message.block, _EQUIVOCATION)
 
     def finality(self, turns: Sequence[int]) -> Iterator[Step]:
         """Narrate finalised blocks.
 
         The first is a turning point, and so is the first after a stall that contains one of the times in `turns`.
         """
-        scenes, last = self._scenes, 0
-        seen: set[int] = set()
-        times = sorted({stand.block: stand.time for stand in reversed(scenes.finals)}.values())
-        usual = median_low([after - before for before, after in pairwise(times)] or [0])
-        for stand in scenes.finals:
-            actor, block = scenes.actors[stand.actor], self.what(stand.block, stand.actor)
-            if actor.lie or stand.block in seen:
-                if self._nodes <= CHATTY_MAX and not actor.lie:
-                    text = f"{self.who(stand.actor)} also finalises {block}."
-                    yield Step(stand.time, text, Weight.DETAIL, stand.actor, stand.block)
+        scenes, last_final_at = self._scenes, 0
+        finalised: set[int] = set()
+        # When each block first became final: in reverse order, the earliest entry is written last.
+        times = sorted({position.block: position.time for position in reversed(scenes.finals)}.values())
+        median_gap = median_low([after - before for before, after in pairwise(times)] or [0])
+        for position in scenes.finals:
+            actor, block = scenes.actors[position.actor], self.name_block(position.block, position.actor)
+            if actor.lie or position.block in finalised:
+                if self._node_count <= CHATTY_MAX and not actor.lie:
+                    text = f"{self.name_actor(position.actor)} also finalises {block}."
+                    yield Step(position.time, text, Weight.DETAIL, position.actor, position.block)
                 continue
-            again = stand.time - last > _STANDSTILL * usual and any(last < turn < stand.time for turn in turns)
-            text = f"{self.who(stand.actor)} finalises {block}: it promises never to revert it."
-            if seen and again:
+            ends_stall = position.time - last_final_at > _STALL_FACTOR * median_gap and any(
+                last_final_at < turn < position.time for turn in turns
+            )
+            text = f"{self.name_actor(position.actor)} finalises {block}: it promises never to revert it."
+            if finalised and ends_stall:
                 text = f"Finality resumes: {text[0].lower()}{text[1:]}"
-            weight = Weight.TURN if again or not seen else Weight.STEP
-            yield Step(stand.time, text, weight, stand.actor, stand.block)
-            seen.add(stand.block)
-            last = stand.time
+            weight = Weight.TURN if ends_stall or not finalised else Weight.STEP
+            yield Step(position.time, text, weight, position.actor, position.block)
+            finalised.add(position.block)
+            last_final_at = position.time
 
 
-def _capital(text: str) -> str:
+def _capitalise(text: str) -> str:
     return text[:1].upper() + text[1:]

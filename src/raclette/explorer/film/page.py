@@ -1,7 +1,10 @@
-"""Rendering of a film as one self-contained HTML file.
+"""Rendering of a film, the interactive replay of a simulated run, as one self-contained HTML file.
 
 Without JavaScript the page shows the outcome, the turning points and a diagram of the key moment. Every "<" in the
 embedded data is escaped, so user input cannot become markup.
+
+`Scenes` is the recorded run, and each `Step` is a sentence of its narration. Steps of at least `Weight.TURN` are
+*turning points*. A message goes from its `teller` to the receivers in `heard`; `passed_on` marks a relayed one.
 """
 
 from base64 import b64encode
@@ -25,7 +28,7 @@ from raclette.sim.log import Entry
 
 # Most messages in a film, counted per receiver (about 10 bytes each). The least informative are dropped first.
 HEARD_MAX = 80_000
-_LEAST_FIRST: tuple[Callable[[SentMessage], bool], ...] = (
+_DROP_ORDER: tuple[Callable[[SentMessage], bool], ...] = (
     lambda said: kind_of(said.kind).role is PAYMENT,
     lambda said: kind_of(said.kind).role is PROOF,
     lambda said: said.passed_on,
@@ -55,16 +58,17 @@ class Film:
 
 
 # Script files in dependency order.
-SCRIPT = ("run", "map", "lines", "chain", "time", "input")
+SCRIPT_PARTS = ("run", "map", "lines", "chain", "time", "input")
 
 
 def draw_film(film: Film) -> str:
     """Render the film as HTML."""
     turns = [step for step in film.steps if step.weight >= Weight.TURN]
-    data = _data(film)
+    data = _script_data(film)
     style, icon = text_of("film.css"), text_of("icon.svg")
-    script = "\n".join(text_of(f"film-{part}.js") for part in SCRIPT)
-    policy = b64encode(sha256(script.encode()).digest()).decode()
+    script = "\n".join(text_of(f"film-{part}.js") for part in SCRIPT_PARTS)
+    # The page's Content Security Policy allows only the script with this hash.
+    script_hash = b64encode(sha256(script.encode()).digest()).decode()
     return (
         make_environment()
         .get_template("film.html")
@@ -80,7 +84,7 @@ def draw_film(film: Film) -> str:
             script=script,
             style=text_of("style.css") + style,
             icon=b64encode(icon.encode()).decode(),
-            policy=policy,
+            policy=script_hash,
         )
     )
 
@@ -88,9 +92,10 @@ def draw_film(film: Film) -> str:
 # Data for the script: times are in microseconds, delta-encoded.
 
 
-def _data(film: Film) -> dict[str, Any]:
+def _script_data(film: Film) -> dict[str, Any]:
+    """Return the data that `static/film-run.js` decodes. Rows are positional, so change both files together."""
     scenes = film.scenes
-    said = _choose(scenes.said, [step.time for step in film.steps if step.weight >= Weight.TURN] or [0])
+    messages = _select_messages(scenes.said, [step.time for step in film.steps if step.weight >= Weight.TURN] or [0])
     return {
         "end": scenes.end // MICROSECOND,
         "unit": scenes.unit / MICROSECOND,
@@ -102,100 +107,105 @@ def _data(film: Film) -> dict[str, Any]:
             [block.height, block.parent, block.maker, block.born // MICROSECOND, block.hash.hex()[:8]]
             for block in scenes.blocks
         ],
-        "heads": _stands(scenes.heads),
-        "finals": _stands(scenes.finals),
-        "said": _messages(said),
-        "missed": scenes.missed + _count(scenes.said) - _count(said),
-        "states": _states(scenes),
-        "sides": _sides(scenes),
-        "steps": _steps(film.steps),
+        "heads": _encode_positions(scenes.heads),
+        "finals": _encode_positions(scenes.finals),
+        "said": _encode_messages(messages),
+        "missed": scenes.missed + _count_deliveries(scenes.said) - _count_deliveries(messages),
+        "states": _outages(scenes),
+        "sides": _partitions(scenes),
+        "steps": _encode_steps(film.steps),
+        # The page opens at the first step with the highest rank for showing an attack.
         "opening": max(range(len(film.steps)), key=lambda number: film.steps[number].attack),
         "contents": {str(number): [each.size, each.told] for number, each in film.contents.items()},
     }
 
 
-def _stands(stands: Sequence[ChainPosition]) -> list[list[Any]]:
-    before, rows = 0, []
-    for stand in stands:
-        time = stand.time // MICROSECOND
-        counts = [number for pair in stand.counts for number in pair]
-        rows.append([time - before, stand.actor, stand.block, *([counts] if counts else [])])
-        before = time
+def _encode_positions(positions: Sequence[ChainPosition]) -> list[list[Any]]:
+    """Encode heads or final blocks as [time delta, actor, block]. A group of nodes adds [block, node count, …]."""
+    previous_time, rows = 0, []
+    for position in positions:
+        time = position.time // MICROSECOND
+        counts = [number for pair in position.counts for number in pair]
+        rows.append([time - previous_time, position.actor, position.block, *([counts] if counts else [])])
+        previous_time = time
     return rows
 
 
-def _messages(said: Sequence[SentMessage]) -> list[list[Any]]:
+def _encode_messages(messages: Sequence[SentMessage]) -> list[list[Any]]:
     """Encode messages as [time delta, sender, role, block, [receiver, delay, …], [lost receivers], relayed]."""
-    before, rows = 0, []
-    for each in said:
-        sent = each.sent // MICROSECOND
-        heard = [number for to, time in each.heard for number in (to, time // MICROSECOND - sent)]
-        role = ROLES.index(kind_of(each.kind).role)
-        lost = [to for to, _ in each.lost]
-        rows.append([sent - before, each.teller, role, each.block, heard, lost, int(each.passed_on)])
-        before = sent
+    previous_time, rows = 0, []
+    for message in messages:
+        sent = message.sent // MICROSECOND
+        deliveries = [number for to, time in message.heard for number in (to, time // MICROSECOND - sent)]
+        role = ROLES.index(kind_of(message.kind).role)
+        lost = [to for to, _ in message.lost]
+        rows.append(
+            [sent - previous_time, message.teller, role, message.block, deliveries, lost, int(message.passed_on)]
+        )
+        previous_time = sent
     return rows
 
 
-def _steps(steps: Sequence[Step]) -> list[list[Any]]:
-    before, rows = 0, []
+def _encode_steps(steps: Sequence[Step]) -> list[list[Any]]:
+    previous_time, rows = 0, []
     for step in steps:
         time = step.time // MICROSECOND
-        rows.append([time - before, step.text, int(step.weight), step.actor, step.block])
-        before = time
+        rows.append([time - previous_time, step.text, int(step.weight), step.actor, step.block])
+        previous_time = time
     return rows
 
 
-def _count(said: Sequence[SentMessage]) -> int:
-    return sum(len(each.heard) + len(each.lost) for each in said)
+def _count_deliveries(messages: Sequence[SentMessage]) -> int:
+    return sum(len(message.heard) + len(message.lost) for message in messages)
 
 
-def _choose(said: Sequence[SentMessage], turns: Sequence[int]) -> Sequence[SentMessage]:
+def _select_messages(messages: Sequence[SentMessage], turns: Sequence[int]) -> Sequence[SentMessage]:
     """Select the messages that fit into a film. `turns` are the times of turning points (ascending, not empty).
 
     Payments are dropped first, then proofs, then relayed messages. Of the rest, new blocks and messages near a turning
     point are kept.
     """
-    for is_least in _LEAST_FIRST:
-        if _count(said) > HEARD_MAX:
-            said = [each for each in said if not is_least(each)]
-    if _count(said) <= HEARD_MAX:
-        return said
+    for is_droppable in _DROP_ORDER:
+        if _count_deliveries(messages) > HEARD_MAX:
+            messages = [message for message in messages if not is_droppable(message)]
+    if _count_deliveries(messages) <= HEARD_MAX:
+        return messages
 
-    def order(each: SentMessage) -> tuple[bool, int]:
-        place = bisect(turns, each.sent)
-        near = turns[max(0, place - 1) : place + 1]
-        return kind_of(each.kind).role is not BLOCK, min(abs(each.sent - turn) for turn in near)
+    def priority(message: SentMessage) -> tuple[bool, int]:
+        index = bisect(turns, message.sent)
+        near = turns[max(0, index - 1) : index + 1]
+        return kind_of(message.kind).role is not BLOCK, min(abs(message.sent - turn) for turn in near)
 
-    room, kept = HEARD_MAX, []
-    for each in sorted(said, key=order):
-        room -= len(each.heard) + len(each.lost)
-        if room < 0:
+    capacity, kept = HEARD_MAX, []
+    for message in sorted(messages, key=priority):
+        capacity -= len(message.heard) + len(message.lost)
+        if capacity < 0:
             break
-        kept.append(each)
-    return sorted(kept, key=lambda each: each.sent)
+        kept.append(message)
+    return sorted(kept, key=lambda message: message.sent)
 
 
-_BEGINS = {"crash": "down", "failed": "down", "pause": "still"}
-_ENDS = {"restart": "down", "resume": "still"}
+# The log entries that begin and end an outage, with the node's state during it. "still" means paused.
+_OUTAGE_BEGINS = {"crash": "down", "failed": "down", "pause": "still"}
+_OUTAGE_ENDS = {"restart": "down", "resume": "still"}
 
 
-def _states(scenes: Scenes) -> list[list[Any]]:
+def _outages(scenes: Scenes) -> list[list[Any]]:
     """Return outages as [from, to, node, "down" or "still"]."""
     since: dict[tuple[int, str], int] = {}
     states: list[list[Any]] = []
     for entry in scenes.news:
-        if entry.what in _BEGINS:
-            since.setdefault((entry.node, _BEGINS[entry.what]), entry.time)
-        elif entry.what in _ENDS:
-            began = since.pop((entry.node, _ENDS[entry.what]), None)
+        if entry.what in _OUTAGE_BEGINS:
+            since.setdefault((entry.node, _OUTAGE_BEGINS[entry.what]), entry.time)
+        elif entry.what in _OUTAGE_ENDS:
+            began = since.pop((entry.node, _OUTAGE_ENDS[entry.what]), None)
             if began is not None:
-                states.append([began // MICROSECOND, entry.time // MICROSECOND, entry.node, _ENDS[entry.what]])
+                states.append([began // MICROSECOND, entry.time // MICROSECOND, entry.node, _OUTAGE_ENDS[entry.what]])
     states += [[began // MICROSECOND, scenes.end // MICROSECOND, *key] for key, began in since.items()]
     return states
 
 
-def _sides(scenes: Scenes) -> list[list[Any]]:
+def _partitions(scenes: Scenes) -> list[list[Any]]:
     """Return partitions as [start, groups of connected nodes]; no groups means fully connected."""
     sides: dict[int, list[list[int]]] = {}
     for entry in scenes.news:
@@ -215,15 +225,15 @@ def _draw_still(film: Film) -> str:
     scenes = film.scenes
     entries = sorted(_entries(scenes), key=lambda entry: entry.time)
     turns = [step.time for step in film.steps if step.weight >= Weight.TURN]
-    placed = [each for each in film.broken if each.node >= 0 and each.time >= 0]
-    broken = min(placed, key=lambda each: each.time, default=None)
-    moment = broken.time if broken is not None else min(turns, default=scenes.end // 2)
-    start, end = diagram.around(entries, moment, led_to=0.5)
-    lies = {number: "Byzantine" for number, actor in enumerate(scenes.actors) if actor.lie}
-    where = None if broken is None else diagram.Broken(broken.checker, broken.time, broken.node)
+    located = [each for each in film.broken if each.node >= 0 and each.time >= 0]
+    violation = min(located, key=lambda each: each.time, default=None)
+    moment = violation.time if violation is not None else min(turns, default=scenes.end // 2)
+    start, end = diagram.around(entries, moment, led_to=0.5)  # half of the messages come before the moment
+    labels = {number: "Byzantine" for number, actor in enumerate(scenes.actors) if actor.lie}
+    marker = None if violation is None else diagram.Broken(violation.checker, violation.time, violation.node)
     try:
         return diagram.Diagram(
-            entries, len(scenes.actors), start=start, end=end, title=film.title, liars=lies, broken=where
+            entries, len(scenes.actors), start=start, end=end, title=film.title, liars=labels, broken=marker
         ).svg()
     except Misuse:
         return ""
@@ -232,15 +242,15 @@ def _draw_still(film: Film) -> str:
 def _entries(scenes: Scenes) -> list[Entry]:
     """Convert the scenes to event log entries for the diagram."""
     entries = list(scenes.news)
-    for said in scenes.said:
-        if kind_of(said.kind).role is PAYMENT:
+    for message in scenes.said:
+        if kind_of(message.kind).role is PAYMENT:
             continue
-        detail = {"kind": said.kind, "sent": said.sent}
-        entries += [Entry(time, to, "receive", {**detail, "from": said.teller}) for to, time in said.heard]
-        entries += [Entry(time, said.teller, "lost", {**detail, "to": to}) for to, time in said.lost]
-    for what, stands in (("head", scenes.heads), ("final", scenes.finals)):
-        for stand in stands:
-            block = scenes.blocks[stand.block]
+        detail = {"kind": message.kind, "sent": message.sent}
+        entries += [Entry(time, to, "receive", {**detail, "from": message.teller}) for to, time in message.heard]
+        entries += [Entry(time, message.teller, "lost", {**detail, "to": to}) for to, time in message.lost]
+    for what, positions in (("head", scenes.heads), ("final", scenes.finals)):
+        for position in positions:
+            block = scenes.blocks[position.block]
             detail = {"height": block.height, "block": block.hash.hex()[:12]}
-            entries.append(Entry(stand.time, stand.actor, what, detail))
+            entries.append(Entry(position.time, position.actor, what, detail))
     return entries

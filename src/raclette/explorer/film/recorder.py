@@ -1,4 +1,8 @@
-"""Recorder of the simulation events that a film needs."""
+"""Record the events of a simulation for its *film*, the HTML replay of the run.
+
+The simulator calls `FilmRecorder.see` for each log entry. Afterwards, `scenes` returns the recording. Nodes and
+blocks are identified by index, block 0 is genesis, and times are virtual ns.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
@@ -18,8 +22,8 @@ from raclette.sim.log import Entry, Witness
 
 # Most messages recorded, counted per receiver: about 200 bytes each until the film is made.
 HEARD_MAX = 1_000_000
-# Message fields that identify the protocol's turn.
-_TURNS = ("view", "iteration", "round", "height", "number")
+# The message fields that make up a *turn*: the point of the protocol to which a message belongs.
+_TURN_FIELDS = ("view", "iteration", "round", "height", "number")
 
 
 class _Subject(NamedTuple):
@@ -36,126 +40,139 @@ class FilmRecorder(Witness):
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
         self._also = also
         self._blocks = [Block(b"", 0, UNKNOWN, 0)]
-        self._places: dict[bytes, int] = {}
+        self._index_by_hash: dict[bytes, int] = {}
         self._parents: list[bytes] = [b""]
         self._heads: list[ChainPosition] = []
         self._finals: list[ChainPosition] = []
-        self._said: dict[tuple[int, int, str, _Subject], SentMessage] = {}
-        self._tellers: dict[tuple[str, _Subject], int] = {}
-        self._news: list[Entry] = []
+        # Messages by (sender, time sent, kind, subject), so that a broadcast is one entry with many receivers.
+        self._messages: dict[tuple[int, int, str, _Subject], SentMessage] = {}
+        # The first sender of each (kind, subject). Any other sender only relays the message.
+        self._first_senders: dict[tuple[str, _Subject], int] = {}
+        self._fault_entries: list[Entry] = []
         # Miner and time of each mined block. Some blocks are never published.
-        self._found: dict[bytes, tuple[int, int, Header]] = {}
-        self._heard = self._missed = 0
+        self._mined: dict[bytes, tuple[int, int, Header]] = {}
+        self._recorded_count = self._omitted_count = 0
         # The time of the last entry.
         self.now = 0
         # Node number of each id: the first node that sent a message signed by it.
-        self._numbers: dict[str, int] = {}
+        self._node_by_id: dict[str, int] = {}
 
     def see(self, entry: Entry, about: Any) -> None:
-        """Record one log entry."""
+        """Record one log entry. `about` is the message, or the list of headers, that the entry describes."""
         if self._also is not None:
             self._also(entry)
         self.now, detail = entry.time, entry.detail
         match entry.what:
             case "receive":
-                self._hear(detail["from"], entry.node, detail["sent"], entry, about)
+                self._record_delivery(detail["from"], entry.node, detail["sent"], entry, about)
             case "lost":
-                self._hear(entry.node, detail["to"], detail["sent"], entry, about)
+                self._record_delivery(entry.node, detail["to"], detail["sent"], entry, about)
             case "head" | "final" if about:
-                places = [self._place(header, entry.node, entry.time) for header in about]
-                stands = self._heads if entry.what == "head" else self._finals
-                stands.append(ChainPosition(entry.time, entry.node, places[-1]))
+                indices = [self._index_block(header, entry.node, entry.time) for header in about]
+                positions = self._heads if entry.what == "head" else self._finals
+                positions.append(ChainPosition(entry.time, entry.node, indices[-1]))
             case "found" if about:
-                self._found[about[0].hash] = entry.node, entry.time, about[0]
+                self._mined[about[0].hash] = entry.node, entry.time, about[0]
             case "evidence":
-                detail = {"against": self._numbers.get(detail["accused"], UNKNOWN)}
-                self._news.append(entry._replace(detail=detail))
+                detail = {"against": self._node_by_id.get(detail["accused"], UNKNOWN)}
+                self._fault_entries.append(entry._replace(detail=detail))
             case what if what in TROUBLES:
-                self._news.append(entry)
+                self._fault_entries.append(entry)
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
         """Return the scenes of the run up to `end`. Raises Misuse if nothing was recorded."""
-        if not self._heads and not self._said:
+        if not self._heads and not self._messages:
             raise Misuse("nothing happened in this run that could be shown")
-        self._place_hidden()
+        self._add_unpublished()
         for block, parent in zip(self._blocks, self._parents, strict=True):
             if block.height:
-                block.parent = 0 if block.height == 1 else self._places.get(parent, UNKNOWN)
-        said = sorted(self._said.values(), key=lambda each: each.sent)
-        ways = [time - each.sent for each in said for _, time in each.heard]
+                block.parent = 0 if block.height == 1 else self._index_by_hash.get(parent, UNKNOWN)
+        messages = sorted(self._messages.values(), key=lambda each: each.sent)
+        delays = [time - each.sent for each in messages for _, time in each.heard]
         scenes = Scenes(
             actors=list(actors),
             end=end,
-            unit=max(1, median_low(ways)) if ways else MILLISECOND,
+            unit=max(1, median_low(delays)) if delays else MILLISECOND,
             blocks=self._blocks,
             heads=self._heads,
             finals=self._finals,
-            said=said,
-            news=self._news,
-            missed=self._missed,
+            said=messages,
+            news=self._fault_entries,
+            missed=self._omitted_count,
         )
-        found: dict[int, list[tuple[int, int]]] = defaultdict(list)
-        for node, time, header in self._found.values():
-            if header.hash in self._places:
-                found[node].append((time, self._places[header.hash]))
-        for node, blocks in found.items():
+        mined_by_node: dict[int, list[tuple[int, int]]] = defaultdict(list)
+        for node, time, header in self._mined.values():
+            if header.hash in self._index_by_hash:
+                mined_by_node[node].append((time, self._index_by_hash[header.hash]))
+        for node, blocks in mined_by_node.items():
             reveal(scenes, node, blocks)
         return scenes
 
-    def _place_hidden(self) -> None:
-        """Add unpublished blocks that extend the main chain; a protocol may mine a second chain."""
-        first = {parent for block, parent in zip(self._blocks, self._parents, strict=True) if block.height == 1}
-        for node, time, header in self._found.values():
-            if header.parent_hash in self._places or header.parent_hash in first:
-                self._place(header, node, time)
+    def _add_unpublished(self) -> None:
+        """Add the mined blocks that were never published.
 
-    def _hear(self, teller: int, receiver: int, sent: int, entry: Entry, message: Any) -> None:
+        Only descendants of known blocks are added, since a protocol may also mine a second chain, which is not
+        shown.
+        """
+        genesis_hashes = {
+            parent for block, parent in zip(self._blocks, self._parents, strict=True) if block.height == 1
+        }
+        for node, time, header in self._mined.values():
+            if header.parent_hash in self._index_by_hash or header.parent_hash in genesis_hashes:
+                self._index_block(header, node, time)
+
+    def _record_delivery(self, sender: int, receiver: int, sent: int, entry: Entry, message: Any) -> None:
+        """Record that a message reached one receiver, or was lost on the way to it."""
         kind = entry.detail["kind"]
         if kind in NOISE:
             return
-        if self._heard >= HEARD_MAX:
-            self._missed += 1
+        if self._recorded_count >= HEARD_MAX:
+            self._omitted_count += 1
             return
-        self._heard += 1
-        subject = self._read(message, teller, sent)
-        said = self._said.get((teller, sent, kind, subject))
-        if said is None:
-            first = self._tellers.setdefault((kind, subject), teller) if subject.block or subject.author else teller
+        self._recorded_count += 1
+        subject = self._subject_of(message, sender, sent)
+        recorded = self._messages.get((sender, sent, kind, subject))
+        if recorded is None:
+            first_sender = (
+                self._first_senders.setdefault((kind, subject), sender) if subject.block or subject.author else sender
+            )
             if subject.author:
-                self._numbers.setdefault(subject.author.hex(), first)
-            place = self._places.get(subject.block, UNKNOWN)
-            said = SentMessage(sent, teller, kind, place, subject.turn, subject.author, first != teller)
-            self._said[teller, sent, kind, subject] = said
-        (said.lost if entry.what == "lost" else said.heard).append((receiver, entry.time))
+                self._node_by_id.setdefault(subject.author.hex(), first_sender)
+            index = self._index_by_hash.get(subject.block, UNKNOWN)
+            recorded = SentMessage(sent, sender, kind, index, subject.turn, subject.author, first_sender != sender)
+            self._messages[sender, sent, kind, subject] = recorded
+        (recorded.lost if entry.what == "lost" else recorded.heard).append((receiver, entry.time))
 
-    def _read(self, message: Any, teller: int, sent: int) -> _Subject:
-        # A message may be wrapped by an outer protocol that restarts the inner one each day, or in each term.
+    def _subject_of(self, message: Any, sender: int, sent: int) -> _Subject:
+        """Return the subject of any protocol's message, and add the block whose header it carries."""
+        # An outer protocol may wrap the message, and restart the inner protocol for each validator set (a "day" or
+        # "term"). Views then repeat, so that period's number is part of the turn.
         days = (message.day,) if hasattr(message, "day") else ()
         terms = (message.term.number,) if isinstance(message, Enveloped) else ()
         message = getattr(message, "inner", None) or message
-        if not hasattr(message, "claims"):
+        if not hasattr(message, "claims"):  # only consensus messages have this member
             return _Subject(b"", (), b"")
         header = getattr(message, "header", None)
         # A DAG vertex has no parent block and is not part of the chain.
         if isinstance(header, Header) and header.parent_hash != ZERO_HASH:
-            self._place(header, teller, sent)
+            self._index_block(header, sender, sent)
             block = header.hash
         else:
             block = getattr(message, "block_hash", b"")
-        turn = [getattr(message, name) for name in _TURNS if hasattr(message, name)]
+        turn = [getattr(message, name) for name in _TURN_FIELDS if hasattr(message, name)]
         if isinstance(header, Header) and turn:
             turn.append(header.number)
         return _Subject(block, (*days, *turn, *(terms if turn else ())), author_of(message) or b"")
 
-    def _place(self, header: Header, node: int, time: int) -> int:
+    def _index_block(self, header: Header, node: int, time: int) -> int:
         """Return a block's index in the film, adding the block if it is new."""
         if not header.number:
             return 0
-        place = self._places.get(header.hash)
-        if place is None:
-            if header.hash in self._found:
-                node, time, _ = self._found[header.hash]
-            place = self._places[header.hash] = len(self._blocks)
+        index = self._index_by_hash.get(header.hash)
+        if index is None:
+            if header.hash in self._mined:
+                node, time, _ = self._mined[header.hash]
+            index = self._index_by_hash[header.hash] = len(self._blocks)
             self._blocks.append(Block(header.hash, header.number, node, time))
             self._parents.append(header.parent_hash)
-        return place
+        return index

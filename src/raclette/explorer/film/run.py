@@ -1,4 +1,8 @@
-"""Assembly of a film from a simulation's report and the recorder's recording."""
+"""Assembly of a film from a simulation's report and the recorder's recording.
+
+A *film* is the HTML replay of a simulated run; `raclette sim` builds it with `film_run`. The *report* has the run's
+results, the *record* has its blocks and their arrival times, and the *recorder* also has its messages.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -32,7 +36,7 @@ def film_run(
 
     `simulation` is the finished simulation of whole nodes. Without it, only the record is used.
     """
-    broken = [
+    violations = [
         Broken(each["checker"], each["detail"], each["time_ms"] * MILLISECOND, each["node"])
         for each in report["violations"]
     ]
@@ -43,17 +47,23 @@ def film_run(
         scenes = recorder.scenes(actors_of(record), record.end)
         contents = read_contents(simulation, scenes)
         scenes.terms = record.terms
-    quorum = quorum_of(record.protocol, record.nodes) if simulation is not None and _is_even(simulation) else 0
+    # The film counts votes towards a quorum only if each validator has one vote; 0 turns that off. If the
+    # validators changed, `scenes.terms` lists each set.
+    quorum = (
+        quorum_of(record.protocol, record.nodes)
+        if simulation is not None and _every_node_has_one_vote(simulation)
+        else 0
+    )
     if scenes.terms:
-        is_even = all(set(term.weights) == {1} for term in scenes.terms)
-        quorum = scenes.terms[0].quorum if is_even and declaration_of(record.protocol).fixed_committee else 0
+        has_equal_votes = all(set(term.weights) == {1} for term in scenes.terms)
+        quorum = scenes.terms[0].quorum if has_equal_votes and declaration_of(record.protocol).fixed_committee else 0
     return Film(
         title=title,
         scenes=scenes,
-        steps=tell_crowd(record, scenes, broken) if is_crowd(record) else tell(scenes, broken, quorum),
-        broken=broken,
+        steps=tell_crowd(record, scenes, violations) if is_crowd(record) else tell(scenes, violations, quorum),
+        broken=violations,
         intro=intro,
-        outcome=list(sum_up(report, broken)),
+        outcome=list(describe_outcome(report, violations)),
         command=command,
         facts=_facts(report, record),
         contents=contents,
@@ -61,7 +71,7 @@ def film_run(
     )
 
 
-def _is_even(simulation: Simulation) -> bool:
+def _every_node_has_one_vote(simulation: Simulation) -> bool:
     config = simulation.config
     all_vote = not config.observers and config.parameters.get("validators", config.nodes) == config.nodes
     return all_vote and not config.parameters.get("weights")
@@ -71,12 +81,12 @@ def quorum_of(protocol: str, nodes: int) -> int:
     """Return the quorum size in nodes, or 0 if the protocol has no fixed committee."""
     if not declaration_of(protocol).fixed_committee:
         return 0
-    return Committee([b"%d" % node for node in range(nodes)], 0).quorum
+    return Committee([b"%d" % node for node in range(nodes)], chain_id=0).quorum
 
 
-def sum_up(report: Mapping[str, Any], broken: Sequence[Broken]) -> Iterator[str]:
+def describe_outcome(report: Mapping[str, Any], violations: Sequence[Broken]) -> Iterator[str]:
     """Yield sentences on the outcome: violations, attacker revenue and blame."""
-    yield from sum_up_broken(broken)
+    yield from sum_up_broken(violations)
     for name, group in report.get("attack", {}).get("groups", {}).items():
         if name != "honest":
             yield (
@@ -85,33 +95,35 @@ def sum_up(report: Mapping[str, Any], broken: Sequence[Broken]) -> Iterator[str]
             )
         if group.get("successes"):
             yield f"They reversed {group['successes']} of their own payments."
-    if not broken:
+    if not violations:
         yield "No violation: all checked properties of the protocol held."
     if report.get("verdict"):
         yield f"Blame: {report['verdict']}."
 
 
-def sum_up_broken(broken: Sequence[Broken]) -> Iterator[str]:
+def sum_up_broken(violations: Sequence[Broken]) -> Iterator[str]:
     """Yield each checker's first violation, with the number of further ones."""
-    counts = Counter(each.checker for each in broken)
-    for each in {each.checker: each for each in reversed(broken)}.values():
-        more = counts[each.checker] - 1
-        yield f"{say_broken(each)}{f' (and {more} more like this)' if more else ''}."
+    counts = Counter(violation.checker for violation in violations)
+    # In reverse order, each checker's first violation is written last, and so remains.
+    for violation in {violation.checker: violation for violation in reversed(violations)}.values():
+        more = counts[violation.checker] - 1
+        yield f"{say_broken(violation)}{f' (and {more} more like this)' if more else ''}."
 
 
 def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
     """Return the table of facts at the end of the page."""
     sent = sum(report["messages"].values())
-    each = f", which is {sent // report['height']:,} for each block" if report["height"] else ""
+    per_block = f", which is {sent // report['height']:,} for each block" if report["height"] else ""
     facts = {
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
         "Simulated time": lasting(record.end),
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
-        "Messages": f"{sent:,}{each}" if sent else "",
+        "Messages": f"{sent:,}{per_block}" if sent else "",
         "Seed": str(report["seed"]),
         "Digest": report["digest"],
     }
+    # The coarsest simulation has three parties instead of nodes. Explain the names of the two honest ones.
     for group, name in RACERS.items():
         if group in record.regions and group != "attacker":
             facts[name[:1].upper() + name[1:]] = f"each honest miner that {group}"

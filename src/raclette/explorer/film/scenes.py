@@ -1,4 +1,8 @@
-"""Data model of a film. Times are virtual ns; blocks and actors are indices; block 0 is genesis."""
+"""Data model of a *film*, the HTML replay of a simulated run.
+
+`recorder` and `film_from_record` build the `Scenes`; `narration` and `page` read them. Times are virtual ns. Blocks
+and actors are indices into the lists of `Scenes`, and block 0 is genesis.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -60,7 +64,7 @@ class ChainPosition(NamedTuple):
 
 
 class Broken(NamedTuple):
-    """A property violated at `time`, at `node` unless that is NO_ACTOR."""
+    """A violation that `checker` found at `time` (negative if unknown), at `node` unless that is NO_ACTOR."""
 
     checker: str
     detail: str
@@ -70,10 +74,14 @@ class Broken(NamedTuple):
 
 @dataclass
 class Scenes:
-    """A recorded run; all lists are sorted by time.
+    """A recorded run that lasts until `end`. Its lists of events are sorted by time.
 
-    `unit` is the typical message delay or block propagation time, `missed` counts dropped messages, and `news` are the
-    event log's entries on faults. `terms` is empty unless the validators changed.
+    `unit` is the film's time scale, derived from the typical delay of a message or block. `said` holds the
+    messages, and `missed` counts the deliveries that were too many to record. `news` are the event log's entries on
+    faults.
+
+    `terms` are the periods of the validator sets, each beginning after the height `above`. It is empty unless the
+    validators changed.
     """
 
     actors: list[Actor]
@@ -106,20 +114,20 @@ class Scenes:
 
     def known_to(self, actor: int) -> dict[int, int]:
         """Return the time at which each block first was on the actor's branch."""
-        known = {0: 0}
-        for stand in self.heads:
-            if stand.actor == actor:
-                for block in self.branch(stand.block):
-                    if block in known:
+        adopted_at = {0: 0}
+        for head in self.heads:
+            if head.actor == actor:
+                for block in self.branch(head.block):
+                    if block in adopted_at:
                         break
-                    known[block] = stand.time
-        return known
+                    adopted_at[block] = head.time
+        return adopted_at
 
     def given_up(self, old: int, new: int) -> list[int]:
         """Return the blocks abandoned by a switch from head `old` to `new`, newest first."""
-        left = []
+        abandoned = []
         for block in self.branch(old):
             if self.is_ancestor(block, new):
                 break
-            left.append(block)
-        return left
+            abandoned.append(block)
+        return abandoned

@@ -1,15 +1,18 @@
-"""Display texts of films for message kinds, faults and violated properties."""
+"""Display texts of films for message kinds, faults and violated properties.
+
+A *film* is the HTML replay of a simulated run. A *checker* tests one property of a run, such as agreement.
+"""
 
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
 
-_LENGTHS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLISECOND, "ms"), (MICROSECOND, "µs"))
+_TIME_UNITS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLISECOND, "ms"), (MICROSECOND, "µs"))
 
 
 def moment(time: int) -> str:
-    """Format a time of the run for the list of turning points."""
+    """Format a time, in ns since the start of the run, for the list of turning points."""
     minutes, seconds = divmod(time // SECOND, 60)
     if minutes >= 60:
         return f"{minutes // 60} h {minutes % 60:02} min"
@@ -18,7 +21,7 @@ def moment(time: int) -> str:
 
 def lasting(time: int) -> str:
     """Format a duration in ns with three digits and a suitable unit."""
-    size, unit = next((each for each in _LENGTHS if time >= each[0]), _LENGTHS[-1])
+    size, unit = next((each for each in _TIME_UNITS if time >= each[0]), _TIME_UNITS[-1])
     return f"{time / size:.3g} {unit}"
 
 
@@ -33,12 +36,12 @@ PAYMENT = Role("transaction", "#a4abb8")
 BLOCK = Role("new block", "#d1495b")
 VOTE = Role("vote", "#2e86ab")
 PROMISE = Role("commit vote", "#3a9d5d")
-DOUBT = Role("leader change request", "#e08e1b")
-LEADER = Role("new leader", "#b3541e")
+LEADER_CHANGE = Role("leader change request", "#e08e1b")
+NEW_LEADER = Role("new leader", "#b3541e")
 PROOF = Role("certificate", "#1f8a8a")
-HELP = Role("block sync", "#9b6fb0")
+SYNC = Role("block sync", "#9b6fb0")
 OTHER = Role("other message", "#6c757d")
-ROLES = (PAYMENT, BLOCK, VOTE, PROMISE, DOUBT, LEADER, PROOF, HELP, OTHER)
+ROLES = (PAYMENT, BLOCK, VOTE, PROMISE, LEADER_CHANGE, NEW_LEADER, PROOF, SYNC, OTHER)
 
 
 class Kind(NamedTuple):
@@ -54,6 +57,7 @@ NOISE = frozenset(
     | {"standing", "standpoint", "want", "other-term"}
 )
 
+# The message kinds of all protocols, by their name in the simulator's log.
 KINDS: Mapping[str, Kind] = {
     "transactions": Kind(PAYMENT),
     "fruit": Kind(PAYMENT),
@@ -69,11 +73,11 @@ KINDS: Mapping[str, Kind] = {
     "commit": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
     "finalize": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
     "seal": Kind(PROMISE, "has derived {block} and signs it"),
-    "view-change": Kind(DOUBT, "times out and requests another leader"),
-    "dummy": Kind(DOUBT, "times out and votes to skip this leader"),
-    "timeout": Kind(DOUBT, "times out and requests the next round"),
-    "complaint": Kind(DOUBT, "complains that nothing is decided any more"),
-    "new-view": Kind(LEADER, "is the new leader: enough others have asked for one"),
+    "view-change": Kind(LEADER_CHANGE, "times out and requests another leader"),
+    "dummy": Kind(LEADER_CHANGE, "times out and votes to skip this leader"),
+    "timeout": Kind(LEADER_CHANGE, "times out and requests the next round"),
+    "complaint": Kind(LEADER_CHANGE, "complains that nothing is decided any more"),
+    "new-view": Kind(NEW_LEADER, "is the new leader: enough others have asked for one"),
     "committed": Kind(PROOF),
     "finalized": Kind(PROOF),
     "settled": Kind(PROOF),
@@ -83,12 +87,12 @@ KINDS: Mapping[str, Kind] = {
     "checkpoint": Kind(PROOF),
     "handover": Kind(PROOF),
     "signs-of-life": Kind(PROOF),
-    "get-headers": Kind(HELP, "asks for blocks that it has missed"),
-    "headers": Kind(HELP),
-    "get-bodies": Kind(HELP),
-    "bodies": Kind(HELP),
-    "get-block-transactions": Kind(HELP),
-    "block-transactions": Kind(HELP),
+    "get-headers": Kind(SYNC, "asks for blocks that it has missed"),
+    "headers": Kind(SYNC),
+    "get-bodies": Kind(SYNC),
+    "bodies": Kind(SYNC),
+    "get-block-transactions": Kind(SYNC),
+    "block-transactions": Kind(SYNC),
 }
 
 

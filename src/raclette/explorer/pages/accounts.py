@@ -27,10 +27,11 @@ PIECES_MAX = 100
 FUNCTIONS_MAX = 200
 INPUTS_MAX = 1_000
 SOURCE_LETTERS_MAX = 200_000
-QUESTIONS = ("view", "pure")
+# Solidity's mutabilities of functions that can be called without a transaction.
+READ_ONLY = ("view", "pure")
 
 
-class Answer(NamedTuple):
+class FormResult(NamedTuple):
     """The result of a function form with the inputs `typed`.
 
     It holds an error (`wrong`), the returned `values`, or call `data` to sign with the shell `command` that does so.
@@ -47,10 +48,11 @@ class Answer(NamedTuple):
     wei: int = 0
 
 
-class Pieces(NamedTuple):
-    """The listed unspent outputs of an account that has `total`, or more unless that `is_exact`.
+class UnspentOutputs(NamedTuple):
+    """An account's unspent outputs (UTXOs). `total` counts them, and is only a lower bound unless `is_exact`.
 
-    A row is (amount, creating transaction); the transaction is None if the node has none with that hash.
+    A row is (amount, hash of the creating transaction). The hash is None if the node does not have that
+    transaction.
     """
 
     rows: list[tuple[int, bytes | None]]
@@ -60,50 +62,54 @@ class Pieces(NamedTuple):
 
 async def show(reader: Reader, name: str) -> PageContent:
     """Show an account by address; redirect if `name` is a name."""
-    address = as_bytes(name, 20)
+    address = as_bytes(name, size=20)
     if address is None:
         if not (meanings := await reader.meanings(name)):
             raise _no_account(name)
         return show_meanings(name, meanings)
     code = reader.code(address)
-    delegate = delegate_of(code)
-    known = await reader.contract(address) if code else None
+    delegate = delegate_of(code)  # the contract whose code an EIP-7702 account runs
+    contract = await reader.contract(address) if code else None
     token = await reader.token(address) if code else None
     history = await gather(reader, address, is_contract=bool(code))
     profile = await reader.kept.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
-    called, kind = reader.name(address), "Token" if profile else "Contract" if code and not delegate else "Account"
+    account_name, kind = (
+        reader.name(address),
+        "Token" if profile else "Contract" if code and not delegate else "Account",
+    )
     values = {
         "address": address,
-        "name": called,
+        "name": account_name,
         "kind": kind,
-        "own_name": (profile.name if profile else "") or (known.name if known else ""),
+        "own_name": (profile.name if profile else "") or (contract.name if contract else ""),
         "announced": reader.announced_names(address),
         "registered": reader.registered_name(address),
         "balance": reader.ask("balance", address) or 0,
         "nonce": reader.ask("nonce", address),
         "code": b"" if delegate else code,
         "delegate": delegate,
-        "pieces": _pieces(reader, address),
-        "contract": known,
+        "pieces": _unspent_outputs(reader, address),
+        "contract": contract,
         "token": profile,
-        "questions": (questions := _functions(known, are_questions=True)),
-        "questions_shown": _count_shown(questions),
-        "orders": (orders := _functions(known, are_questions=False)),
-        "orders_shown": _count_shown(orders),
-        "sources": _sources(known),
-        "answer": await _answer(reader, address, known),
+        # The template calls read-only functions "questions", and functions that need a transaction "orders".
+        "questions": (readers := _functions(contract, read_only=True)),
+        "questions_shown": _count_shown(readers),
+        "orders": (writers := _functions(contract, read_only=False)),
+        "orders_shown": _count_shown(writers),
+        "sources": _sources(contract),
+        "answer": await _handle_form(reader, address, contract),
         **history,
     }
-    return PageContent("account.html", called or kind, values)
+    return PageContent("account.html", account_name or kind, values)
 
 
-def _pieces(reader: Reader, address: bytes) -> Pieces:
+def _unspent_outputs(reader: Reader, address: bytes) -> UnspentOutputs:
     coins = reader.ask("outputs", address) or ()
     rows = []
     for coin in coins[:PIECES_MAX]:
         made_by = bytes.fromhex(coin["hash"][2:])
         rows.append((coin["amount"], made_by if reader.view.locate(made_by) else None))
-    return Pieces(rows, len(coins), len(coins) < OUTPUTS_SHOWN_MAX)
+    return UnspentOutputs(rows, total=len(coins), is_exact=len(coins) < OUTPUTS_SHOWN_MAX)
 
 
 def find_name(reader: Reader, name: str) -> bytes:
@@ -120,21 +126,21 @@ def _no_account(name: str) -> NotFound:
     return NotFound(f"There is no account {name[:80]!r}: expected an address or a registered name.")
 
 
-def _sources(known: KnownContract | None) -> dict[str, str]:
+def _sources(contract: KnownContract | None) -> dict[str, str]:
     """Return the sources, truncated to fit a page."""
-    left, found = SOURCE_LETTERS_MAX, {}
-    for file, text in known.sources.items() if known else ():
-        if left > 0:
-            found[file] = text if len(text) <= left else text[:left] + "\n…"
-            left -= len(text)
-    return found
+    chars_left, sources = SOURCE_LETTERS_MAX, {}
+    for file, text in contract.sources.items() if contract else ():
+        if chars_left > 0:
+            sources[file] = text if len(text) <= chars_left else text[:chars_left] + "\n…"
+            chars_left -= len(text)
+    return sources
 
 
-def _functions(known: KnownContract | None, *, are_questions: bool) -> list[Entry]:
-    if known is None:
+def _functions(contract: KnownContract | None, *, read_only: bool) -> list[Entry]:
+    if contract is None:
         return []
-    functions = [entry for entry in known.interface.entries if entry.kind == "function"]
-    return [entry for entry in functions if (entry.mutability in QUESTIONS) is are_questions]
+    functions = [entry for entry in contract.interface.entries if entry.kind == "function"]
+    return [entry for entry in functions if (entry.mutability in READ_ONLY) is read_only]
 
 
 def _count_shown(functions: Sequence[Entry]) -> int:
@@ -154,44 +160,47 @@ def command_for(address: bytes, signature: str, typed: Sequence[str], amount: st
     options = ["--send", *(["--value", amount] if amount else ())]
     if any(STEERING.search(word) for word in (*words, amount)):
         return ""
-    # POSIX quoting, whatever the system of this server: the reader may be on another.
+    # Always use POSIX quoting: the visitor's operating system may differ from this server's.
     if any(word.startswith("-") for word in typed):
         return shlex.join(["raclette", "contract", "call", *options, "--", *words])  # noqa: TID251
     return shlex.join(["raclette", "contract", "call", *words, *options])  # noqa: TID251
 
 
-async def _answer(reader: Reader, address: bytes, known: KnownContract | None) -> Answer | None:
+async def _handle_form(reader: Reader, address: bytes, contract: KnownContract | None) -> FormResult | None:
     """Handle a submitted form: call a read-only function, or prepare a transaction to sign."""
     query = reader.visit.query
-    if known is None or "function" not in query:
+    if contract is None or "function" not in query:
         return None
     signature = query["function"]
-    typed = [query.get(str(place), "") for place in range(len(query))]
+    # The form names its inputs "0", "1" and so on.
+    typed = [query.get(str(index), "") for index in range(len(query))]
     amount = query.get("amount", "").strip()
     try:
-        entry = known.interface.function(signature)
+        entry = contract.interface.function(signature)
         typed = typed[: len(entry.inputs)]
-        values = await values_of(entry, typed, lambda who: _find(reader, who))
-        data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
-        if entry.mutability not in QUESTIONS:
+        values = await values_of(entry, typed, lambda who: _resolve_account(reader, who))
+        data = entry.hash[:4] + encode([parameter.type for parameter in entry.inputs], values)
+        if entry.mutability not in READ_ONLY:
             command, wei = command_for(address, signature, typed, amount), parse_amount(amount) if amount else 0
-            return Answer(signature, typed, data=data, command=command, amount=amount, wei=wei)
-        return Answer(signature, typed, values=await _ask(reader, address, known, entry, data))
+            return FormResult(signature, typed, data=data, command=command, amount=amount, wei=wei)
+        return FormResult(signature, typed, values=await _call_read_only(reader, address, contract, entry, data))
     except (ConfigError, DecodeError, Misuse, NotFound, Refused, RpcError) as error:
-        return Answer(signature, typed, wrong=str(error), amount=amount)
+        return FormResult(signature, typed, wrong=str(error), amount=amount)
 
 
-async def _find(reader: Reader, who: str) -> bytes:
-    return as_bytes(who, 20) or find_name(reader, who.strip())
+async def _resolve_account(reader: Reader, address_or_name: str) -> bytes:
+    return as_bytes(address_or_name, size=20) or find_name(reader, address_or_name.strip())
 
 
-async def _ask(reader: Reader, address: bytes, known: KnownContract, entry: Entry, data: bytes) -> Sequence[NamedValue]:
+async def _call_read_only(
+    reader: Reader, address: bytes, contract: KnownContract, entry: Entry, data: bytes
+) -> Sequence[NamedValue]:
     """Call a read-only function. Raises Refused with the revert reason if there is one, else RpcError."""
-    question = await prepare_call(reader.context, {"to": address, "input": data}, reader.view.head, {}, {})
-    result = await question.ask()
+    call = await prepare_call(reader.context, {"to": address, "input": data}, reader.view.head, accounts={}, block={})
+    result = await call.ask()
     if result.error is not None:
-        reason = known.interface.reason(result.output)
+        reason = contract.interface.reason(result.output)
         raise failure_of(result) if reason is None else Refused("reverted", reason)
-    kinds = [part.type for part in entry.outputs]
-    answers = decode(kinds, result.output)
-    return [value_shown(part, value) for part, value in zip(entry.outputs, answers, strict=True)]
+    types = [parameter.type for parameter in entry.outputs]
+    answers = decode(types, result.output)
+    return [value_shown(parameter, value) for parameter, value in zip(entry.outputs, answers, strict=True)]

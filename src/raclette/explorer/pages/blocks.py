@@ -8,16 +8,17 @@ from raclette.explorer.transaction_rows import outcomes_of, rows_of
 from raclette.explorer.validator_changes import term_of, term_starts
 from raclette.rpc import committee_texts
 
-BLOCKS_A_PAGE = 40
-TRANSACTIONS_A_PAGE = 50
-# Terms shown that begin above one block; only resets make several.
+BLOCKS_PER_PAGE = 40
+TRANSACTIONS_PER_PAGE = 50
+# A term is the period of one validator set. This is the most terms shown that begin directly after one block. There
+# are several only if operators have reset the validators.
 STARTS_MAX = 5
 
 
 async def show_many(reader: Reader) -> PageContent:
     """List blocks in descending order, starting at the query parameter `newest`."""
     newest = read_number(reader, "newest", reader.view.head.number)
-    values = {"blocks": reader.latest(BLOCKS_A_PAGE, newest), "newest": newest, "step": BLOCKS_A_PAGE}
+    values = {"blocks": reader.latest(BLOCKS_PER_PAGE, newest), "newest": newest, "step": BLOCKS_PER_PAGE}
     return PageContent("blocks.html", "Blocks", values)
 
 
@@ -25,23 +26,23 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     """Show a block's header and transactions."""
     header = reader.find_header(name)
     block = reader.block(header)
-    first = read_number(reader, "from", 0)
+    first = read_number(reader, "from", default=0)
     values = {
         "glance": reader.glance(header),
         "header": header,
         "block": block,
         "is_canonical": reader.is_canonical(header),
         "confirmations": reader.view.head.number - header.number,
-        "rows": await rows_of(reader, block, first, first + TRANSACTIONS_A_PAGE),
+        "rows": await rows_of(reader, block, first, first + TRANSACTIONS_PER_PAGE),
         "failed": sum(not outcome.succeeded for outcome in await outcomes_of(reader, block)),
         "first": first,
-        "step": TRANSACTIONS_A_PAGE,
+        "step": TRANSACTIONS_PER_PAGE,
         "rival": _rival(reader, block),
         "grounds": find_grounds(reader, header),
         "committee": reader.committees.of_block(header) if reader.is_canonical(header) else None,
         "texts": committee_texts,
         "term": term_of(reader, header),
-        "starts": term_starts(reader, STARTS_MAX, header),
+        "starts": term_starts(reader, STARTS_MAX, above=header),
     }
     return PageContent("block.html", f"Block {header.number:,}", values)
 

@@ -1,4 +1,8 @@
-"""The contract list, and the upload of contract artifacts and sources."""
+"""The contract list, and the upload of contract artifacts and sources.
+
+An upload is stored for its own visitor, unverified. The parts that the deployed code verifies, through the metadata
+hash that the compiler embeds in it, are also published to all visitors.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -16,9 +20,12 @@ from raclette.primitives.text import decode
 
 async def show_many(reader: Reader) -> PageContent:
     """List the contracts that transactions have created, from the query parameter `after` on."""
-    found, following = await subjects(reader, CREATED)
-    rows = [(one, await reader.contract(one), reader.ask("balance", one) or 0, hit) for one, hit in found.items()]
-    return PageContent("contracts.html", "Contracts", {"rows": rows, "following": following})
+    creations, next_cursor = await subjects(reader, CREATED)
+    rows = [
+        (address, await reader.contract(address), reader.ask("balance", address) or 0, hit)
+        for address, hit in creations.items()
+    ]
+    return PageContent("contracts.html", "Contracts", {"rows": rows, "following": next_cursor})
 
 
 async def take(reader: Reader) -> PageContent:
@@ -27,24 +34,25 @@ async def take(reader: Reader) -> PageContent:
         form = read_form(reader.visit.body)
         if not form.files:
             raise NotFound("No file was chosen.")
-        address = as_bytes(form.fields.get("back", "").rpartition("/")[2], 20)
+        # The field "back" is the path of the page with the form, which ends with the contract's address.
+        address = as_bytes(form.fields.get("back", "").rpartition("/")[2], size=20)
         code = reader.code(address) if address else b""
-        client, kept = reader.context.client, reader.kept
-        shown = await reader.context.lookup.run_throttled(client, partial(_read, form.files, code))
-        visitor = kept.visitors.show(reader.visit.visitor, client, shown)
+        client, caches = reader.context.client, reader.kept
+        uploads = await reader.context.lookup.run_throttled(client, partial(_parse_files, form.files, code))
+        visitor = caches.visitors.show(reader.visit.visitor, client, uploads)
         if code:
-            await reader.context.lookup.run_throttled(client, partial(kept.artifacts.keep, code, shown))
+            await reader.context.lookup.run_throttled(client, partial(caches.artifacts.keep, code, uploads))
     except ConfigError as error:
         return PageContent("wrong.html", "Upload rejected", {"text": f"{error}."}, status=400)
     return PageContent("", moved=f"address/0x{address.hex()}" if address else "", visitor=visitor)
 
 
-def _read(files: Sequence[tuple[str, bytes]], code: bytes) -> list[Compiled]:
+def _parse_files(files: Sequence[tuple[str, bytes]], code: bytes) -> list[Compiled]:
     """Parse the files. Raises ConfigError, also if the page's contract has `code` and no file belongs to it."""
-    uploads = [found for name, content in files for found in read_shown(decode(content), name)]
-    if not code or any(one.runtime.matches(code) for one in uploads) or prove(code, uploads):
+    uploads = [contract for name, content in files for contract in read_shown(decode(content), name)]
+    if not code or any(upload.runtime.matches(code) for upload in uploads) or prove(code, uploads):
         return uploads
-    if not any(one.runtime.template for one in uploads):
+    if not any(upload.runtime.template for upload in uploads):  # no file has runtime bytecode
         raise ConfigError("Sources alone cannot be checked. Go back, and choose them together with the compiled file")
     names = ", ".join(printable(name) for name, _ in files)
     raise ConfigError(

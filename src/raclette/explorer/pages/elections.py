@@ -1,4 +1,9 @@
-"""The election list and the election page of the ledgers `poll` and `community`."""
+"""The election list and the election page of the ledgers `poll` and `community`.
+
+These are polls among the chain's users, unrelated to consensus. An ordinary election has a public tally. A *secret*
+election has encrypted ballots, whose sum its trustees decrypt, and separate ledger queries. An ordinary election's
+deadlines are times if its record has the key "time", and otherwise block numbers.
+"""
 
 import time
 from collections.abc import Mapping
@@ -12,8 +17,9 @@ from raclette.ledgers.poll.secret.electorate import electorate_lines
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import secret_counts
 
+# Most ordinary elections listed.
 ELECTIONS_MAX = 200
-# Each has its questions and trustees read.
+# Most secret elections listed. They cost more, since the questions and trustees of each are read.
 SECRET_ELECTIONS_MAX = 50
 
 
@@ -23,40 +29,41 @@ async def show_many(reader: Reader) -> PageContent:
     if names is None:
         raise NotFound(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
     tallies = [reader.ask("tally", name) for name in names[::-1][:ELECTIONS_MAX]]
-    hidden, start = [], 0
+    secret_names, start = [], 0
     while start is not None and (page := reader.ask("secret_elections", start)):
-        hidden += page["entries"]
+        secret_names += page["entries"]
         start = page["next"]
-    secret = [reader.ask("secret_election", name) for name in hidden[::-1][:SECRET_ELECTIONS_MAX]]
-    more = len(names) - len(tallies) + len(hidden) - len(secret)
+    secret = [reader.ask("secret_election", name) for name in secret_names[::-1][:SECRET_ELECTIONS_MAX]]
+    omitted = len(names) - len(tallies) + len(secret_names) - len(secret)
     results = {one["id"]: results_of(one) for one in (*tallies, *secret)}
-    values = {"tallies": tallies, "secret": secret, "results": results, "more": more}
+    values = {"tallies": tallies, "secret": secret, "results": results, "more": omitted}
     return PageContent("elections.html", "Elections", values)
 
 
 async def show_one(reader: Reader, name: str) -> PageContent:
     """Show an election's question and tally."""
     if (status := await reader.secret_election(name)) is not None:
-        shown = {
+        secret_values = {
             "election": status,
             "questions": list(secret_counts(status)),
             "closes": clock(status["closes_at"]),
             "results": results_of(status),
+            # Whether the organiser is a sample account, whose private key is public.
             "is_sample": is_sample(parse_address(status["organiser"])),
             "electorate": electorate_lines(status),
         }
-        return PageContent("secret_election.html", status["title"], shown)
+        return PageContent("secret_election.html", status["title"], secret_values)
     tally = reader.ask("tally", name)
     if tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
     election = reader.ask("election", name)
-    ends = {name: _end(election, name) for name in ("closes", "reveals")}
+    ends = {name: _format_deadline(election, name) for name in ("closes", "reveals")}
     values = {"tally": tally, "election": election, "ends": ends, "time_left": _time_left(reader, election)}
     return PageContent("election.html", tally["question"], values | {"result": results_of(tally)[0]})
 
 
-def _end(election: Mapping[str, Any], name: str) -> str:
-    """Format the end of a phase as a time or a block; "" if it has none."""
+def _format_deadline(election: Mapping[str, Any], name: str) -> str:
+    """Format the deadline `name` ("closes" or "reveals") as a time or a block; "" if it is not set."""
     if election[name] is None:
         return ""
     return f"at {clock(election[f'{name}_at'])}" if "time" in election else f"with block {count(election[name])}"
@@ -67,9 +74,10 @@ def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:
     if election["phase"] not in ("pending", "voting") or election["closes"] is None:
         return ""
     if "time" in election:
-        left = election["closes_at"] - max(election["time"], int(time.time()))
-        return f"in {span(left)}" if left > 0 else "with the next block"
+        seconds_left = election["closes_at"] - max(election["time"], int(time.time()))
+        return f"in {span(seconds_left)}" if seconds_left > 0 else "with the next block"
     is_mined = reader.view.head.difficulty > 1
-    pace = reader.block_interval() if is_mined else election["idle_seconds"]
-    blocks = election["closes"] - 1 - election["height"]
-    return f"{'in about' if is_mined else 'within'} {span(blocks * pace)}" if pace else ""
+    # While an election runs, even an idle chain makes a block every "idle_seconds", if that is set.
+    block_interval_s = reader.block_interval() if is_mined else election["idle_seconds"]
+    blocks_left = election["closes"] - 1 - election["height"]
+    return f"{'in about' if is_mined else 'within'} {span(blocks_left * block_interval_s)}" if block_interval_s else ""

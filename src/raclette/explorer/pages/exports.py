@@ -15,28 +15,28 @@ ROWS_MAX = 2_000
 
 async def history(reader: Reader, name: str) -> PageContent:
     """Return an account's whole history, or an error page if it is too long. Raises RpcError without an index."""
-    address = as_bytes(name, 20)
+    address = as_bytes(name, size=20)
     if address is None:
         raise NotFound(f"There is no account {name[:80]!r}: expected an address.")
     entries: list[dict[str, Any]] = []
-    shown, cursor = checksum_address(address), None
+    account, cursor = checksum_address(address), None
     while True:
         page = await history_of(reader.context, address, cursor, PAGE_MAX)
         entries += page["entries"]
         if len(entries) > ROWS_MAX:
-            text = f"This history has more than {ROWS_MAX:,} rows. Run: raclette wallet history {shown} --csv FILE"
+            text = f"This history has more than {ROWS_MAX:,} rows. Run: raclette wallet history {account} --csv FILE"
             return PageContent("wrong.html", "Too long for a download", {"text": text}, status=422)
         if page["next"] is None:
-            return PageContent("", download=(f"history-{shown}.csv", history_csv(entries, reader.currency)))
+            return PageContent("", download=(f"history-{account}.csv", history_csv(entries, reader.currency)))
         cursor = bytes.fromhex(page["next"][2:])
 
 
 async def tally(reader: Reader, name: str) -> PageContent:
-    """Return an election's tally, with the horizon's note."""
+    """Return an election's tally, with a warning (`horizon.note`) if this node may lack part of the chain."""
     notes = [reader.horizon.note] if reader.horizon.note else []
     if (status := await reader.secret_election(name)) is not None:
         return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(with_results(status), notes)))
-    found = reader.ask("tally", name)
-    if found is None:
+    public_tally = reader.ask("tally", name)
+    if public_tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
-    return PageContent("", download=(f"tally-{found['id']}.csv", tally_csv(with_results(found), notes)))
+    return PageContent("", download=(f"tally-{public_tally['id']}.csv", tally_csv(with_results(public_tally), notes)))

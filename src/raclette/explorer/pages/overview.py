@@ -7,12 +7,13 @@ from raclette.explorer.rendering import PageContent, span
 from raclette.explorer.transaction_rows import latest_rows
 from raclette.rpc.transaction_rate import RATE_BLOCKS, transaction_rate
 
-BLOCKS = 9
-TRANSACTIONS = 10
+BLOCKS_SHOWN = 9
+TRANSACTIONS_SHOWN = 10
 # Most blocks searched for recent transactions, and most pending ones read to estimate the next block's fill.
 BLOCKS_SEEN_MAX = 300
 WAITING_READ_MAX = 100
-# The head's age replaces the block time once it exceeds both so many block times and so many seconds.
+# The page reports a pause in place of the block time once the head is older than both PAUSE_BLOCKS block intervals
+# and PAUSE_S seconds.
 PAUSE_BLOCKS, PAUSE_S = 5, 10
 
 
@@ -22,15 +23,15 @@ async def show(reader: Reader) -> PageContent:
     counts = [(one.header.timestamp, one.size.transactions) for one in reader.latest(RATE_BLOCKS) if one.header.number]
     pool = view.mempool()
     values = {
-        "blocks": reader.latest(BLOCKS),
+        "blocks": reader.latest(BLOCKS_SHOWN),
         "waiting": pool["pending"],
         "queued": pool["queued"],
-        "waiting_fill": _fill_of_next(reader),
+        "waiting_fill": _next_block_fill_percent(reader),
         "block_time": _block_time(reader, now),
         "rate": transaction_rate(counts, now),
-        "patience": reader.kept.stopwatch.seconds,
+        "patience": reader.kept.stopwatch.seconds,  # the median time to finality
         "peers": len(view.peers()),
-        "transactions": (await latest_rows(reader, TRANSACTIONS, BLOCKS_SEEN_MAX))[0],
+        "transactions": (await latest_rows(reader, TRANSACTIONS_SHOWN, BLOCKS_SEEN_MAX))[0],
     }
     return PageContent("overview.html", "Overview", values)
 
@@ -43,8 +44,8 @@ def _block_time(reader: Reader, now: float) -> str:
     return span(interval) if interval else "–"
 
 
-def _fill_of_next(reader: Reader) -> int:
-    """Return the percentage of a block that the pending transactions would fill."""
+def _next_block_fill_percent(reader: Reader) -> int:
+    """Return the percentage of a block that the pending transactions would fill, rounded up."""
     limit = reader.view.head.gas_limit
     gas = sum(transaction.gas for transaction in reader.view.pooled_transactions(WAITING_READ_MAX))
     return min(100, -(-100 * gas // limit)) if limit else 0

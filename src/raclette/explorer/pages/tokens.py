@@ -8,6 +8,9 @@ from raclette.explorer.rendering import PageContent
 
 async def show_many(reader: Reader) -> PageContent:
     """List the contracts that have logged a token transfer, from the query parameter `after` on."""
-    found, following = await subjects(reader, TOKEN)
-    rows = [(address, await reader.kept.tokens.profile(reader.context, address), hit) for address, hit in found.items()]
-    return PageContent("tokens.html", "Tokens", {"rows": rows, "following": following})
+    last_transfers, next_cursor = await subjects(reader, TOKEN)
+    rows = [
+        (address, await reader.kept.tokens.profile(reader.context, address), transfer)
+        for address, transfer in last_transfers.items()
+    ]
+    return PageContent("tokens.html", "Tokens", {"rows": rows, "following": next_cursor})

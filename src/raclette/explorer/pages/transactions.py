@@ -1,4 +1,8 @@
-"""The transaction list, and the transaction page: summary, finality, fields, events and trace."""
+"""The transaction list, and the transaction page: summary, finality, fields, events and trace.
+
+A trace re-executes the block up to the transaction. The page includes one if that is cheap, or if the visitor
+requests it with the query parameter `inside`.
+"""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -31,15 +35,15 @@ from raclette.wallet.status_reasons import UNRECORDED
 
 # Most blocks searched for one page of the list.
 BLOCKS_SEEN_MAX = 1_000
-DATA_SHOWN = 2_048
+DATA_BYTES_SHOWN = 2_048
 EVENTS_SHOWN = 100
-# A transaction is traced without a request if it, and those before it in its block, used at most this much gas. That
-# takes a few milliseconds.
+# A trace is cheap if the transaction used at most QUICK_GAS, and the transactions before it in its block used at
+# most QUICK_GAS_BEFORE together. It then takes a few milliseconds.
 QUICK_GAS, QUICK_GAS_BEFORE = 300_000, 3_000_000
 # Most bytes of trace parsed for a page: about 10 milliseconds.
 TRACE_BYTES_MAX = 4_000_000
 # EVM errors in plain words.
-_WHY = {
+_ERROR_TEXTS = {
     "execution reverted": "the contract reverted",
     "out of gas": "it needed more gas than its sender allowed",
     "insufficient balance for transfer": "the balance was too low for a transfer",
@@ -59,18 +63,14 @@ class CalledFunction(NamedTuple):
 
 
 class TraceDetails(NamedTuple):
-    """A transaction's call tree and state changes.
+    """A transaction's call tree and state changes. Both are empty if `is_long` or `missing` is set."""
 
-    There are none if the trace `is_long` and was not requested, or if the node cannot make it (`missing`). `why`
-    explains a failure, and `words` is the revert reason.
-    """
-
-    is_long: bool = False
-    why: str = ""
-    words: str = ""
-    missing: str = ""
+    is_long: bool = False  # the trace is expensive and was not requested
+    why: str = ""  # why the transaction failed, in plain words
+    words: str = ""  # the contract's revert reason
+    missing: str = ""  # why the node cannot provide the trace
     calls: Sequence[Call] = ()
-    more: int = 0
+    more: int = 0  # the number of calls left out
     changes: Sequence[Change] = ()
 
 
@@ -84,37 +84,37 @@ async def show_many(reader: Reader) -> PageContent:
 
 async def show_one(reader: Reader, name: str) -> PageContent:
     """Show an included, pending or removed transaction."""
-    digest = as_bytes(name, 32)
+    digest = as_bytes(name, size=32)
     found = None if digest is None else find_transaction(reader, digest)
     if found is None:
         raise NotFound(f"This node knows no transaction {name[:80]}{pruning_note(reader.view.first)}.")
-    transaction, where = found.transaction, found.where
+    transaction, location = found.transaction, found.where
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
-    outcome = None if where is None else await _outcome(reader, where, transaction)
-    asked = None if detail is None else await call_of(reader, detail)
-    ran = None if outcome is None else outcome["ran"]
-    may_replay = outcome is not None and (outcome["is_early"] or "inside" in reader.visit.query)
+    receipt_values = None if location is None else await _read_receipt(reader, location, transaction)
+    call = None if detail is None else await call_of(reader, detail)
+    outcome = None if receipt_values is None else receipt_values["ran"]
+    may_replay = receipt_values is not None and (receipt_values["is_early"] or "inside" in reader.visit.query)
     values = {
         "transaction": transaction,
         "detail": detail,
-        "pieces": _pieces(transaction),
+        "pieces": _inputs_and_outputs(transaction),
         "data": b"" if detail is None else detail.data,
-        "data_shown": DATA_SHOWN,
-        "row": await make_row(reader, transaction, where.header if where else None, ran),
-        "asked": None if asked is None else CalledFunction(asked.entry.name, values_of(asked)),
+        "data_shown": DATA_BYTES_SHOWN,
+        "row": await make_row(reader, transaction, location.header if location else None, outcome),
+        "asked": None if call is None else CalledFunction(call.entry.name, values_of(call)),
         "letter": letter_bytes(transaction) if is_letter(transaction) else None,
-        "where": where,
+        "where": location,
         "known": found,
-        "unrecorded": UNRECORDED,
-        "is_final": where is not None and where.header.number <= reader.view.finalized.number,
-        "outcome": outcome,
+        "unrecorded": UNRECORDED,  # the text for a failure whose reason is unknown
+        "is_final": location is not None and location.header.number <= reader.view.finalized.number,
+        "outcome": receipt_values,
         "authorizations": await read_authorizations(reader, transaction, replay=may_replay),
-        "inside": await _inside(reader, transaction, outcome),
+        "inside": await _trace(reader, transaction, receipt_values),
     }
     return PageContent("transaction.html", "Transaction", values)
 
 
-def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
+def _inputs_and_outputs(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
     """Return (owner, amount) of the inputs and outputs of a `coins` transaction; empty for other ledgers."""
     spend = transaction.detail
     if not isinstance(spend, Spend):
@@ -126,16 +126,17 @@ def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
     }
 
 
-async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> dict[str, Any]:
+async def _read_receipt(reader: Reader, location: Located, transaction: Transaction) -> dict[str, Any]:
     """Return the status, gas, gas price and events from the receipt."""
-    receipts = await reader.context.lookup.receipts(reader.view, reader.block(where.header))
-    receipt, gas = receipts[where.index], gas_used(receipts, where.index)
+    receipts = await reader.context.lookup.receipts(reader.view, reader.block(location.header))
+    receipt, gas = receipts[location.index], gas_used(receipts, location.index)
     detail = transaction.detail
-    price = detail.price(where.header.base_fee) if isinstance(detail, EthereumTransaction) else 0
+    price = detail.price(location.header.base_fee) if isinstance(detail, EthereumTransaction) else 0
     events = [await read_event(reader, log) for log in receipt.logs[:EVENTS_SHOWN]]
     return {
-        "ran": Outcome.at(receipts, where.index),
+        "ran": Outcome.at(receipts, location.index),
         "gas": gas,
+        # Whether the earlier transactions of the block are cheap to re-execute.
         "is_early": receipt.cumulative_gas - gas <= QUICK_GAS_BEFORE,
         "price": price,
         "transfers": [one for log in receipt.logs[:EVENTS_SHOWN] if (one := await read_transfer(reader, log))],
@@ -144,25 +145,27 @@ async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> 
     }
 
 
-async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, Any] | None) -> TraceDetails | None:
+async def _trace(
+    reader: Reader, transaction: Transaction, receipt_values: dict[str, Any] | None
+) -> TraceDetails | None:
     """Trace the transaction by re-executing its block up to it."""
-    if outcome is None or not has_contracts(reader.view.ledger):
+    if receipt_values is None or not has_contracts(reader.view.ledger):
         return None
-    is_quick = outcome["gas"] <= QUICK_GAS and outcome["is_early"]
+    is_quick = receipt_values["gas"] <= QUICK_GAS and receipt_values["is_early"]
     if not is_quick and "inside" not in reader.visit.query:
         return TraceDetails(is_long=True)
     try:
         reader.context.require("debug_traceTransaction")
-        told = [
+        traces = [
             (await trace_transaction(reader.context, transaction.hash, read_tracer(options))).text
             for options in ({"tracer": "callTracer"}, {"tracer": "prestateTracer", "tracerConfig": {"diffMode": True}})
         ]
-        if sum(map(len, told)) > TRACE_BYTES_MAX:
+        if sum(map(len, traces)) > TRACE_BYTES_MAX:
             return TraceDetails(missing="it is too large for a page; use `debug_traceTransaction`")
-        tree, changes = map(orjson.loads, told)
+        tree, changes = map(orjson.loads, traces)
     except (RpcError, ValueError) as error:
         return TraceDetails(missing=str(error))
     calls, more = await read_calls(reader, tree)
-    kind, _, words = calls[0].error.partition(": ")
-    why = _WHY.get(kind, f"the EVM stopped it ({kind})") if kind else ""
-    return TraceDetails(why=why, words=words, calls=calls, more=more, changes=read_changes(changes))
+    kind, _, revert_reason = calls[0].error.partition(": ")
+    why = _ERROR_TEXTS.get(kind, f"the EVM stopped it ({kind})") if kind else ""
+    return TraceDetails(why=why, words=revert_reason, calls=calls, more=more, changes=read_changes(changes))

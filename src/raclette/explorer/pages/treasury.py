@@ -1,4 +1,7 @@
-"""The page of a community's own money: its circulation, and each change of it."""
+"""The page of a community's own money: its circulation, and each change of it.
+
+The *reserve* is the account that holds the money that is not in circulation, so its history lists those changes.
+"""
 
 from raclette.explorer.history import gather
 from raclette.explorer.reader import NotFound, Reader
