@@ -8,7 +8,7 @@ from test_pages import words
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
-from raclette.explorer.transaction_summaries import Quoted, as_attempt, tell, tell_treasury
+from raclette.explorer.transaction_summaries import Quoted, as_attempt, summarise, summarise_treasury
 from raclette.ledgers import make_ledger
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.script import lock_to
@@ -70,7 +70,7 @@ def test_each_action_of_an_account_has_its_own_summary():
     for label, (to, data) in sample_actions().items():
         detail = EthereumTransaction(2, 1, 0, 0, 0, 0, to, 0, data, (), 0, 0, 0)
         transaction = sent(detail, PartTransaction, inner=sent(detail))
-        story = tell_treasury(transaction) if to == RESERVE else tell(transaction, ledger=ledger)
+        story = summarise_treasury(transaction) if to == RESERVE else summarise(transaction, ledger=ledger)
         summaries[label] = text_of(story)
         assert text_of(as_attempt(story, "tried to")).startswith("tried to ")
     assert summaries == SUMMARIES
@@ -79,7 +79,7 @@ def test_each_action_of_an_account_has_its_own_summary():
 def test_each_request_of_coins_has_its_own_summary():
     def story(request, receiver=ANN):
         coin = Coin(bytes(32), 0, Output(5, lock_to(ANN)))
-        return tell(sent(Spend((coin,), (), (Output(5, lock_to(receiver)),), 1, 0, request)))
+        return summarise(sent(Spend((coin,), (), (Output(5, lock_to(receiver)),), 1, 0, request)))
 
     name = directory.Entry(bytes(33), "ann")
     requests = {"register": name, "enter registry": RollChange(bytes(32)), "leave registry": RollChange(None)}
@@ -93,8 +93,8 @@ def test_each_request_of_coins_has_its_own_summary():
 def test_entry_is_a_change_of_permissions_only_on_a_chain_that_has_them():
     address, change = sample_actions()["grant"]
     entry = sent(Entry(ANN, address + bytes(SALT_BYTES) + change))
-    assert text_of(tell(entry, ledger=make_ledger("data", WITH_PERMISSIONS, 1))) == SUMMARIES["grant"]
-    assert text_of(tell(entry, ledger=make_ledger("data", {}, 1))).startswith("wrote ")
+    assert text_of(summarise(entry, ledger=make_ledger("data", WITH_PERMISSIONS, 1))) == SUMMARIES["grant"]
+    assert text_of(summarise(entry, ledger=make_ledger("data", {}, 1))).startswith("wrote ")
 
 
 @pytest.mark.slow

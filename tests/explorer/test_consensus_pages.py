@@ -9,7 +9,7 @@ import pytest
 
 from raclette.chain.presets import sample_key
 from raclette.explorer import Explorer
-from raclette.explorer.finality_reasons import catches_up
+from raclette.explorer.finality_reasons import catch_up_probability
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.node.host import Accepted, NewFinal
 from raclette.primitives.units import SECOND
@@ -153,13 +153,13 @@ def test_stopwatch_measures_time_from_acceptance_to_finality():
     clock = iter([1.0, 3.5, 4.0]).__next__
     watch = Stopwatch(clock)
     sent = SimpleNamespace(hash=b"a")
-    watch.hear(Accepted(sent), None)
+    watch.on_notice(Accepted(sent), None)
     block = SimpleNamespace(header=SimpleNamespace(number=7))
     view = SimpleNamespace(finalized=SimpleNamespace(number=6), locate={b"a": block}.get)
-    watch.hear(NewFinal(None), view)
+    watch.on_notice(NewFinal(None), view)
     assert watch.seconds is None
     view.finalized.number = 7
-    watch.hear(NewFinal(None), view)
+    watch.on_notice(NewFinal(None), view)
     assert watch.seconds == 3.0
 
 
@@ -191,7 +191,7 @@ def test_the_chance_to_undo_a_block_is_that_of_the_paper():
         (0.3, 50): 0.0000006,
     }
     for (share, confirmations), chance in published.items():
-        assert abs(catches_up(share, confirmations) - chance) < 1e-7
+        assert abs(catch_up_probability(share, confirmations) - chance) < 1e-7
 
 
 @pytest.mark.slow

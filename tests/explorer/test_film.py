@@ -9,7 +9,7 @@ from chromium import Page
 from findings import drawn
 
 from raclette.explorer.film import FilmRecorder, draw_film, film_run
-from raclette.explorer.film.film_from_record import develop
+from raclette.explorer.film.film_from_record import scenes_from_record
 from raclette.lab.hunt import run_schedule
 from raclette.lab.hunt.film import film_finding
 from raclette.lab.scenario import open_scenario, read_scenario, resolve, run_seed, to_config
@@ -125,7 +125,7 @@ def test_ten_thousand_nodes_are_shown_by_region_and_none_is_lost():
         "nakamoto", 1, nodes, "engine", end=2 * SECOND, blocks=blocks, reached=[[0] * nodes, near, far],
         regions=["europe" if here else "japan" for here in mine], honest=[True] * nodes, power=[1] * nodes,
     )  # fmt: skip
-    scenes = develop(record)
+    scenes = scenes_from_record(record)
     assert [(actor.name, actor.size) for actor in scenes.actors] == [
         ("Europe", sum(mine)),
         ("Japan", nodes - sum(mine)),

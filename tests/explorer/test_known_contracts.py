@@ -12,9 +12,9 @@ from test_pages import words
 
 from raclette.explorer import Explorer
 from raclette.explorer import known_contracts as shelves
-from raclette.explorer.known_contracts import ArtifactIndex, read_shown
+from raclette.explorer.known_contracts import ArtifactIndex, parse_upload
 from raclette.explorer.pages.accounts import command_for
-from raclette.explorer.visitors import CLIENT_BYTES_MAX, Visitors
+from raclette.explorer.visitors import CLIENT_BYTES_MAX, VisitorUploads
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
 from raclette.ledgers.evm.metadata import digest_of_file, notes_digest
 from raclette.primitives.errors import ConfigError
@@ -66,9 +66,9 @@ def test_artifact_index_keeps_artifacts_verified_by_the_code(tmp_path, monkeypat
     notes = json.dumps({"settings": {"compilationTarget": {"a.sol": "Seven"}}, "output": {"abi": ABI}, "sources": {}})
     old = notes_digest(RUNTIME)
     code = RUNTIME.replace(old, digest_of_file(notes.encode()))
-    shown = read_shown(artifact(rawMetadata=notes), "a.json")
+    shown = parse_upload(artifact(rawMetadata=notes), "a.json")
     for shelf in (ArtifactIndex(keep=tmp_path), ArtifactIndex()):
-        shelf.keep(code, shown)
+        shelf.publish_verified(code, shown)
         assert (shelf.find(code).name, shelf.find(code).interface.entries[0].name) == ("Seven", "seven")
         assert shelf.find(RUNTIME) is None
     assert ArtifactIndex(keep=tmp_path).find(code).name == "Seven"
@@ -86,14 +86,14 @@ def test_artifact_index_trusts_operator_files_but_not_earlier_uploads(tmp_path):
 
 @pytest.mark.slow
 def test_visitors_share_a_bounded_memory():
-    visitors, source = Visitors(), read_shown("x" * 2_000_000, "a.sol")
-    tokens = [visitors.show("", client, source) for client in "aaaaabcdefghij"]
+    visitors, source = VisitorUploads(), parse_upload("x" * 2_000_000, "a.sol")
+    tokens = [visitors.add("", client, source) for client in "aaaaabcdefghij"]
     assert len(set(tokens)) == len(tokens)
-    assert visitors._used("a") <= CLIENT_BYTES_MAX
-    assert visitors._used() <= 4 * CLIENT_BYTES_MAX
+    assert visitors._used_bytes("a") <= CLIENT_BYTES_MAX
+    assert visitors._used_bytes() <= 4 * CLIENT_BYTES_MAX
     wide = [{"type": "function", "name": "f", "inputs": [{"name": "", "type": "bool"}] * 40_000}]
     with pytest.raises(ConfigError, match="ABI of"):
-        visitors.show("", "a", read_shown(artifact(abi=wide), "a.json"))
+        visitors.add("", "a", parse_upload(artifact(abi=wide), "a.json"))
 
 
 @pytest.mark.parametrize("typed", ["it's; echo $(id) `id`", '"', "a b", "", "--rpc=http://192.0.2.1", "-5", "\u00e9"])
@@ -110,10 +110,10 @@ def test_command_with_control_characters_is_not_offered():
 
 def test_visitors_with_empty_files_do_not_fill_memory(monkeypatch):
     monkeypatch.setattr("raclette.explorer.visitors.CLIENT_BYTES_MAX", 64 * 1024)
-    visitors = Visitors()
+    visitors = VisitorUploads()
     for _ in range(50):
-        visitors.show("", "a", read_shown("", "a.sol"))
-    assert len(visitors._shown) < 16
+        visitors.add("", "a", parse_upload("", "a.sol"))
+    assert len(visitors._uploads) < 16
 
 
 def test_explorer_that_could_not_be_loaded_is_loaded_for_the_next_visitor():

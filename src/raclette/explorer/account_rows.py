@@ -12,7 +12,7 @@ from raclette.explorer.reader import Reader
 from raclette.explorer.tokens import Token
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_rows import TransactionRow, make_row
-from raclette.explorer.transaction_summaries import Tokens
+from raclette.explorer.transaction_summaries import TokenAmount
 from raclette.rpc.account_history import FEE, movements_of
 from raclette.rpc.block_earnings import Earning
 from raclette.rpc.index_queries import IndexHit
@@ -33,7 +33,7 @@ class AccountRow(NamedTuple):
     about: TransactionRow | Earning
     wei: int
     fee: int
-    tokens: list[tuple[int | None, Tokens]]
+    tokens: list[tuple[int | None, TokenAmount]]
     more: int
 
 
@@ -59,10 +59,10 @@ async def account_row(reader: Reader, event: IndexHit | Earning, address: bytes)
     return AccountRow(about, changes[None, None], fee, shown, len(moved) - len(shown))
 
 
-async def with_unit(reader: Reader, amount: int, contract: bytes, token_id: int | None) -> Tokens:
+async def with_unit(reader: Reader, amount: int, contract: bytes, token_id: int | None) -> TokenAmount:
     """Attach the unit to an amount; tokens with an id, and those that state no decimals, count in whole units."""
     token = await reader.token(contract) if token_id is None else None
-    return Tokens(amount, token or Token("", 0), contract)
+    return TokenAmount(amount, token or Token("", 0), contract)
 
 
 async def _describe(reader: Reader, hit: IndexHit, address: bytes) -> TransactionRow:

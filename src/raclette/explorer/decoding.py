@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.receipt import Log
 from raclette.explorer.reader import Reader
-from raclette.explorer.tokens import STANDARD
+from raclette.explorer.tokens import STANDARD_TOKEN_ABI
 from raclette.explorer.transaction_summaries import AccountRef
 from raclette.ledgers.evm.abi import Decoded, Value
 from raclette.ledgers.evm.abi.interface import Parameter
@@ -66,11 +66,11 @@ class Change(NamedTuple):
 def values_of(decoded: Decoded) -> list[NamedValue]:
     """Return the values of a decoded call or event with their ABI names."""
     return [
-        value_shown(parameter, value) for parameter, value in zip(decoded.entry.inputs, decoded.values, strict=True)
+        format_value(parameter, value) for parameter, value in zip(decoded.entry.inputs, decoded.values, strict=True)
     ]
 
 
-def value_shown(parameter: Parameter, value: Value) -> NamedValue:
+def format_value(parameter: Parameter, value: Value) -> NamedValue:
     """Format one ABI value for display."""
     shown = AccountRef(value) if parameter.type == "address" else shown_value(plain_value(parameter.type, value))
     return NamedValue(parameter.name, parameter.type, shown)
@@ -79,7 +79,7 @@ def value_shown(parameter: Parameter, value: Value) -> NamedValue:
 async def read_event(reader: Reader, log: Log) -> Event:
     """Decode a log with its contract's ABI, falling back to the standard token ABI."""
     contract = await reader.contract(log.address)
-    decoded = (contract.interface.event(log) if contract else None) or STANDARD.event(log)
+    decoded = (contract.interface.event(log) if contract else None) or STANDARD_TOKEN_ABI.event(log)
     return Event(log.address, decoded.entry.name if decoded else "", values_of(decoded) if decoded else [], log)
 
 
@@ -94,7 +94,7 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
         to = bytes.fromhex(call["to"][2:]) if "to" in call else None
         data = bytes.fromhex(call["input"][2:])
         contract = await reader.contract(to) if to else None
-        decoded = (contract.interface if contract else STANDARD).asked(data) if data else None
+        decoded = (contract.interface if contract else STANDARD_TOKEN_ABI).asked(data) if data else None
         error = call.get("error", "")
         reason = call.get("revertReason") or (
             contract.interface.reason(bytes.fromhex(call.get("output", "0x")[2:])) if contract and error else None

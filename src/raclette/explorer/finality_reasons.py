@@ -58,7 +58,7 @@ class Confirmations(NamedTuple):
     is_partial: bool = False
 
 
-def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Election | None:
+def find_finality_evidence(reader: Reader, header: Header) -> Signed | Confirmations | Election | None:
     """Return a block's finality evidence; None if there are no votes and no work.
 
     For a block that is not canonical, return the election at its height, if there is one.
@@ -120,11 +120,11 @@ def _count_confirmations(reader: Reader, header: Header) -> Confirmations:
     blocks = reader.view.head.number - header.number
     counted = map(reader.view.canonical, range(header.number, header.number + min(blocks + 1, WORK_BLOCKS_MAX)))
     work = sum(one.difficulty for one in counted if one is not None)
-    odds = [(share, catches_up(share / 100, blocks + 1)) for share in ATTACKER_PERCENTAGES]
+    odds = [(share, catch_up_probability(share / 100, blocks + 1)) for share in ATTACKER_PERCENTAGES]
     return Confirmations(blocks, work, odds, is_partial=blocks >= WORK_BLOCKS_MAX)
 
 
-def catches_up(share: float, confirmations: int) -> float:
+def catch_up_probability(share: float, confirmations: int) -> float:
     """Return the probability that an attacker with `share` of the hash power ever replaces a block.
 
     `confirmations` includes the block itself. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System"

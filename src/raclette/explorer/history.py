@@ -14,7 +14,7 @@ from raclette.chain.receipt import Log
 from raclette.explorer.account_rows import AccountRow, account_row, with_unit
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.transaction_rows import ROWS_A_PAGE
-from raclette.explorer.transaction_summaries import Tokens
+from raclette.explorer.transaction_summaries import TokenAmount
 from raclette.ledgers.evm.tokens import transfer_in
 from raclette.rpc.account_history import events_of, notes_of
 from raclette.rpc.errors import RpcError
@@ -31,7 +31,7 @@ class Holding(NamedTuple):
     """A token balance. `of` is the holder on a token's page and the contract on a holder's; `id` is the token id."""
 
     of: bytes
-    amount: Tokens
+    amount: TokenAmount
     id: int | None
 
 
@@ -40,7 +40,7 @@ class TokenTransfer(NamedTuple):
 
     sender: bytes
     receiver: bytes
-    parts: list[tuple[int | None, Tokens]]
+    parts: list[tuple[int | None, TokenAmount]]
     more: int
 
 
@@ -51,7 +51,7 @@ class History(NamedTuple):
     next: str | None = None
 
 
-async def gather(reader: Reader, address: bytes, *, is_contract: bool) -> dict[str, Any]:
+async def read_account_history(reader: Reader, address: bytes, *, is_contract: bool) -> dict[str, Any]:
     """Return the history values of an account page. `no_history` holds the reason if they are unavailable.
 
     `gaps` name the blocks that the node lacks. Raises NotFound for a malformed query.
@@ -82,7 +82,7 @@ async def gather(reader: Reader, address: bytes, *, is_contract: bool) -> dict[s
     return values
 
 
-async def subjects(reader: Reader, kind: int) -> tuple[dict[bytes, IndexHit], str | None]:
+async def list_indexed_addresses(reader: Reader, kind: int) -> tuple[dict[bytes, IndexHit], str | None]:
     """Return a page of the addresses with a mention of this kind, each with its newest one, and the next cursor.
 
     Addresses come in ascending order, at one seek each. Raises RpcError without an index, and NotFound.

@@ -72,7 +72,7 @@ class ArtifactIndex:
         self._known: OrderedDict[bytes, KnownContract] = OrderedDict()
         self._missed_at: dict[bytes, float] = {}
 
-    def recall(self, code: bytes) -> KnownContract | None:
+    def cached(self, code: bytes) -> KnownContract | None:
         """Return a cached result of `find` without searching."""
         return self._known.get(keccak256(code))
 
@@ -99,14 +99,14 @@ class ArtifactIndex:
         matching = next((one for one in (*trusted, *self._bundled) if one.runtime.matches(code)), None)
         if matching is not None and any(matching is one for one in self._bundled):
             return KnownContract(matching.name, matching.interface, dict(matching.sources))
-        proven = prove(code, (*trusted, *uploads))
+        proven = verify_contract(code, (*trusted, *uploads))
         if matching is None:
             return proven
         return KnownContract(matching.name, matching.interface, proven.sources if proven else {})
 
-    def keep(self, code: bytes, uploads: Sequence[Compiled]) -> None:
+    def publish_verified(self, code: bytes, uploads: Sequence[Compiled]) -> None:
         """Publish the parts of an upload that the contract's code verifies."""
-        verified = prove(code, uploads)
+        verified = verify_contract(code, uploads)
         metadata = next((one.metadata for one in uploads if one.metadata and is_noted_in(code, one.metadata)), "")
         if verified is None:
             return
@@ -155,7 +155,7 @@ class ArtifactIndex:
                         yield os.path.join(directory, file)
 
 
-def prove(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
+def verify_contract(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
     """Return a contract's name, ABI and sources if its code embeds the hash of metadata in `files`."""
     files = list(files)
     metadata = next((one.metadata for one in files if one.metadata and is_noted_in(code, one.metadata)), None)
@@ -176,7 +176,7 @@ def printable(name: str) -> str:
     return "".join(filter(str.isprintable, name))[:NAME_LENGTH_MAX]
 
 
-def read_shown(text: str, name: str) -> list[Compiled]:
+def parse_upload(text: str, name: str) -> list[Compiled]:
     """Parse an uploaded artifact or source file. Raises ConfigError."""
     if name.endswith((".sol", ".vy")):
         return [Compiled("", b"", Interface([]), sources={name: text})]
@@ -240,5 +240,5 @@ def _parse_file(path: str, mtime_ns: int, upload_bytes_max: int) -> _File:
 
 def sources_of(code: bytes, files: Sequence[Compiled]) -> Mapping[str, str]:
     """Return the sources in `files` that the code verifies."""
-    known = prove(code, files)
+    known = verify_contract(code, files)
     return known.sources if known else {}

@@ -27,7 +27,7 @@ AGE_MAX_S = 3.0
 _HEADERS = ((b"cache-control", b"no-store"),)
 
 
-class Live:
+class LiveUpdates:
     """The latest rendered update and the streams that wait for the next one."""
 
     def __init__(self, renderer: Renderer, caches: ReaderCaches) -> None:
@@ -70,7 +70,7 @@ class Live:
 
         async def listen() -> None:
             async for notice in stream:
-                self._caches.stopwatch.hear(notice, context.view)
+                self._caches.stopwatch.on_notice(notice, context.view)
                 changed.set()
 
         listening = asyncio.create_task(listen())

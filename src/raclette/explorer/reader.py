@@ -22,9 +22,9 @@ from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.known_contracts import ArtifactIndex, KnownContract
 from raclette.explorer.protocol_texts import DEV, declared_by
 from raclette.explorer.stopwatch import Stopwatch
-from raclette.explorer.tokens import Token, Tokens
+from raclette.explorer.tokens import Token, TokenCache
 from raclette.explorer.transaction_outcomes import Outcome, weight_of
-from raclette.explorer.visitors import Visitors
+from raclette.explorer.visitors import VisitorUploads
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
@@ -108,8 +108,8 @@ class ReaderCaches:
         self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, weight_of)
         self.stopwatch = Stopwatch()
         self.artifacts, self.names = artifacts, names
-        self.visitors = Visitors()
-        self.tokens = Tokens()
+        self.visitors = VisitorUploads()
+        self.tokens = TokenCache()
         self.electorates = Electorates()
 
 
@@ -125,31 +125,31 @@ class BlockSummary(NamedTuple):
 class Reader:
     """Chain access for one request."""
 
-    def __init__(self, visit: PageRequest, kept: ReaderCaches) -> None:
+    def __init__(self, visit: PageRequest, caches: ReaderCaches) -> None:
         self.visit = visit
         self.context = visit.context
         # Read-only access to the node's blocks, state and mempool.
         self.view = visit.context.view
-        self.kept = kept
+        self.caches = caches
         self._names: dict[bytes, str] = {}
         self._needs_address: dict[bytes, bool] = {}
         self._state: StateReader | None = None
 
     # Blocks
 
-    def glance(self, header: Header) -> BlockSummary:
+    def summarise_block(self, header: Header) -> BlockSummary:
         """Summarise a block."""
-        size = self.kept.sizes.of(header, self.view.block) or Size(0, len(header.encoded))
+        size = self.caches.sizes.of(header, self.view.block) or Size(0, len(header.encoded))
         fill = 100 * header.gas_used / header.gas_limit if header.gas_limit else 0
         return BlockSummary(header, size, fill, header.number <= self.view.finalized.number)
 
-    def latest(self, count: int, newest: int | None = None) -> list[BlockSummary]:
+    def latest_blocks(self, count: int, newest: int | None = None) -> list[BlockSummary]:
         """Summarise the last `count` blocks up to `newest`, newest first."""
         top = self.view.head.number if newest is None else min(newest, self.view.head.number)
         # Blocks below `view.first` have been pruned.
         lowest = max(min(top, self.view.first), top - count + 1)
         headers = (self.view.canonical(number) for number in range(top, lowest - 1, -1))
-        return [self.glance(header) for header in headers if header is not None]
+        return [self.summarise_block(header) for header in headers if header is not None]
 
     def find_header(self, name: str) -> Header:
         """Find a header by number, hash or a tag such as "latest". Raises NotFound."""
@@ -188,7 +188,7 @@ class Reader:
             raise NotFound("This node has no state yet: it is still joining.")
         return self._state
 
-    def ask(self, path: str, *arguments: Any) -> Any:
+    def query_ledger(self, path: str, *arguments: Any) -> Any:
         """Query the ledger at the head; return None if it has no such query."""
         try:
             return self.view.ledger.query(path, arguments, self.state)
@@ -197,13 +197,13 @@ class Reader:
 
     async def secret_election(self, name: str) -> dict[str, Any] | None:
         """Return a secret election's status with its `electorate`; None if there is no such election."""
-        if (status := self.ask("secret_election", name)) is None:
+        if (status := self.query_ledger("secret_election", name)) is None:
             return None
-        return {**status, "electorate": await self.kept.electorates.read(self.view, status, self.state)}
+        return {**status, "electorate": await self.caches.electorates.read(self.view, status, self.state)}
 
     def choice(self, election: str, number: int) -> str:
         """Return a choice's text, or its number (from 1) if the election or the choice is unknown."""
-        choices = (self.ask("election", election) or {}).get("choices", ())
+        choices = (self.query_ledger("election", election) or {}).get("choices", ())
         return choices[number] if number < len(choices) else f"choice {number + 1}"
 
     def label(self, address: bytes) -> str:
@@ -211,7 +211,7 @@ class Reader:
         # The reserve holds the part of the chain's own currency that is not in circulation.
         if address == RESERVE and self.currency:
             return "reserve"
-        return self.kept.names.get(address) or _LABELS.get(address) or ""
+        return self.caches.names.get(address) or _LABELS.get(address) or ""
 
     def name(self, address: bytes) -> str:
         """Return an account's local name, else its registered name, else ""."""
@@ -233,7 +233,7 @@ class Reader:
         Names that are also local or registered names are left out. A peer can announce any account, so pages must
         show the address beside these names.
         """
-        return [peer.name for peer in self._peers.announcing(address) if self.whose(peer.name) is None]
+        return [peer.name for peer in self._peers.announcing(address) if self.resolve_name(peer.name) is None]
 
     async def meanings(self, name: str) -> list[Meaning]:
         """Return all accounts that a name can mean, ignoring case, in order of precedence."""
@@ -256,16 +256,16 @@ class Reader:
 
     def own_name(self, address: bytes) -> str:
         """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
-        token = self.kept.tokens.recall(address)
+        token = self.caches.tokens.cached(address)
         code = self.code(address) if token is None else b""
-        known = self.kept.artifacts.recall(code) if code else None
+        known = self.caches.artifacts.cached(code) if code else None
         return token.symbol if token else known.name if known else ""
 
     def registered_name(self, address: bytes) -> str:
         """Return an account's name in the chain's directory, or ""."""
-        return (self.ask("account", address) or {}).get("name") or ""
+        return (self.query_ledger("account", address) or {}).get("name") or ""
 
-    def whose(self, name: str) -> bytes | None:
+    def resolve_name(self, name: str) -> bytes | None:
         """Resolve a name of the operator or the directory, ignoring case; return None if it is unknown."""
         return next((one.address for one in self._local_and_registered(name)), None)
 
@@ -274,10 +274,10 @@ class Reader:
         key = name_key(name)
         meanings = [
             Meaning(local, Source.OPERATOR, account)
-            for account, local in self.kept.names.items()
+            for account, local in self.caches.names.items()
             if name_key(local) == key
         ]
-        entry = self.ask("whois", key)
+        entry = self.query_ledger("whois", key)
         if entry is not None and (address := as_bytes(entry["address"], size=20)):
             meanings.append(Meaning(key, Source.DIRECTORY, address))
         return meanings
@@ -340,15 +340,15 @@ class Reader:
         code = self.code(address)
         if not code:
             return None
-        artifacts = self.kept.artifacts
-        known = artifacts.recall(code) or await self.context.lookup.run_in_helper(lambda: artifacts.find(code))
+        artifacts = self.caches.artifacts
+        known = artifacts.cached(code) or await self.context.lookup.run_in_helper(lambda: artifacts.find(code))
         if known is not None and known.interface.entries:
             return known
-        return self.kept.visitors.find(self.visit.visitor, code) or known
+        return self.caches.visitors.find(self.visit.visitor, code) or known
 
     async def token(self, address: bytes) -> Token | None:
         """Return a contract's symbol and decimals, or None if it is not a token."""
-        return await self.kept.tokens.of(self.context, address)
+        return await self.caches.tokens.of(self.context, address)
 
     # The chain
 
@@ -372,7 +372,7 @@ class Reader:
 
         Timestamps are whole seconds, so the median can be 0. The mean is returned in that case.
         """
-        times = [summary.header.timestamp for summary in self.latest(RATE_BLOCKS) if summary.header.number]
+        times = [summary.header.timestamp for summary in self.latest_blocks(RATE_BLOCKS) if summary.header.number]
         gaps = [after - before for after, before in pairwise(times)]
         return (statistics.median(gaps) or statistics.fmean(gaps)) if any(gaps) else None
 

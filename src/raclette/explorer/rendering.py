@@ -127,14 +127,14 @@ class Renderer:
         self._environment.filters |= {
             "scaled": scaled,
             "count": count,
-            "ends": ends,
+            "ends": abbreviate,
             "bytes": lambda text: bytes.fromhex(text[2:]),
             "hex": lambda data: f"0x{data.hex()}",
             "text": text_in,
             "address": checksum_address,
-            "clock": clock,
+            "clock": format_timestamp,
             "machine_time": _machine_time,
-            "span": span,
+            "span": format_duration,
             "hue": hue,
             "identicon": identicon,
             "chance": chance,
@@ -158,7 +158,7 @@ class Renderer:
         return _BIDI_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", html).encode()
 
 
-def amount(wei: int) -> str:
+def format_coins(wei: int) -> str:
     """Format an amount of wei as coins, rounded as by `scaled`."""
     return scaled(wei, DECIMALS, exact=False)
 
@@ -178,7 +178,7 @@ def count(number: float) -> str:
     return f"{number:,.0f}" if number == int(number) or number >= 100 else f"{number:,.1f}"
 
 
-def ends(data: bytes) -> str:
+def abbreviate(data: bytes) -> str:
     """Abbreviate a hash or address to its first and last digits."""
     text = checksum_address(data)[2:] if len(data) == 20 else data.hex()
     return f"0x{text[:_LEADING_HEX_DIGITS]}…{text[-_LEADING_HEX_DIGITS // 2 - 1 :]}"
@@ -189,12 +189,12 @@ def _machine_time(timestamp: int) -> str:
     return format_time(min(timestamp, 253_402_300_799), ISO_UTC)
 
 
-def clock(timestamp: int) -> str:
+def format_timestamp(timestamp: int) -> str:
     """Format a Unix timestamp as UTC date and time."""
     return format_time(timestamp)
 
 
-def span(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration in its largest unit."""
     if 0 < seconds < 0.1:
         return "under 0.1 seconds"

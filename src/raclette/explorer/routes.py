@@ -6,7 +6,7 @@ from typing import TypeAlias
 from urllib.parse import quote
 
 from raclette.explorer.known_contracts import ArtifactIndex
-from raclette.explorer.live import Live
+from raclette.explorer.live import LiveUpdates
 from raclette.explorer.pages import (
     accounts,
     blocks,
@@ -72,7 +72,7 @@ class Router:
         self._renderer = Renderer(path)
         self._renderer.compile()
         self._caches = ReaderCaches(artifacts, names)
-        self._live = Live(self._renderer, self._caches)
+        self._live = LiveUpdates(self._renderer, self._caches)
 
     async def answer(self, request: PageRequest) -> Page:
         """Return the requested page, or an error page if its handler raises."""
@@ -106,7 +106,9 @@ class Router:
     async def _dispatch(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
         """Run the page's handler, and turn its result into a download, a redirect or HTML."""
         handler = (
-            contracts.take if reader.visit.method == "POST" else _PAGES.get((_ALIASES.get(first, first), len(rest)))
+            contracts.handle_upload
+            if reader.visit.method == "POST"
+            else _PAGES.get((_ALIASES.get(first, first), len(rest)))
         )
         if handler is None:
             raise NotFound("There is no such page.")

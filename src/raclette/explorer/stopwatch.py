@@ -33,7 +33,7 @@ class Stopwatch:
         """The median time to finality; None without measurements."""
         return statistics.median(self._durations_s) if self._durations_s else None
 
-    def hear(self, notice: Notice, view: NodeView) -> None:
+    def on_notice(self, notice: Notice, view: NodeView) -> None:
         """Start timing an accepted transaction; on other notices, record those that are now final."""
         now = self._clock()
         if isinstance(notice, Accepted):

@@ -12,7 +12,7 @@ from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.table import Context
 
 # The standard token ABI: that of the bundled Token contract, which adds only the common `mint`.
-STANDARD: Interface = contract_called("Token").interface
+STANDARD_TOKEN_ABI: Interface = contract_called("Token").interface
 # Most answers cached, up to four for a contract.
 KNOWN_MAX = 10_000
 # Most characters shown of a symbol, and most decimals accepted.
@@ -37,7 +37,7 @@ class TokenProfile(NamedTuple):
     supply: int | None
 
 
-class Tokens:
+class TokenCache:
     """Cache of the values that token contracts return.
 
     A value is valid for one head block only, since a proxy contract or another branch can return a different one.
@@ -47,7 +47,7 @@ class Tokens:
         # (contract, function name) -> (hash of the head at the call, returned value or None)
         self._answers: OrderedDict[tuple[bytes, str], tuple[bytes, Any]] = OrderedDict()
 
-    def recall(self, address: bytes) -> Token | None:
+    def cached(self, address: bytes) -> Token | None:
         """Return the last result of `of` without calling the contract."""
         return _unit(*(self._answers.get((address, name), (b"", None))[1] for name in ("symbol", "decimals")))
 
@@ -85,10 +85,10 @@ def _unit(symbol: str | None, decimals: int | None) -> Token | None:
 
 async def _call_getter(context: Context, address: bytes, function: str) -> Any:
     """Call a function without arguments at the head; return None if that fails."""
-    fields = {"to": address, "input": STANDARD.call(function), "gas": CALL_GAS_LIMIT}
+    fields = {"to": address, "input": STANDARD_TOKEN_ABI.call(function), "gas": CALL_GAS_LIMIT}
     try:
         call = await prepare_call(context, fields, context.view.head, accounts={}, block={})
         result = await call.ask()
-        return STANDARD.answer(function, result.output) if result.succeeded else None
+        return STANDARD_TOKEN_ABI.answer(function, result.output) if result.succeeded else None
     except (RpcError, DecodeError):
         return None

@@ -17,8 +17,15 @@ from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.reader import Reader
 from raclette.explorer.transaction_outcomes import Outcome
-from raclette.explorer.transaction_stories import SELECTOR_BYTES, call_of, is_for_reserve, story_of
-from raclette.explorer.transaction_summaries import AccountRef, Coins, Story, Tokens, is_letter, only_authorizes
+from raclette.explorer.transaction_stories import SELECTOR_BYTES, decode_call, is_for_reserve, story_of
+from raclette.explorer.transaction_summaries import (
+    AccountRef,
+    Coins,
+    Story,
+    TokenAmount,
+    has_encrypted_memo,
+    only_authorizes,
+)
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS, Entry
 from raclette.ledgers.coins.transaction import RollChange, Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
@@ -56,7 +63,7 @@ class TransactionRow(NamedTuple):
     story: Story
     method: str
     to: list[bytes]
-    value: Coins | Tokens | None
+    value: Coins | TokenAmount | None
     fee: int | None
 
     @property
@@ -90,7 +97,7 @@ async def make_row(
         verb = "withdrawal" if action is None else verb_of(action)
         moved = Coins(detail.value + (outcome.moved if outcome else 0))
         return row._replace(method=verb.capitalize(), to=other_accounts[:1] or [RESERVE], value=moved)
-    tokens = next((part for part in story if isinstance(part, Tokens)), None)
+    tokens = next((part for part in story if isinstance(part, TokenAmount)), None)
     if tokens is not None and row.method in ("transfer", "mint"):
         return row._replace(to=other_accounts, value=tokens)
     return row._replace(to=[detail.to or created_address(transaction.sender, detail.nonce)], value=Coins(detail.value))
@@ -105,13 +112,13 @@ async def _method(reader: Reader, transaction: Transaction) -> str:
         return "Permission"
     if isinstance(transaction, PartTransaction):
         return _METHOD_BY_SERVICE[detail.to]
-    if is_letter(transaction):
+    if has_encrypted_memo(transaction):
         return "Message"
     if only_authorizes(detail):
         return "Authorization"
     if len(detail.data) < SELECTOR_BYTES:
         return "Payment"
-    call = await call_of(reader, detail)
+    call = await decode_call(reader, detail)
     return call.entry.name if call else f"0x{detail.data[:SELECTOR_BYTES].hex()}"
 
 
@@ -126,7 +133,7 @@ async def outcomes_of(reader: Reader, block: Block) -> tuple[Outcome, ...]:
         return tuple(Outcome.at(receipts, index) for index in range(len(receipts)))
 
     try:
-        return await reader.kept.outcomes.recall(block.hash, load)
+        return await reader.caches.outcomes.recall(block.hash, load)
     except RpcError:
         return ()
 

@@ -9,19 +9,19 @@ from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.explorer.reader import Reader
-from raclette.explorer.tokens import STANDARD
+from raclette.explorer.tokens import STANDARD_TOKEN_ABI
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_summaries import (
     AccountRef,
     Quoted,
     Story,
-    Tokens,
+    TokenAmount,
     as_attempt,
-    is_move,
+    is_token_call,
     only_authorizes,
-    tell,
-    tell_authorizations,
-    tell_treasury,
+    summarise,
+    summarise_authorizations,
+    summarise_treasury,
 )
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.ledgers.evm.abi import Decoded
@@ -29,29 +29,29 @@ from raclette.ledgers.evm.abi import Decoded
 SELECTOR_BYTES = 4
 
 
-async def call_of(reader: Reader, detail: EthereumTransaction) -> Decoded | None:
+async def decode_call(reader: Reader, detail: EthereumTransaction) -> Decoded | None:
     """Decode a call with the contract's ABI if known, else with the standard token ABI."""
     if detail.to is None or len(detail.data) < SELECTOR_BYTES:
         return None
     known = await reader.contract(detail.to)
-    return (known.interface if known else STANDARD).asked(detail.data)
+    return (known.interface if known else STANDARD_TOKEN_ABI).asked(detail.data)
 
 
 async def story_of(reader: Reader, transaction: Transaction, outcome: Outcome | None) -> Story:
     """Summarise a transaction, using the ABI of the contract that it calls. `outcome` is None until it has run."""
     detail = transaction.detail
-    call = await call_of(reader, detail) if isinstance(detail, EthereumTransaction) else None
-    token = await reader.token(detail.to) if call and is_move(call) else None
+    call = await decode_call(reader, detail) if isinstance(detail, EthereumTransaction) else None
+    token = await reader.token(detail.to) if call and is_token_call(call) else None
     if is_for_reserve(reader, transaction):
-        story = tell_treasury(transaction)
+        story = summarise_treasury(transaction)
     else:
-        story = tell(transaction, call, token, reader.view.ledger)
+        story = summarise(transaction, call, token, reader.view.ledger)
     if outcome and outcome.succeeded:
-        has_token_amount = any(isinstance(part, Tokens) for part in story)
+        has_token_amount = any(isinstance(part, TokenAmount) for part in story)
         return _as_logged(story, transaction, call, outcome) if call and has_token_amount else story
     if outcome and isinstance(detail, EthereumTransaction) and only_authorizes(detail):
         # EIP-7702 authorizations stay in effect when the call fails, so do not word them as an attempt.
-        return story[0], *tell_authorizations(detail), "; the transaction's call failed"
+        return story[0], *summarise_authorizations(detail), "; the transaction's call failed"
     return as_attempt(story, "tried to" if outcome else "submitted a transaction to")
 
 
@@ -70,11 +70,11 @@ def _as_logged(story: Story, transaction: Transaction, call: Decoded, outcome: O
         missing = f"; no {event.lower()} to the named account was logged"
         return story[0], " called ", Quoted(function), " of ", AccountRef(contract), missing
     logged = amounts[-1] if function == "approve" else sum(amounts)
-    corrected = tuple(part._replace(amount=logged) if isinstance(part, Tokens) else part for part in story)
+    corrected = tuple(part._replace(amount=logged) if isinstance(part, TokenAmount) else part for part in story)
     return (
         corrected
         if logged == requested
-        else (*corrected, "; the call named ", *(one for one in story if isinstance(one, Tokens)))
+        else (*corrected, "; the call named ", *(one for one in story if isinstance(one, TokenAmount)))
     )
 
 

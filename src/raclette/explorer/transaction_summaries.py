@@ -89,7 +89,7 @@ class Coins(NamedTuple):
     wei: int
 
 
-class Tokens(NamedTuple):
+class TokenAmount(NamedTuple):
     """An amount of a contract's token."""
 
     amount: int
@@ -110,11 +110,11 @@ class Choice(NamedTuple):
     number: int
 
 
-Part: TypeAlias = str | AccountRef | Coins | Tokens | Quoted | Choice
+Part: TypeAlias = str | AccountRef | Coins | TokenAmount | Quoted | Choice
 Story: TypeAlias = tuple[Part, ...]
 
 
-def tell(
+def summarise(
     transaction: Transaction, call: Decoded | None = None, token: Token | None = None, ledger: Ledger | None = None
 ) -> Story:
     """Summarise a transaction. `call` is its decoded call and `token` the contract's unit, where known.
@@ -137,7 +137,7 @@ def tell(
             return AccountRef(transaction.sender), " sent a transaction"
 
 
-def tell_treasury(transaction: Transaction) -> Story:
+def summarise_treasury(transaction: Transaction) -> Story:
     """Summarise a transaction to the treasury, which manages a community's own currency and its members."""
     sender = AccountRef(transaction.sender)
     action = treasury.action_of(transaction.detail)
@@ -172,7 +172,7 @@ def as_attempt(story: Story, prefix: str) -> Story:
     return sender, str(action).replace(verb, f"{prefix} {_INFINITIVES[verb]}", 1), *rest
 
 
-def is_letter(transaction: Transaction) -> bool:
+def has_encrypted_memo(transaction: Transaction) -> bool:
     """Return whether the transaction carries an encrypted message."""
     return isinstance(transaction.detail, EthereumTransaction) and is_sealed(transaction.detail.data)
 
@@ -182,13 +182,13 @@ def only_authorizes(detail: EthereumTransaction) -> bool:
     return bool(detail.authorizations) and not detail.value and not detail.data
 
 
-def tell_authorizations(detail: EthereumTransaction) -> Story:
+def summarise_authorizations(detail: EthereumTransaction) -> Story:
     """Summarise a transaction's authorizations, without its sender and without saying whether they were applied."""
     carried = "an authorization" if len(detail.authorizations) == 1 else "authorizations"
     return (f" sent {carried} to set or revoke an account's delegate",)
 
 
-def letter_bytes(transaction: Transaction) -> int:
+def memo_length(transaction: Transaction) -> int:
     """Return the plaintext length of an encrypted message."""
     return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
 
@@ -220,7 +220,7 @@ def _summarise_ethereum(
         memo: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
         return (*payment, ", with an encrypted message") if detail.value else memo
     if only_authorizes(detail):
-        return tell_authorizations(detail)
+        return summarise_authorizations(detail)
     if not detail.data:
         return payment
     if call is not None and token is not None and not detail.value:
@@ -243,7 +243,7 @@ def _summarise_permission_change(data: bytes | None, ledger: Ledger | None) -> S
     return action, subject, *([f" and {len(others)} more"] if others else [])
 
 
-def is_move(call: Decoded) -> bool:
+def is_token_call(call: Decoded) -> bool:
     """Return whether a call has the signature of a standard function that moves or approves tokens."""
     return call.entry.signature in _TOKEN_FUNCTIONS
 
@@ -251,7 +251,7 @@ def is_move(call: Decoded) -> bool:
 def _summarise_token_call(call: Decoded, token: Token, contract: bytes) -> Story:
     """Summarise a token call; the last argument of each such function is the amount."""
     *accounts, amount = call.values
-    tokens, first, last = Tokens(amount, token, contract), AccountRef(accounts[0]), AccountRef(accounts[-1])
+    tokens, first, last = TokenAmount(amount, token, contract), AccountRef(accounts[0]), AccountRef(accounts[-1])
     match call.entry.name:
         case "mint":
             return " minted ", tokens, " for ", last

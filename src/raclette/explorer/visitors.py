@@ -37,16 +37,16 @@ class _Uploads(NamedTuple):
     contracts: tuple[Compiled, ...]
 
 
-class Visitors:
+class VisitorUploads:
     """Uploaded contracts by visitor token."""
 
     def __init__(self) -> None:
-        self._shown: OrderedDict[str, _Uploads] = OrderedDict()
+        self._uploads: OrderedDict[str, _Uploads] = OrderedDict()
 
-    def show(self, visitor: str, client: str, contracts: Sequence[Compiled]) -> str:
+    def add(self, visitor: str, client: str, contracts: Sequence[Compiled]) -> str:
         """Add contracts to a visitor's uploads; return the token, new if it was unknown. Raises ConfigError."""
         size = sum(map(_size, contracts))
-        earlier = self._shown.pop(visitor, None)
+        earlier = self._uploads.pop(visitor, None)
         if earlier is None:
             visitor, earlier = secrets.token_hex(_TOKEN_BYTES), _Uploads(client, 0, ())
         # If the visitor's earlier uploads do not fit beside the new ones, drop the earlier ones.
@@ -54,19 +54,19 @@ class Visitors:
             earlier = _Uploads(client, 0, ())
         if size > CLIENT_BYTES_MAX:
             raise ConfigError("these files are too large for the explorer; choose those of one contract")
-        self._shown[visitor] = _Uploads(client, earlier.size + size, (*earlier.contracts, *contracts))
-        while self._used(client) > CLIENT_BYTES_MAX:
-            del self._shown[next(name for name, one in self._shown.items() if one.client == client)]
-        while self._used() > BYTES_MAX:
-            self._shown.popitem(last=False)
+        self._uploads[visitor] = _Uploads(client, earlier.size + size, (*earlier.contracts, *contracts))
+        while self._used_bytes(client) > CLIENT_BYTES_MAX:
+            del self._uploads[next(name for name, one in self._uploads.items() if one.client == client)]
+        while self._used_bytes() > BYTES_MAX:
+            self._uploads.popitem(last=False)
         return visitor
 
-    def _used(self, client: str | None = None) -> int:
-        return sum(one.size for one in self._shown.values() if client in (None, one.client))
+    def _used_bytes(self, client: str | None = None) -> int:
+        return sum(one.size for one in self._uploads.values() if client in (None, one.client))
 
     def find(self, visitor: str, code: bytes) -> KnownContract | None:
         """Return this visitor's upload that matches the code, or None."""
-        uploads = self._shown.get(visitor)
+        uploads = self._uploads.get(visitor)
         contracts = uploads.contracts if uploads else ()
         matching = next((one for one in reversed(contracts) if one.runtime.matches(code)), None)
         if matching is None:

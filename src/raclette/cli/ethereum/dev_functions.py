@@ -28,9 +28,9 @@ class FunctionNames:
 
     def _interface(self, code: bytes) -> "Interface":
         from raclette.explorer.known_contracts import ArtifactIndex
-        from raclette.explorer.tokens import STANDARD
+        from raclette.explorer.tokens import STANDARD_TOKEN_ABI
 
         with self._lock:
             self._index = self._index or ArtifactIndex(self._folders, self._keep_in)
             known = self._index.find(code)
-        return known.interface if known else STANDARD
+        return known.interface if known else STANDARD_TOKEN_ABI

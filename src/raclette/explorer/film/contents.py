@@ -10,8 +10,8 @@ from typing import NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.genesis import sample_key
 from raclette.explorer.film.scenes import Scenes
-from raclette.explorer.rendering import amount, ends
-from raclette.explorer.transaction_summaries import AccountRef, Choice, Coins, Part, Quoted, Tokens, tell
+from raclette.explorer.rendering import abbreviate, format_coins
+from raclette.explorer.transaction_summaries import AccountRef, Choice, Coins, Part, Quoted, TokenAmount, summarise
 from raclette.primitives.errors import Refused
 from raclette.sim.revenue import beneficiary_of
 from raclette.sim.simulate import Simulation, view_of
@@ -49,7 +49,7 @@ def _summarise_block(simulation: Simulation, block: Block, names: Mapping[bytes,
     sentences = []
     for raw in block.transactions[:count]:
         try:
-            parts = _reorder(tell(simulation.decode(raw)))
+            parts = _reorder(summarise(simulation.decode(raw)))
         except Refused:
             parts = ["something that cannot be read"]
         text = "".join(_format_part(part, names) for part in parts)
@@ -69,12 +69,12 @@ def _reorder(parts: Sequence[Part]) -> list[Part]:
 def _format_part(part: Part, names: Mapping[bytes, str]) -> str:
     match part:
         case AccountRef(address):
-            return names.get(address) or ends(address)
+            return names.get(address) or abbreviate(address)
         case Choice(_, number):
             return f"choice {number + 1}"
         case Coins(wei):
-            return f"{wei:,} wei" if wei < _WEI_MAX else f"{amount(wei)} coins"
-        case Tokens(count):
+            return f"{wei:,} wei" if wei < _WEI_MAX else f"{format_coins(wei)} coins"
+        case TokenAmount(count):
             return f"{count:,} tokens"
         case Quoted(text):
             return f"“{text}”"

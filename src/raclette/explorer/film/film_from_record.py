@@ -13,10 +13,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 
-from raclette.explorer.film.narration import Step, Weight, tell_broken
+from raclette.explorer.film.narration import Step, Weight, narrate_violations
 from raclette.explorer.film.scenes import NO_ACTOR, Actor, Block, Broken, ChainPosition, Scenes
-from raclette.explorer.film.texts import lasting
-from raclette.explorer.film.withheld_blocks import reveal
+from raclette.explorer.film.texts import format_duration
+from raclette.explorer.film.withheld_blocks import insert_private_heads
 from raclette.sim.liars import LIARS
 from raclette.sim.record import NEVER, RunRecord
 
@@ -24,7 +24,7 @@ from raclette.sim.record import NEVER, RunRecord
 NODES_MAX = 400
 # The simulator's coarsest model (fidelity "instant") has three parties instead of nodes, and records them as
 # regions. These are their display names.
-RACERS = {
+PARTY_NAMES = {
     "attacker": "the attacker",
     "hears the attacker first": "the near group",
     "hears the honest first": "the far group",
@@ -35,7 +35,7 @@ _SAMPLE_PERCENTILES = (0, 2, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 98, 100)
 _UNITS_TO_REACH_HALF = 4
 
 
-def is_crowd(record: RunRecord) -> bool:
+def is_grouped(record: RunRecord) -> bool:
     """Return whether the record's nodes are shown in groups."""
     return record.nodes > NODES_MAX or not record.by_node
 
@@ -50,12 +50,12 @@ def actors_of(record: RunRecord) -> list[Actor]:
         strategy = LIARS.get(behaviour.split()[0]) if behaviour else None
         share = power[node] / total if power else 0.0
         region = record.regions[node] if record.regions else ""
-        name = RACERS.get(region, f"node {node}")
+        name = PARTY_NAMES.get(region, f"node {node}")
         actors.append(
             Actor(
                 name,
                 size=1,
-                region="" if region in RACERS else region_name(region),
+                region="" if region in PARTY_NAMES else region_name(region),
                 lie=strategy.summary if strategy else behaviour,
                 power=share,
             )
@@ -68,7 +68,7 @@ def region_name(region: str) -> str:
     return region.replace("-", " ").title()
 
 
-def develop(record: RunRecord) -> Scenes:
+def scenes_from_record(record: RunRecord) -> Scenes:
     """Build the scenes of a record, per node or per group."""
     groups = _group_nodes(record)
     actors = actors_of(record) if groups is None else _actors_of_groups(record, groups)
@@ -92,7 +92,9 @@ def develop(record: RunRecord) -> Scenes:
         )
         scenes.finals = [ChainPosition(final.time, final.node, final.block) for final in record.finals]
         for node in sorted(int(liar) for liar in record.liars):
-            reveal(scenes, node, [(block.born, index) for index, block in enumerate(blocks) if block.maker == node])
+            insert_private_heads(
+                scenes, node, [(block.born, index) for index, block in enumerate(blocks) if block.maker == node]
+            )
     else:
         scenes.heads = _heads_of_groups(record, groups, len(actors))
         scenes.finals = _finals_of_all(record)
@@ -101,7 +103,7 @@ def develop(record: RunRecord) -> Scenes:
 
 def _group_nodes(record: RunRecord) -> Sequence[int] | None:
     """Return each node's group, or None if nodes are shown individually."""
-    if not is_crowd(record):
+    if not is_grouped(record):
         return None
     if not record.by_node:
         return [0] * record.nodes
@@ -172,9 +174,9 @@ def _finals_of_all(record: RunRecord) -> list[ChainPosition]:
 # Narration
 
 
-def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ()) -> list[Step]:
+def narrate_grouped(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ()) -> list[Step]:
     """Narrate block propagation, forks and violations of a grouped run."""
-    steps = [*tell_broken(scenes, broken)]
+    steps = [*narrate_violations(scenes, broken)]
     steps += [Step(0, f"{record.nodes:,} nodes start from the genesis block.")]
     first_by_height: dict[int, int] = {}
     for index, block in enumerate(record.blocks):
@@ -201,8 +203,8 @@ def _narrate_propagation(record: RunRecord, index: int, has_finality: bool) -> I
         return
     has = f"knows that block {block.height} is final" if has_finality else f"has block {block.height}"
     half, last = times[len(times) // 2], times[-1]
-    text = f"Half of the network {has}, after {lasting(half - block.born)}."
+    text = f"Half of the network {has}, after {format_duration(half - block.born)}."
     yield Step(half, text, Weight.DETAIL, NO_ACTOR, index)
     if len(times) == record.nodes:
-        text = f"Every node {has}, after {lasting(last - block.born)}."
+        text = f"Every node {has}, after {format_duration(last - block.born)}."
         yield Step(last, text, Weight.STEP, NO_ACTOR, index)

@@ -1,6 +1,6 @@
 """Narration of a simulated run, for readers who are new to blockchains.
 
-`tell` turns a recorded run (`Scenes`) into the timed sentences of a *film*, the HTML replay of that run. Actors
+`narrate` turns a recorded run (`Scenes`) into the timed sentences of a *film*, the HTML replay of that run. Actors
 (nodes) and blocks are indices into the lists of `Scenes`; block 0 is genesis. An actor is Byzantine if its `lie` is
 not empty. `scenes.said` lists the messages, and a message's `teller` is its sender. Times are virtual ns, and a
 *unit* is the run's typical message delay. A *term* is the period of one validator set.
@@ -15,7 +15,16 @@ from statistics import median_low
 from typing import Any, NamedTuple
 
 from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, ChainPosition, Scenes, SentMessage
-from raclette.explorer.film.texts import BLOCK, PROMISE, TROUBLES, VOTE, Role, kind_of, lasting, what_broke
+from raclette.explorer.film.texts import (
+    BLOCK,
+    COMMIT_VOTE,
+    EVENT_TEXTS,
+    VOTE,
+    Role,
+    format_duration,
+    kind_of,
+    what_broke,
+)
 from raclette.primitives.units import MILLISECOND
 
 # In larger networks only the first vote and the one that completes the quorum are narrated.
@@ -59,7 +68,7 @@ class Step(NamedTuple):
     attack: int = 0
 
 
-def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
+def narrate(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
     """Narrate the run, with the violations in `broken`.
 
     `quorum` is the number of votes that decide if each validator has exactly one vote, and otherwise 0.
@@ -69,7 +78,7 @@ def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list
     steps += narrator.messages(sorted(step.time for step in steps if step.weight >= Weight.TURN))
     steps += [*narrator.beginning(), *narrator.mining(), *narrator.forks()]
     steps += narrator.finality([step.time for step in steps if step.weight >= Weight.TURN])
-    steps += tell_broken(scenes, broken)
+    steps += narrate_violations(scenes, broken)
     steps.sort(key=lambda step: (step.time, step.weight == Weight.BROKEN))
     return _shorten(steps)
 
@@ -81,18 +90,22 @@ def _shorten(steps: list[Step]) -> list[Step]:
     return steps[:STEPS_MAX] + [step for step in steps[STEPS_MAX:] if step.weight == Weight.BROKEN]
 
 
-def tell_broken(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
+def narrate_violations(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
     """Yield a step for each violation; only the first of each checker is a turning point."""
     reported_checkers: set[str] = set()
     for violation in sorted(broken, key=lambda violation: violation.time if violation.time >= 0 else scenes.end):
         weight = Weight.STEP if violation.checker in reported_checkers else Weight.BROKEN
         reported_checkers.add(violation.checker)
         yield Step(
-            _moment_of(scenes, violation), f"{say_broken(violation)}.", weight, violation.node, attack=_VIOLATION
+            _moment_of(scenes, violation),
+            f"{describe_violation(violation)}.",
+            weight,
+            violation.node,
+            attack=_VIOLATION,
         )
 
 
-def say_broken(broken: Broken) -> str:
+def describe_violation(broken: Broken) -> str:
     """Describe a violation in a sentence without the full stop."""
     return f"{what_broke(broken.checker)}: {broken.detail}"
 
@@ -203,7 +216,7 @@ class Narrator:
             if kind.role is BLOCK:
                 proposers[message.block] = {message.teller}
                 yield Step(message.sent, f"{text}.", Weight.STEP, message.teller, message.block)
-            elif kind.role in (VOTE, PROMISE):
+            elif kind.role in (VOTE, COMMIT_VOTE):
                 if message.block != UNKNOWN:
                     # Votes add up only within one view, in which a proposal counts as its author's vote.
                     initial_voters = set(proposers.get(message.block, ()) if kind.role is VOTE else ())
@@ -240,7 +253,7 @@ class Narrator:
             return
         if self._quorum:
             text += f": {count} of {size}"
-        if completes_quorum and kind_of(message.kind).role is PROMISE:
+        if completes_quorum and kind_of(message.kind).role is COMMIT_VOTE:
             text += f", a quorum. A node that receives them all knows that {self.name_block(message.block)} is final"
         elif completes_quorum:
             text += ", a quorum"
@@ -291,7 +304,7 @@ class Narrator:
             block, last = self._scenes.blocks[number], max(known[number] for known in honest)
             if last > block.born:
                 who = "Every node" if len(honest) == len(self._adopted_at) else "Every honest node"
-                text = f"{who} has {self.name_block(number)}, {lasting(last - block.born)} after it was found."
+                text = f"{who} has {self.name_block(number)}, {format_duration(last - block.born)} after it was found."
                 yield Step(last, text, Weight.STEP, NO_ACTOR, number)
 
     def _published_at(self, block: int) -> int:
@@ -363,7 +376,7 @@ class Narrator:
             else:
                 for entry in entries:
                     weight = Weight.TURN if what in ("crash", "restart", "failed") else Weight.STEP
-                    yield Step(time, f"{self.name_actor(entry.node)} {TROUBLES[what]}.", weight, entry.node)
+                    yield Step(time, f"{self.name_actor(entry.node)} {EVENT_TEXTS[what]}.", weight, entry.node)
 
     def equivocations(self) -> Iterator[Step]:
         """Narrate equivocations."""

@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 from raclette.chain.header import Header
 from raclette.engine.message import author_of
 from raclette.explorer.film.scenes import UNKNOWN, Actor, Block, ChainPosition, Scenes, SentMessage
-from raclette.explorer.film.texts import NOISE, TROUBLES
-from raclette.explorer.film.withheld_blocks import reveal
+from raclette.explorer.film.texts import EVENT_TEXTS, OMITTED_KINDS
+from raclette.explorer.film.withheld_blocks import insert_private_heads
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.units import MILLISECOND
@@ -76,7 +76,7 @@ class FilmRecorder(Witness):
             case "evidence":
                 detail = {"against": self._node_by_id.get(detail["accused"], UNKNOWN)}
                 self._fault_entries.append(entry._replace(detail=detail))
-            case what if what in TROUBLES:
+            case what if what in EVENT_TEXTS:
                 self._fault_entries.append(entry)
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
@@ -105,7 +105,7 @@ class FilmRecorder(Witness):
             if header.hash in self._index_by_hash:
                 mined_by_node[node].append((time, self._index_by_hash[header.hash]))
         for node, blocks in mined_by_node.items():
-            reveal(scenes, node, blocks)
+            insert_private_heads(scenes, node, blocks)
         return scenes
 
     def _add_unpublished(self) -> None:
@@ -124,7 +124,7 @@ class FilmRecorder(Witness):
     def _record_delivery(self, sender: int, receiver: int, sent: int, entry: Entry, message: Any) -> None:
         """Record that a message reached one receiver, or was lost on the way to it."""
         kind = entry.detail["kind"]
-        if kind in NOISE:
+        if kind in OMITTED_KINDS:
             return
         if self._recorded_count >= HEARD_MAX:
             self._omitted_count += 1

@@ -9,12 +9,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from raclette.explorer.film.contents import read_contents
-from raclette.explorer.film.film_from_record import RACERS, actors_of, develop, is_crowd, tell_crowd
-from raclette.explorer.film.narration import say_broken, tell
+from raclette.explorer.film.film_from_record import (
+    PARTY_NAMES,
+    actors_of,
+    is_grouped,
+    narrate_grouped,
+    scenes_from_record,
+)
+from raclette.explorer.film.narration import describe_violation, narrate
 from raclette.explorer.film.page import Film
 from raclette.explorer.film.recorder import FilmRecorder
 from raclette.explorer.film.scenes import Broken
-from raclette.explorer.film.texts import lasting
+from raclette.explorer.film.texts import format_duration
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import declaration_of
 from raclette.protocols.committee import Committee
@@ -41,8 +47,8 @@ def film_run(
         for each in report["violations"]
     ]
     contents = {}
-    if simulation is None or is_crowd(record):
-        scenes = develop(record)
+    if simulation is None or is_grouped(record):
+        scenes = scenes_from_record(record)
     else:
         scenes = recorder.scenes(actors_of(record), record.end)
         contents = read_contents(simulation, scenes)
@@ -60,7 +66,9 @@ def film_run(
     return Film(
         title=title,
         scenes=scenes,
-        steps=tell_crowd(record, scenes, violations) if is_crowd(record) else tell(scenes, violations, quorum),
+        steps=narrate_grouped(record, scenes, violations)
+        if is_grouped(record)
+        else narrate(scenes, violations, quorum),
         broken=violations,
         intro=intro,
         outcome=list(describe_outcome(report, violations)),
@@ -86,7 +94,7 @@ def quorum_of(protocol: str, nodes: int) -> int:
 
 def describe_outcome(report: Mapping[str, Any], violations: Sequence[Broken]) -> Iterator[str]:
     """Yield sentences on the outcome: violations, attacker revenue and blame."""
-    yield from sum_up_broken(violations)
+    yield from summarise_violations(violations)
     for name, group in report.get("attack", {}).get("groups", {}).items():
         if name != "honest":
             yield (
@@ -101,13 +109,13 @@ def describe_outcome(report: Mapping[str, Any], violations: Sequence[Broken]) ->
         yield f"Blame: {report['verdict']}."
 
 
-def sum_up_broken(violations: Sequence[Broken]) -> Iterator[str]:
+def summarise_violations(violations: Sequence[Broken]) -> Iterator[str]:
     """Yield each checker's first violation, with the number of further ones."""
     counts = Counter(violation.checker for violation in violations)
     # In reverse order, each checker's first violation is written last, and so remains.
     for violation in {violation.checker: violation for violation in reversed(violations)}.values():
         more = counts[violation.checker] - 1
-        yield f"{say_broken(violation)}{f' (and {more} more like this)' if more else ''}."
+        yield f"{describe_violation(violation)}{f' (and {more} more like this)' if more else ''}."
 
 
 def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
@@ -117,14 +125,14 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
     facts = {
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
-        "Simulated time": lasting(record.end),
+        "Simulated time": format_duration(record.end),
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} are not on the chain",
         "Messages": f"{sent:,}{per_block}" if sent else "",
         "Seed": str(report["seed"]),
         "Digest": report["digest"],
     }
     # The coarsest simulation has three parties instead of nodes. Explain the names of the two honest ones.
-    for group, name in RACERS.items():
+    for group, name in PARTY_NAMES.items():
         if group in record.regions and group != "attacker":
             facts[name[:1].upper() + name[1:]] = f"each honest miner that {group}"
     return {name: value for name, value in facts.items() if value}

@@ -19,7 +19,7 @@ def moment(time: int) -> str:
     return f"{minutes} min {seconds:02} s" if minutes else f"{time / SECOND:.3g} s"
 
 
-def lasting(time: int) -> str:
+def format_duration(time: int) -> str:
     """Format a duration in ns with three digits and a suitable unit."""
     size, unit = next((each for each in _TIME_UNITS if time >= each[0]), _TIME_UNITS[-1])
     return f"{time / size:.3g} {unit}"
@@ -35,13 +35,13 @@ class Role(NamedTuple):
 PAYMENT = Role("transaction", "#a4abb8")
 BLOCK = Role("new block", "#d1495b")
 VOTE = Role("vote", "#2e86ab")
-PROMISE = Role("commit vote", "#3a9d5d")
+COMMIT_VOTE = Role("commit vote", "#3a9d5d")
 LEADER_CHANGE = Role("leader change request", "#e08e1b")
 NEW_LEADER = Role("new leader", "#b3541e")
 PROOF = Role("certificate", "#1f8a8a")
 SYNC = Role("block sync", "#9b6fb0")
 OTHER = Role("other message", "#6c757d")
-ROLES = (PAYMENT, BLOCK, VOTE, PROMISE, LEADER_CHANGE, NEW_LEADER, PROOF, SYNC, OTHER)
+ROLES = (PAYMENT, BLOCK, VOTE, COMMIT_VOTE, LEADER_CHANGE, NEW_LEADER, PROOF, SYNC, OTHER)
 
 
 class Kind(NamedTuple):
@@ -52,7 +52,7 @@ class Kind(NamedTuple):
 
 
 # Housekeeping messages, which films omit.
-NOISE = frozenset(
+OMITTED_KINDS = frozenset(
     {"status", "ihave", "graft", "prune", "inquiry", "snail-question", "unproven", "question"}
     | {"standing", "standpoint", "want", "other-term"}
 )
@@ -70,9 +70,9 @@ KINDS: Mapping[str, Kind] = {
     "vertex": Kind(BLOCK, "proposes payments and references the proposals that it has seen"),
     "prepare": Kind(VOTE, "has checked {block} and votes for it"),
     "vote": Kind(VOTE, "has checked {block} and votes for it"),
-    "commit": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
-    "finalize": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
-    "seal": Kind(PROMISE, "has derived {block} and signs it"),
+    "commit": Kind(COMMIT_VOTE, "has seen enough votes for {block} and commits to it"),
+    "finalize": Kind(COMMIT_VOTE, "has seen enough votes for {block} and commits to it"),
+    "seal": Kind(COMMIT_VOTE, "has derived {block} and signs it"),
     "view-change": Kind(LEADER_CHANGE, "times out and requests another leader"),
     "dummy": Kind(LEADER_CHANGE, "times out and votes to skip this leader"),
     "timeout": Kind(LEADER_CHANGE, "times out and requests the next round"),
@@ -102,7 +102,7 @@ def kind_of(name: str) -> Kind:
 
 
 # Narrated log entries, each with the text after "Node 2". Empty ones are worded in `narration`.
-TROUBLES: Mapping[str, str] = {
+EVENT_TEXTS: Mapping[str, str] = {
     "crash": "loses power",
     "failed": "stops because it cannot write to its disk",
     "restart": "restarts from its disk",

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from raclette.explorer.film.scenes import ChainPosition, Scenes
 
 
-def reveal(scenes: Scenes, actor: int, mined: Iterable[tuple[int, int]]) -> None:
+def insert_private_heads(scenes: Scenes, actor: int, mined: Iterable[tuple[int, int]]) -> None:
     """Replace the public heads of `actor` with its private ones. `mined` lists its (time, block), ascending.
 
     A withheld block is the miner's head until the block is published. If it is never published, it is the head

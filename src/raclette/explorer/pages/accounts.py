@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raclette.explorer.decoding import NamedValue, value_shown
-from raclette.explorer.history import gather
+from raclette.explorer.decoding import NamedValue, format_value
+from raclette.explorer.history import read_account_history
 from raclette.explorer.known_contracts import KnownContract
 from raclette.explorer.pages.search import show_meanings
 from raclette.explorer.reader import NotFound, Reader, as_bytes
@@ -71,8 +71,8 @@ async def show(reader: Reader, name: str) -> PageContent:
     delegate = delegate_of(code)  # the contract whose code an EIP-7702 account runs
     contract = await reader.contract(address) if code else None
     token = await reader.token(address) if code else None
-    history = await gather(reader, address, is_contract=bool(code))
-    profile = await reader.kept.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
+    history = await read_account_history(reader, address, is_contract=bool(code))
+    profile = await reader.caches.tokens.profile(reader.context, address) if token or history["has_transfers"] else None
     account_name, kind = (
         reader.name(address),
         "Token" if profile else "Contract" if code and not delegate else "Account",
@@ -84,8 +84,8 @@ async def show(reader: Reader, name: str) -> PageContent:
         "own_name": (profile.name if profile else "") or (contract.name if contract else ""),
         "announced": reader.announced_names(address),
         "registered": reader.registered_name(address),
-        "balance": reader.ask("balance", address) or 0,
-        "nonce": reader.ask("nonce", address),
+        "balance": reader.query_ledger("balance", address) or 0,
+        "nonce": reader.query_ledger("nonce", address),
         "code": b"" if delegate else code,
         "delegate": delegate,
         "pieces": _unspent_outputs(reader, address),
@@ -104,7 +104,7 @@ async def show(reader: Reader, name: str) -> PageContent:
 
 
 def _unspent_outputs(reader: Reader, address: bytes) -> UnspentOutputs:
-    coins = reader.ask("outputs", address) or ()
+    coins = reader.query_ledger("outputs", address) or ()
     rows = []
     for coin in coins[:PIECES_MAX]:
         made_by = bytes.fromhex(coin["hash"][2:])
@@ -114,7 +114,7 @@ def _unspent_outputs(reader: Reader, address: bytes) -> UnspentOutputs:
 
 def find_name(reader: Reader, name: str) -> bytes:
     """Resolve a name in a form. Raises NotFound, also if it has several accounts."""
-    address = reader.whose(name)
+    address = reader.resolve_name(name)
     if address is None:
         raise _no_account(name)
     if reader.has_namesake(name, address):
@@ -203,4 +203,4 @@ async def _call_read_only(
         raise failure_of(result) if reason is None else Refused("reverted", reason)
     types = [parameter.type for parameter in entry.outputs]
     answers = decode(types, result.output)
-    return [value_shown(parameter, value) for parameter, value in zip(entry.outputs, answers, strict=True)]
+    return [format_value(parameter, value) for parameter, value in zip(entry.outputs, answers, strict=True)]

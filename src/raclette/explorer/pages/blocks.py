@@ -1,7 +1,7 @@
 """The block list and the block page."""
 
 from raclette.chain.block import Block
-from raclette.explorer.finality_reasons import find_grounds
+from raclette.explorer.finality_reasons import find_finality_evidence
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_rows import outcomes_of, rows_of
@@ -18,7 +18,7 @@ STARTS_MAX = 5
 async def show_many(reader: Reader) -> PageContent:
     """List blocks in descending order, starting at the query parameter `newest`."""
     newest = read_number(reader, "newest", reader.view.head.number)
-    values = {"blocks": reader.latest(BLOCKS_PER_PAGE, newest), "newest": newest, "step": BLOCKS_PER_PAGE}
+    values = {"blocks": reader.latest_blocks(BLOCKS_PER_PAGE, newest), "newest": newest, "step": BLOCKS_PER_PAGE}
     return PageContent("blocks.html", "Blocks", values)
 
 
@@ -28,7 +28,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     block = reader.block(header)
     first = read_number(reader, "from", default=0)
     values = {
-        "glance": reader.glance(header),
+        "glance": reader.summarise_block(header),
         "header": header,
         "block": block,
         "is_canonical": reader.is_canonical(header),
@@ -38,7 +38,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "first": first,
         "step": TRANSACTIONS_PER_PAGE,
         "rival": _rival(reader, block),
-        "grounds": find_grounds(reader, header),
+        "grounds": find_finality_evidence(reader, header),
         "committee": reader.committees.of_block(header) if reader.is_canonical(header) else None,
         "texts": committee_texts,
         "term": term_of(reader, header),

@@ -12,12 +12,12 @@ LETTERS_MAX = 2_000
 
 async def show(reader: Reader) -> PageContent:
     """List the entries with numbers below the query parameter `before`, newest first."""
-    count = reader.ask("count")
+    count = reader.query_ledger("count")
     if count is None:
         raise NotFound(f"This chain has no list of entries: its ledger is {reader.view.ledger.name}.")
     before = min(read_number(reader, "before", count), count)
     first = max(0, before - ENTRIES_PER_PAGE)
-    entries = reader.ask("entries", first, before - first)
+    entries = reader.query_ledger("entries", first, before - first)
     rows = [
         (number, bytes.fromhex(entry["author"][2:]), excerpt(bytes.fromhex(entry["data"][2:]), LETTERS_MAX))
         for number, entry in enumerate(entries, first)

@@ -3,7 +3,7 @@
 import time
 
 from raclette.explorer.reader import Reader
-from raclette.explorer.rendering import PageContent, span
+from raclette.explorer.rendering import PageContent, format_duration
 from raclette.explorer.transaction_rows import latest_rows
 from raclette.rpc.transaction_rate import RATE_BLOCKS, transaction_rate
 
@@ -20,16 +20,18 @@ PAUSE_BLOCKS, PAUSE_S = 5, 10
 async def show(reader: Reader) -> PageContent:
     """Show the newest blocks and transactions, the mempool size and the chain's throughput."""
     view, now = reader.view, time.time()
-    counts = [(one.header.timestamp, one.size.transactions) for one in reader.latest(RATE_BLOCKS) if one.header.number]
+    counts = [
+        (one.header.timestamp, one.size.transactions) for one in reader.latest_blocks(RATE_BLOCKS) if one.header.number
+    ]
     pool = view.mempool()
     values = {
-        "blocks": reader.latest(BLOCKS_SHOWN),
+        "blocks": reader.latest_blocks(BLOCKS_SHOWN),
         "waiting": pool["pending"],
         "queued": pool["queued"],
         "waiting_fill": _next_block_fill_percent(reader),
         "block_time": _block_time(reader, now),
         "rate": transaction_rate(counts, now),
-        "patience": reader.kept.stopwatch.seconds,  # the median time to finality
+        "patience": reader.caches.stopwatch.seconds,  # the median time to finality
         "peers": len(view.peers()),
         "transactions": (await latest_rows(reader, TRANSACTIONS_SHOWN, BLOCKS_SEEN_MAX))[0],
     }
@@ -40,8 +42,8 @@ def _block_time(reader: Reader, now: float) -> str:
     """Describe the usual time between blocks, or the present pause if that is much longer."""
     head, interval = reader.view.head, reader.block_interval()
     if head.number and now - head.timestamp > max(PAUSE_S, PAUSE_BLOCKS * (interval or 0)):
-        return f"no block for {span(now - head.timestamp)}"
-    return span(interval) if interval else "–"
+        return f"no block for {format_duration(now - head.timestamp)}"
+    return format_duration(interval) if interval else "–"
 
 
 def _next_block_fill_percent(reader: Reader) -> int:

@@ -20,8 +20,8 @@ from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_outcomes import Outcome
 from raclette.explorer.transaction_rows import ROWS_A_PAGE, latest_rows, make_row
 from raclette.explorer.transaction_status import find_transaction
-from raclette.explorer.transaction_stories import call_of
-from raclette.explorer.transaction_summaries import is_letter, letter_bytes
+from raclette.explorer.transaction_stories import decode_call
+from raclette.explorer.transaction_summaries import has_encrypted_memo, memo_length
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend
 from raclette.node.view import Located
@@ -91,7 +91,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     transaction, location = found.transaction, found.where
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
     receipt_values = None if location is None else await _read_receipt(reader, location, transaction)
-    call = None if detail is None else await call_of(reader, detail)
+    call = None if detail is None else await decode_call(reader, detail)
     outcome = None if receipt_values is None else receipt_values["ran"]
     may_replay = receipt_values is not None and (receipt_values["is_early"] or "inside" in reader.visit.query)
     values = {
@@ -102,7 +102,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "data_shown": DATA_BYTES_SHOWN,
         "row": await make_row(reader, transaction, location.header if location else None, outcome),
         "asked": None if call is None else CalledFunction(call.entry.name, values_of(call)),
-        "letter": letter_bytes(transaction) if is_letter(transaction) else None,
+        "letter": memo_length(transaction) if has_encrypted_memo(transaction) else None,
         "where": location,
         "known": found,
         "unrecorded": UNRECORDED,  # the text for a failure whose reason is unknown

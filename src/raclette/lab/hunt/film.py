@@ -7,8 +7,8 @@ The outcome's *breaches* are the violated invariants.
 from typing import Any
 
 from raclette.explorer.film import Film, FilmRecorder
-from raclette.explorer.film.narration import tell
-from raclette.explorer.film.run import quorum_of, sum_up_broken
+from raclette.explorer.film.narration import narrate
+from raclette.explorer.film.run import quorum_of, summarise_violations
 from raclette.explorer.film.scenes import Actor, Broken
 from raclette.explorer.film.texts import what_broke
 from raclette.lab.hunt.finding import Replay
@@ -34,10 +34,10 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
     return Film(
         title=f"{schedule.protocol}, seed {schedule.seed}: {headline[0].lower()}{headline[1:]}",
         scenes=scenes,
-        steps=tell(scenes, broken, quorum),
+        steps=narrate(scenes, broken, quorum),
         broken=broken,
         intro=f"A random run of the hunt: {schedule.protocol}{planted}.",
-        outcome=[*sum_up_broken(broken)] or ["Nothing broke."],
+        outcome=[*summarise_violations(broken)] or ["Nothing broke."],
         command=command,
         facts={f"What was tried, {number}": line for number, line in enumerate(schedule.describe(), 1)},
         quorum=quorum,
