@@ -100,7 +100,8 @@ def test_explorer_answers_no_query_value_with_a_server_error(world):
             assert world.visit(f"{place}?{name}={value}").status_code < 500, (place, name, value)
     wrong = world.visit(f"{account}?before={digest}")
     assert wrong.status_code == 404
-    assert "before is a position from the link to the next page" in words(wrong)
+    assert "The URL parameter 'before' has the invalid value" in words(wrong)
+    assert "Use the link to the next page" in words(wrong)
 
 
 @pytest.mark.slow

@@ -109,7 +109,9 @@ def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
     try:
         return kind.read("0x" + text.removeprefix("0x")) if text else None
     except ValueError:
-        raise NotFound(f"{name} is a position from the link to the next page, not {text[:70]!r}.") from None
+        raise NotFound(
+            f"The URL parameter {name!r} has the invalid value {text[:70]!r}. Use the link to the next page."
+        ) from None
 
 
 async def read_transfer(reader: Reader, log: Log) -> TokenTransfer | None:

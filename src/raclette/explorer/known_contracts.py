@@ -185,7 +185,7 @@ def parse_upload(text: str, name: str) -> list[Compiled]:
     except Misuse as error:
         raise ConfigError(f"{name}: {error}") from None
     if not contracts:
-        raise ConfigError(f"{name} has no contract with code; accepted: what solc, Foundry or Hardhat write")
+        raise ConfigError(f"{name} has no contract with code; choose a file compiled by solc, Foundry or Hardhat")
     return contracts
 
 

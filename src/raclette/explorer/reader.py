@@ -170,7 +170,7 @@ class Reader:
         """Return the full block. Raises NotFound."""
         block = self.view.block(header.hash)
         if block is None:
-            raise NotFound(f"This node has the header of block {header.number}, and not its transactions.")
+            raise NotFound(f"This node has the header of block {header.number}, but not its transactions.")
         return block
 
     def is_canonical(self, header: Header) -> bool:
@@ -185,7 +185,7 @@ class Reader:
         if self._state is None:
             self._state = self.view.state(self.view.head.hash)
         if self._state is None:
-            raise NotFound("This node has no state yet: it is still joining.")
+            raise NotFound("This node has no state yet: it is still joining the network. Try again later.")
         return self._state
 
     def query_ledger(self, path: str, *arguments: Any) -> Any:

@@ -32,7 +32,7 @@ def read_form(body: bytes) -> Form:
     # The first line is "--", the boundary, and a line break of two bytes.
     delimiter, _, _ = body[: BOUNDARY_BYTES_MAX + 4].partition(b"\r\n")
     if len(delimiter) < 3 or not delimiter.startswith(b"--") or len(delimiter) > BOUNDARY_BYTES_MAX + 2:
-        raise ConfigError("the form has no boundary; accepted: multipart/form-data, as browsers send it")
+        raise ConfigError("the form has no boundary; send it as multipart/form-data, as browsers do")
     # The first boundary has no line break before it.
     parts = (b"\r\n" + body).split(b"\r\n" + delimiter, PARTS_MAX + 2)[1:]
     if len(parts) > PARTS_MAX + 1:

@@ -53,7 +53,7 @@ class VisitorUploads:
         if earlier.size + size > CLIENT_BYTES_MAX:
             earlier = _Uploads(client, 0, ())
         if size > CLIENT_BYTES_MAX:
-            raise ConfigError("these files are too large for the explorer; choose those of one contract")
+            raise ConfigError("these files are too large for the explorer; upload the files of only one contract")
         self._uploads[visitor] = _Uploads(client, earlier.size + size, (*earlier.contracts, *contracts))
         while self._used_bytes(client) > CLIENT_BYTES_MAX:
             del self._uploads[next(name for name, one in self._uploads.items() if one.client == client)]
@@ -78,7 +78,7 @@ def _size(contract: Compiled) -> int:
     """Estimate a contract's memory in bytes. Raises ConfigError if its ABI is too large."""
     abi_bytes = len(orjson.dumps([entry._asdict() for entry in contract.interface.entries], default=str))
     if abi_bytes > ABI_BYTES_MAX:
-        raise ConfigError(f"{contract.name[:40]} has an ABI of {abi_bytes} bytes; accepted: {ABI_BYTES_MAX}")
+        raise ConfigError(f"{contract.name[:40]} has an ABI of {abi_bytes} bytes; the limit is {ABI_BYTES_MAX} bytes")
     text_chars = len(contract.metadata) + sum(len(name) + len(text) for name, text in contract.sources.items())
     return (
         _CONTRACT_BYTES

@@ -59,5 +59,5 @@ def read_number(reader: Reader, name: str, default: int) -> int:
     if not text:
         return default
     if not (text.isascii() and text.isdecimal() and len(text) < 20):
-        raise NotFound(f"{name} is a number, not {text[:40]!r}.")
+        raise NotFound(f"The URL parameter {name!r} must be a number, not {text[:40]!r}.")
     return int(text)
