@@ -23,10 +23,10 @@ from raclette.primitives.randomness import Random
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.SubtreeOperations:
     """Enable the compiled functions for one test."""
-    for module, name in ((hashing, "_keccak256"), (subtrees, "work"), (transaction, "_read_transfer")):
+    for module, name in ((hashing, "_keccak256"), (subtrees, "operations"), (transaction, "_read_transfer")):
         monkeypatch.setattr(module, name, getattr(module, name))
     assert enable_compiled_functions()
-    return subtrees.work
+    return subtrees.operations
 
 
 def test_compiled_keccak_takes_buffers_and_rejects_text(quick) -> None:
@@ -78,7 +78,7 @@ def test_compiled_subtree_updates_match_python(quick, monkeypatch: pytest.Monkey
     for _ in range(10):
         changes, written = drawn(random, names), []
         for work, trie in tries.items():
-            monkeypatch.setattr(subtrees, "work", work)
+            monkeypatch.setattr(subtrees, "operations", work)
             tries[work] = trie.update(changes)
             written.append((tries[work].root_hash, difference(trie, tries[work]), difference(Trie(), tries[work])))
         assert written[0] == written[1]

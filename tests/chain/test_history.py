@@ -123,7 +123,7 @@ def test_history_tolerates_blocks_added_by_an_earlier_version(final, monkeypatch
     life.grow(20, ALL)
     for blocks, is_whole in ((3, True), (15, not final)):
         with monkeypatch.context() as earlier:
-            for name in ("begin", "add", "take_back", "moved"):
+            for name in ("begin", "add", "revert_block", "on_base_moved"):
                 earlier.setattr(History, name, lambda *_: None)
             life.grow(blocks, FEW)
         life.grow(5, ALL)

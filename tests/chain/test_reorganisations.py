@@ -10,7 +10,7 @@ from raclette.chain.block import Block
 from raclette.chain.chain import Chain, Reorganisation
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
-from raclette.chain.state import FlatState, Merged, StateJournal, StateLayer
+from raclette.chain.state import FlatState, MergeMemo, StateJournal, StateLayer
 from raclette.chain.trie.persistent import root_of_mapping
 from raclette.chain.trie.proof import verify_proof
 from raclette.primitives.hashing import keccak256
@@ -338,8 +338,8 @@ def test_long_abandoned_branch_is_pruned_in_one_pass(monkeypatch: pytest.MonkeyP
             world.chain.check(block)
         world.adopt(block)
     looks = []
-    is_idle = Chain._is_idle
-    monkeypatch.setattr(Chain, "_is_idle", lambda *given: looks.append(given) or is_idle(*given))
+    is_evictable = Chain._is_evictable
+    monkeypatch.setattr(Chain, "_is_evictable", lambda *given: looks.append(given) or is_evictable(*given))
     world.chain.check(world.blocks[tips[1].hash])
     assert len(list(world.chain.beside())) == 10
     assert len(looks) < 300
@@ -349,10 +349,10 @@ def test_layers_of_a_branch_share_one_copy_of_old_base_values() -> None:
     base = FlatState(MemoryStore())
     layers = [StateLayer(base).child(number, {b"own": b"%d" % number}) for number in range(3)]
     for piece in (b"3", b"2", b"1"):
-        merged: Merged = {}
+        merged: MergeMemo = {}
         before = {b"all": piece, piece: piece}
         for layer in layers:
-            layer.put_under(before, merged)
+            layer.preserve_base_values(before, merged)
     assert [layer.get(b"own") for layer in layers] == [b"0", b"1", b"2"]
     assert {layer.get(b"all") for layer in layers} == {b"3"}
     assert len({id(layer._under) for layer in layers}) == 1

@@ -9,7 +9,7 @@ from raclette.chain.trie.bulk import nodes_of_state, root_of_state
 from raclette.chain.trie.nodes import path_of
 from raclette.chain.trie.persistent import root_of_mapping
 from raclette.chain.trie.proof import verify_proof
-from raclette.chain.trie.state_trie import Paths, StateTrie, updated
+from raclette.chain.trie.state_trie import PathCache, StateTrie, updated
 from raclette.chain.trie.table import TrieTable
 from raclette.ledgers.bank.account import encode_account
 from raclette.primitives.hashing import keccak256
@@ -53,7 +53,7 @@ def expected_root(state: dict[bytes, bytes]) -> bytes:
 @pytest.mark.slow
 def test_versions_in_memory_and_on_disk_agree_with_the_yellow_paper() -> None:
     random = Random(5)
-    store, paths = MemoryStore(), Paths()
+    store, paths = MemoryStore(), PathCache()
     table = TrieTable(store)
     state: dict[bytes, bytes] = {}
     base = table.open(EMPTY_ROOT, EMPTY_ROOT)
@@ -68,7 +68,7 @@ def test_versions_in_memory_and_on_disk_agree_with_the_yellow_paper() -> None:
         table.write(batch, base, new)
         store.write(batch)
         assert dict(store.scan(Table.TRIE)) == dict(nodes_of_state(state)), "nothing missing, no garbage"
-        new.settled(base)
+        new.drop_shared_storages(base)
         if random.below(2):
             table = TrieTable(store)  # simulates a restart
         base = table.open(new.root_hash, EMPTY_ROOT) if random.below(2) else new
@@ -78,7 +78,7 @@ def test_a_slot_is_proven_from_its_accounts_record() -> None:
     random, state, trie = Random(2), dict[bytes, bytes](), StateTrie()
     for _ in range(9):
         changes = draw(random, state)
-        trie = updated(trie, changes, Paths())
+        trie = updated(trie, changes, PathCache())
         state = {key: value for key, value in (state | changes).items() if value}
     address = next(key[1:21] for key in state if len(key) == 53)
     root = trie.storage(path_of(keccak256(address))).root_hash

@@ -38,7 +38,7 @@ def _reader(request: pytest.FixtureRequest):
     patch = pytest.MonkeyPatch()
     patch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
-    patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
+    patch.setattr(subtrees, "operations", subtrees.SubtreeOperations())
     assert request.param == "python" or enable_compiled_functions()
     yield
     patch.undo()

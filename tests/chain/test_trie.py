@@ -14,11 +14,11 @@ from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.roots import ordered_root
 from raclette.chain.trie import subtrees as subtrees
-from raclette.chain.trie.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, path_of
-from raclette.chain.trie.persistent import Trie, child_of, kid_of, root_of_mapping
+from raclette.chain.trie.nodes import Extension, Leaf, Subtree, decode_node, decode_path, encode_path, path_of
+from raclette.chain.trie.persistent import Trie, branch_child, extension_child, root_of_mapping
 from raclette.chain.trie.proof import InvalidProof, verify_proof
 from raclette.chain.trie.state_trie import StateTrie
-from raclette.chain.trie.subtrees import unfolded
+from raclette.chain.trie.subtrees import unpack_top
 from raclette.chain.trie.table import TrieTable, difference, walk
 from raclette.primitives import hashing, rlp
 from raclette.primitives.errors import DecodeError, StoreDamaged
@@ -37,7 +37,7 @@ def _worker(request: pytest.FixtureRequest):
     """Run each test with the Python subtree updates and with the compiled ones."""
     patch = pytest.MonkeyPatch()
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
-    patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
+    patch.setattr(subtrees, "operations", subtrees.SubtreeOperations())
     patch.setattr(transaction, "_read_transfer", transaction._read_transfer)
     assert request.param == "python" or enable_compiled_functions()
     yield
@@ -218,18 +218,18 @@ def test_the_stored_trie_is_exactly_the_last_version(history: list[dict[bytes, b
 
 def _entries(trie: Trie) -> list[tuple[bytes, bytes]]:
     found = []
-    stack: list[tuple[bytes, Kept]] = [] if trie.root is None else [(b"", trie.root)]
+    stack: list[tuple[bytes, Subtree]] = [] if trie.root is None else [(b"", trie.root)]
     while stack:
         path, kept = stack.pop()
-        node = unfolded(kept)
+        node = unpack_top(kept)
         if isinstance(node, Leaf):
             found.append((key_of(path + node.path), node.value))
         elif isinstance(node, Extension):
-            stack.append((path + node.path, child_of(node, path + node.path, trie.source)))
+            stack.append((path + node.path, extension_child(node, path + node.path, trie.source)))
         else:
             for slot in range(17):
                 below = path + bytes((slot,))
-                kid = kid_of(node, slot, below, trie.source)
+                kid = branch_child(node, slot, below, trie.source)
                 if kid is not None:
                     stack.append((below, kid))
     return found

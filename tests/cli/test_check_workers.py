@@ -18,7 +18,7 @@ from waiting import PATIENCE_S, eventually
 
 from cli.shell import Shell
 from raclette.chain import verify_blocks
-from raclette.chain.archive import Archive, Kept, number_key
+from raclette.chain.archive import Archive, FirstKept, number_key
 from raclette.chain.pruning import prune_step
 from raclette.chain.verify_blocks import RANGE_BLOCKS, BlockCheck, CheckPlan, RangeReport
 from raclette.cli.benchmarks.signed_chain import VALIDATORS, SignedChain, certify, write_genesis
@@ -151,7 +151,7 @@ def test_restore_refuses_intact_ranges_that_do_not_join(shell: Shell, store: Roc
 
 
 def test_workers_verify_what_a_pruned_chain_keeps(shell: Shell, store: RocksStore) -> None:
-    kept = Kept()
+    kept = FirstKept()
     while kept.block < EDGE - 10:
         kept = prune_step(Archive(store), kept, EDGE - 10, {BORDER_AT})
     assert kept.header > BORDER_AT
@@ -204,7 +204,7 @@ def test_check_finds_all_damage_after_its_workers_are_killed(
 def test_check_keeps_its_moment_while_a_node_prunes(store: RocksStore, capsys: pytest.CaptureFixture[str]) -> None:
     expected = flip(store, Table.RECEIPTS, 1)
     with closing(RocksStore(store.path, read_only=True)) as moment:
-        prune_step(Archive(store), Kept(), 10, ())
+        prune_step(Archive(store), FirstKept(), 10, ())
         (found,) = examine(opener()(moment), plan=plan_check(moment, opener(), {}, 2, Progress()))
     assert found.startswith(expected)
     assert "a running node has changed the database" in capsys.readouterr().err

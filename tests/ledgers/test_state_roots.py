@@ -134,7 +134,7 @@ def proven(root, key, proof):
 
 def disable_compiled_code(monkeypatch):
     monkeypatch.setattr("raclette.ledgers.evm.ledger.best_machine", lambda: machine_called("plain"))
-    monkeypatch.setattr(subtrees, "work", subtrees.SubtreeOperations())
+    monkeypatch.setattr(subtrees, "operations", subtrees.SubtreeOperations())
     monkeypatch.setattr(hashing, "_keccak256", hashing._by_library)
     monkeypatch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
 

@@ -107,7 +107,7 @@ def test_has_follows_a_journal_that_reverts():
 def test_has_finds_records_that_the_base_has_lost_to_another_branch():
     source, layer = stored([{"id": 0}, {"id": 1}]), stored([{"id": 2}, {"id": 3}])
     for key, expected in zip(source.keys(ENTRY_PREFIX), ([0, 3], [0, 1]), strict=True):
-        layer.put_under({key: source.get(key)}, {})
+        layer.preserve_base_values({key: source.get(key)}, {})
         for state in (layer, layer.child(1, {})):
             assert [value for value in range(4) if History(Past(state)).has("id", value)] == expected
 

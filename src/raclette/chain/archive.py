@@ -38,7 +38,7 @@ BASE_KEY = b"chain/base"
 UNDO_FROM_KEY = b"chain/undo-from"
 # The extent of the per-key state history (`history`): its lowest block's number, then the hash of its highest block.
 HISTORY_KEY = b"chain/history"
-# The two numbers of `Kept`; absent while nothing is pruned.
+# The two numbers of `FirstKept`; absent while nothing is pruned.
 FIRST_BLOCK_KEY = b"chain/first"
 # Followed by number (8 bytes) and hash: a block of the tree. The value is the reward it paid.
 TREE_PREFIX = b"tree/"
@@ -64,25 +64,25 @@ def damaged(table: Table, key: bytes, what: str) -> StoreDamaged:
     return StoreDamaged(f"table {table.value}, key {key.hex() or 'empty'}: {what}")
 
 
-class Kept(NamedTuple):
+class FirstKept(NamedTuple):
     """The lowest numbers from which a store has every whole `block` and every `header`; zeros if none is pruned."""
 
     block: int = 0
     header: int = 0
 
 
-def read_kept(store: Reader) -> Kept:
+def read_kept(store: Reader) -> FirstKept:
     """Return the numbers of the first unpruned block and header. Raises StoreDamaged."""
     row = store.get(Table.META, FIRST_BLOCK_KEY)
     if row is None:
-        return Kept()
-    kept = Kept(int.from_bytes(row[:8]), int.from_bytes(row[8:]))
+        return FirstKept()
+    kept = FirstKept(int.from_bytes(row[:8]), int.from_bytes(row[8:]))
     if len(row) != 16 or kept.header > kept.block:
         raise damaged(Table.META, FIRST_BLOCK_KEY, "expected the numbers of the first block and the first header")
     return kept
 
 
-def put_kept(batch: Batch, store: Reader, kept: Kept) -> None:
+def put_kept(batch: Batch, store: Reader, kept: FirstKept) -> None:
     """Record the first unpruned block and header, and raise the store's format so that older releases refuse it."""
     batch.put(Table.META, FIRST_BLOCK_KEY, number_key(kept.block) + number_key(kept.header))
     needed = contract.FORMAT_PRUNED.to_bytes(4, "big")

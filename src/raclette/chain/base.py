@@ -73,18 +73,18 @@ class Base:
         lowest = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
         return lowest if first is None else min(lowest, max(first - 1, self.number - limits.history_depth))
 
-    def old(self, header: Header) -> OldState | None:
+    def state_from_history(self, header: Header) -> OldState | None:
         """Return an ancestor's state from the per-key history, or None if it is within `undo_depth`."""
         if self.number - header.number <= self._limits.undo_depth:
             return None
         return OldState(self._archive.store, self.flat, header.number)
 
-    def old_layer(self, header: Header) -> StateLayer | None:
+    def layer_from_history(self, header: Header) -> StateLayer | None:
         """Return an old state as a layer over the base, or None if the history exceeds `proof_rows_max`.
 
         Merkle proofs need this form. Building it scans every row of the per-key history, hence the limit.
         """
-        if not self.history.is_shorter(self._limits.proof_rows_max):
+        if not self.history.has_fewer_rows(self._limits.proof_rows_max):
             return None
         return StateLayer(self.flat, (), under=changed_since(self._archive.store, header.number))
 
@@ -125,7 +125,7 @@ class Base:
             merged.update(undo)
             nodes.append(TreeNode(header, reward))
             batch.delete(Table.UNDO, header.hash)
-            self.history.take_back(batch, header.number, undo)  # deletes the block's history rows
+            self.history.revert_block(batch, header.number, undo)
             put_tree(batch, header, reward)
         last = blocks[-1]
         parent = self._archive.need_header(last.parent_hash)
@@ -161,11 +161,11 @@ class Base:
         """
         merged = Changes()
         # Lower the start of the history even if the blocks have no rows in it.
-        self.history.take_back(batch, parent.number + 1, {})
+        self.history.revert_block(batch, parent.number + 1, {})
         if parent.state_root != self.header.state_root:
             for number, block_hash in enumerate(hashes, parent.number + 1):
                 undo = self._need_undo(block_hash)[1]
-                self.history.take_back(batch, number, undo)
+                self.history.revert_block(batch, number, undo)
                 for key, value in undo.items():
                     merged.setdefault(key, value)  # the oldest block overwrote the value that `parent` had
         before = self.flat.get_many(merged)
@@ -183,14 +183,14 @@ class Base:
                 batch.put(Table.STATE, key, value)
         self._table.write(batch, self.trie, trie)
         batch.put(Table.META, BASE_KEY, header.hash)
-        self.history.moved(batch, header)  # records the history's new end and deletes some expired rows
+        self.history.on_base_moved(batch, header)  # records the history's new end and deletes some expired rows
         self._archive.store.write(batch)
-        self.flat.replaced(changes)  # updates the read cache
+        self.flat.update_caches(changes)
         self.header = header
         self.trie = trie
         self._table.trim(trie, self._limits.trie_nodes_max)  # unloads trie nodes if too many are in memory
 
-    def undone(self, trie: StateTrie, before: Changes) -> StateTrie:
+    def parent_trie(self, trie: StateTrie, before: Changes) -> StateTrie:
         """Return the parent's trie from a block's `trie` and its undo values. Raises StoreDamaged."""
         return self._executor.update(trie, before)
 
@@ -204,7 +204,7 @@ class Base:
             raise damaged(Table.UNDO, block_hash, "missing")
         return record
 
-    def past(self, header: Header) -> HistoricalState | None:
+    def state_from_undo(self, header: Header) -> HistoricalState | None:
         """Return the state after an ancestor of the base, or None if its undo records are pruned."""
         merged: Changes = {}
         cursor = self.header

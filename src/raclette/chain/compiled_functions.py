@@ -47,7 +47,7 @@ def enable_compiled_functions() -> bool:
     # Each call replaces the implementation that its module uses.
     hashing.install_keccak256(keccak256)
     transaction.read_transfers_by(read_transfer)
-    subtrees.work_by(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))
+    subtrees.install_operations(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))
     return True
 
 

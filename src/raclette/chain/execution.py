@@ -20,7 +20,7 @@ from raclette.chain.receipt import bloom_of_receipts
 from raclette.chain.rewards import Reward, own_part, pay_others
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, StateJournal, StateLayer
-from raclette.chain.trie.state_trie import Paths, StateTrie, updated
+from raclette.chain.trie.state_trie import PathCache, StateTrie, updated
 from raclette.primitives.errors import FalseBody, InvalidBlock, Refused
 from raclette.primitives.hashing import ZERO_HASH
 
@@ -76,7 +76,7 @@ class Executor:
         self._optional = optional_members(ledger)
         self.decode = decode
         self._limits = limits
-        self._paths = Paths()
+        self._paths = PathCache()
         # Returns the hash of a block's ancestor at a height; set by the chain.
         self.hash_before: Callable[[bytes, int], bytes] = lambda block_hash, number: ZERO_HASH
 

@@ -46,7 +46,7 @@ def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
     return result
 
 
-def set_aside(
+def strip_ignored_keys(
     data: Mapping[str, Any], keys: Sequence[str], config_keys: Sequence[str]
 ) -> tuple[dict[str, Any], tuple[str, ...]]:
     """Return the genesis `data` without the keys that are ignored, and the paths of those keys.
@@ -91,7 +91,7 @@ def _is_ignorable(key: str, value: Any) -> bool:
     return value in (None, 0) or (isinstance(value, str) and re.fullmatch("0x0*|0", value) is not None)
 
 
-def explain(unused: Sequence[str], used: Sequence[str]) -> str:
+def missing_config_message(unused: Sequence[str], used: Sequence[str]) -> str:
     """Return the error message for a geth or Besu genesis without protocol and ledger.
 
     `unused` are the paths of the file's ignored keys, and `used` the top-level keys that Raclette reads.

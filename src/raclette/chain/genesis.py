@@ -100,7 +100,7 @@ class Genesis:
         """
         loaded = source if isinstance(source, Mapping) else _load(source)
         # Remove the keys that only geth or Besu use; `unused` lists their paths.
-        data, unused = foreign_genesis.set_aside(loaded, _KEYS, _CONFIG_KEYS)
+        data, unused = foreign_genesis.strip_ignored_keys(loaded, _KEYS, _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
         fields: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
         # `attempt(function, *arguments)` returns the call's result, or records its ConfigError and returns None.
@@ -112,7 +112,7 @@ class Genesis:
             if config.keys() & _CONFIG_KEYS[1:] or not (unused or config or "config" not in data):
                 fields |= _protocol_and_ledger(config, mistakes)
             else:
-                mistakes.add(foreign_genesis.explain(unused, _KEYS[1:]))
+                mistakes.add(foreign_genesis.missing_config_message(unused, _KEYS[1:]))
             fields["chain_id"] = mistakes.attempt(_chain_id, config)
         for key, (name, read) in _READERS.items():
             if key in data:

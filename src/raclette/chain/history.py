@@ -47,7 +47,7 @@ class OldState(StateReader):
         self._reader, self._flat = reader, flat
         self._next_number_key = number_key(number + 1)
 
-    def over(self, frozen: Reader) -> "OldState":
+    def on_snapshot(self, frozen: Reader) -> "OldState":
         """Return the same state over a store snapshot."""
         return OldState(frozen, FlatState(frozen), int.from_bytes(self._next_number_key) - 1)
 
@@ -146,7 +146,7 @@ class History:
         """
         if not self._adds:
             # Rows that are left from an earlier setting are deleted gradually.
-            self._sweeps = not self.is_shorter(1)  # true if any row exists
+            self._sweeps = not self.has_fewer_rows(1)
             return
         self._sweeps = self._limits.history_depth < HISTORY_ALL
         first, reached = self._read()
@@ -167,7 +167,7 @@ class History:
             self._archive.store.write(batch)
         self.first = min(first, undo_from)
         batch = Batch()
-        self.moved(batch, base)
+        self.on_base_moved(batch, base)
         self._archive.store.write(batch)
 
     def add(self, batch: Batch, number: int, before: Changes) -> None:
@@ -177,7 +177,7 @@ class History:
             for key, value in before.items():
                 batch.put(Table.UNDO, ROW + key + suffix, value or b"")
 
-    def take_back(self, batch: Batch, number: int, before: Changes) -> None:
+    def revert_block(self, batch: Batch, number: int, before: Changes) -> None:
         """Delete the rows of a reverted block."""
         if self.first is not None:
             suffix = number_key(number)
@@ -185,7 +185,7 @@ class History:
                 batch.delete(Table.UNDO, ROW + key + suffix)
             self.first = min(self.first, number)
 
-    def moved(self, batch: Batch, base: Header) -> None:
+    def on_base_moved(self, batch: Batch, base: Header) -> None:
         """Record the new base and prune some expired rows, cycling through the table."""
         # Rows of blocks below `oldest` have expired. If the history is disabled, that is all of them.
         oldest = base.number + 1 - (self._limits.history_depth if self._adds else 0)
@@ -217,6 +217,6 @@ class History:
     def _rows(self, limit: int) -> Iterator[bytes]:
         return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _END), limit))
 
-    def is_shorter(self, rows: int) -> bool:
+    def has_fewer_rows(self, rows: int) -> bool:
         """Return whether the history has fewer than `rows` rows."""
         return sum(1 for _ in self._rows(rows)) < rows

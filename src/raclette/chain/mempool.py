@@ -459,7 +459,7 @@ class Mempool:
             end, cost, count, size, old = next_nonce, 0, 0, 0, None
         else:
             if lane.next != next_nonce:
-                self._waiting.settle(lane, next_nonce)  # sets `lane.next` and drops lower nonces
+                self._waiting.set_next_nonce(lane, next_nonce)
             end, cost, count, size = lane.end, lane.cost, len(lane.nonces), lane.bytes
             old = lane.entries.get(nonce)
         if nonce > end + self.limits.gap_max:
@@ -594,7 +594,7 @@ class Mempool:
         for transaction in transactions:
             lane = self._lanes.get(transaction.sender)
             if transaction.nonce is not None and lane is not None and transaction.nonce < lane.next:
-                self._waiting.settle(lane, transaction.nonce)
+                self._waiting.set_next_nonce(lane, transaction.nonce)
 
     def included(self, transactions: Iterable[Transaction], state: StateReader) -> None:
         """Remove an adopted block's transactions and their conflicts; `state` is the state after the block.
@@ -620,7 +620,7 @@ class Mempool:
             if lane.nonces[-1] < next_nonce:
                 self._waiting.drop(lane)
             else:
-                self._waiting.settle(lane, next_nonce)
+                self._waiting.set_next_nonce(lane, next_nonce)
                 self._recheck(lane, state)
         self._update_other_nonces(transactions, state)
         self._ranking.drop_stale_heads()
@@ -635,7 +635,7 @@ class Mempool:
                 continue
             next_nonce: int = self._ledger.query("nonce", [account], state)
             if lane.next != next_nonce:
-                self._waiting.settle(lane, next_nonce)
+                self._waiting.set_next_nonce(lane, next_nonce)
                 self._recheck(lane, state)
 
     def _release(self, state: StateReader) -> None:
@@ -698,7 +698,7 @@ class Mempool:
             self._waiting.remove(head)
             return
         if standing.next_nonce is not None and standing.next_nonce != lane.next:
-            self._waiting.settle(lane, standing.next_nonce)
+            self._waiting.set_next_nonce(lane, standing.next_nonce)
 
 
 __all__ = ["SHORT_ID_BYTES", "Mempool", "MempoolLimits"]

@@ -67,11 +67,11 @@ class Lanes:
             insort(lane.nonces, nonce)
             if nonce == lane.end:
                 self._extend(lane)
-        # `list_head` enters a new head into the inclusion order. `list_tail` updates the lane's rank for eviction,
+        # `rank_head` enters a new head into the inclusion order. `rank_tail` updates the lane's rank for eviction,
         # which depends on the fees from the given nonce upwards.
         if nonce == lane.next:
-            ranking.list_head(entry)
-        ranking.list_tail(lane, nonce)
+            ranking.rank_head(entry)
+        ranking.rank_tail(lane, nonce)
 
     def remove(self, entry: Entry) -> None:
         """Remove an entry. Later nonces of its lane stop being pending. The ranking's heaps drop it lazily."""
@@ -82,11 +82,11 @@ class Lanes:
             self.pending -= lane.end - nonce
             lane.end = nonce
         self._forget(entry, nonce)
-        self.ranking.list_tail(lane, nonce + 1)
+        self.ranking.rank_tail(lane, nonce + 1)
         if not lane.nonces:
             del self.by_key[lane.key]
 
-    def settle(self, lane: Lane, next_nonce: int) -> None:
+    def set_next_nonce(self, lane: Lane, next_nonce: int) -> None:
         """Set the lane's next nonce, drop lower nonces and recompute the pending range."""
         used_count = bisect_left(lane.nonces, next_nonce)
         self.pending -= lane.end - lane.next
@@ -104,13 +104,13 @@ class Lanes:
         if not lane.nonces:
             self.by_key.pop(lane.key, None)
             return
-        self.ranking.list_tail(lane, lane.nonces[0])
+        self.ranking.rank_tail(lane, lane.nonces[0])
         head = lane.entries.get(next_nonce)
         if head is not None:
-            self.ranking.list_head(head)
+            self.ranking.rank_head(head)
 
     def drop(self, lane: Lane) -> None:
-        """Remove a sender's whole lane. This equals `settle` beyond its last nonce, but takes half the time."""
+        """Remove a sender's whole lane. `set_next_nonce` could do that too, but takes twice as long."""
         del self.by_key[lane.key]
         self.pending -= lane.end - lane.next
         self.bytes -= lane.bytes

@@ -55,7 +55,7 @@ class Entry:
         # True once the entry has left the pool; the heaps may still hold it.
         self.gone = False
 
-    def least_fee(self) -> int:
+    def compute_floor(self) -> int:
         """Compute `floor` from the predecessor's floor."""
         predecessor = self.lane.entries.get((self.transaction.nonce or 0) - 1)
         return self.fee if predecessor is None else min(self.fee, predecessor.floor)
@@ -79,9 +79,9 @@ class Lane:
     def set_floors(self, nonce: int) -> None:
         """Recompute the floors from `nonce` on, after that entry or its predecessor has changed."""
         if (entry := self.entries.get(nonce)) is not None:
-            entry.floor = entry.least_fee()
-        while (entry := self.entries.get(nonce := nonce + 1)) is not None and entry.floor != entry.least_fee():
-            entry.floor = entry.least_fee()
+            entry.floor = entry.compute_floor()
+        while (entry := self.entries.get(nonce := nonce + 1)) is not None and entry.floor != entry.compute_floor():
+            entry.floor = entry.compute_floor()
 
 
 # (-fee, turn, entry): unique by turn, so entries are never compared.
@@ -152,7 +152,7 @@ class Ranking:
             if version != self.version:
                 raise Misuse("the pool changed while its candidates were read")
 
-    def list_head(self, entry: Entry) -> None:
+    def rank_head(self, entry: Entry) -> None:
         """Register the entry as its lane's first executable one."""
         if self._takes_turns:
             entry.turn = self._turns = self._turns + 1
@@ -181,7 +181,7 @@ class Ranking:
         if len(heads) > 2 * len(self._lanes) + SLACK:
             self._rebuild_heads()
 
-    def list_tail(self, lane: Lane, nonce: int) -> None:
+    def rank_tail(self, lane: Lane, nonce: int) -> None:
         """Re-rank the lane's tail after a change at `nonce`."""
         if self._tails_outdated or not lane.nonces:
             return
@@ -207,7 +207,7 @@ class Ranking:
         if self._tails_outdated:
             for lane in self._lanes.values():
                 for nonce in lane.nonces:
-                    lane.entries[nonce].floor = lane.entries[nonce].least_fee()
+                    lane.entries[nonce].floor = lane.entries[nonce].compute_floor()
             self._rebuild_tails()
         self._tails_used = True
         while self._tails:

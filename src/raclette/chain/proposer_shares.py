@@ -15,7 +15,7 @@ from raclette.primitives.errors import Refused
 WHOLE = 1 << 32
 
 
-def in_turn(
+def fair_order(
     proposed: Iterable[tuple[bytes, int]], decode: Callable[[bytes], Transaction], gas_limit: int, limits: ChainLimits
 ) -> list[Transaction]:
     """Decode (transaction, proposer) pairs and order them for a block, dropping undecodable and repeated ones.

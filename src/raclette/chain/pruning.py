@@ -1,22 +1,22 @@
 """Deletion of old final blocks, in bounded atomic steps. The current state is not affected.
 
-A pruned store has whole blocks from number `Kept.block` on, and headers from `Kept.header` on. Below those it has block
-0 and the *anchors*: the blocks after which a new validator set took over. An anchor keeps its header, its row in the
-table of canonical numbers, and its certificate (the proof of finality).
+A pruned store has whole blocks from number `FirstKept.block` on, and headers from `FirstKept.header` on. Below those it
+has block 0 and the *anchors*: the blocks after which a new validator set took over. An anchor keeps its header, its row
+in the table of canonical numbers, and its certificate (the proof of finality).
 """
 
 from collections.abc import Container
 from itertools import islice
 
 from raclette.chain.address_index import HAS_HAD, MARK, PLACE_BYTES, ROW, Place
-from raclette.chain.archive import Archive, Kept, number_key, put_kept
+from raclette.chain.archive import Archive, FirstKept, number_key, put_kept
 from raclette.chain.limits import RETENTION, Retention
 from raclette.store.contract import Batch, Store, Table
 
 
 def prune_step(
-    archive: Archive, kept: Kept, target: int, anchors: Container[int], windows: Retention = RETENTION
-) -> Kept:
+    archive: Archive, kept: FirstKept, target: int, anchors: Container[int], windows: Retention = RETENTION
+) -> FirstKept:
     """Delete some blocks below number `target` in one batch, and return the new lower bounds. Raises StoreDamaged.
 
     `kept` has the present bounds, `anchors` the anchors' block numbers, and `windows` the limits of one step.
@@ -36,9 +36,9 @@ def prune_step(
     numbers = [number for number in range(max(kept.header, 1), first_header) if number not in anchors]
     archive.forget_headers(batch, archive.canonical_many(numbers))
     batch.delete_all(Table.CANONICAL, map(number_key, numbers))
-    put_kept(batch, archive.store, Kept(first_block, first_header))
+    put_kept(batch, archive.store, FirstKept(first_block, first_header))
     archive.store.write(batch)
-    return Kept(first_block, first_header)
+    return FirstKept(first_block, first_header)
 
 
 def sweep_mentions(store: Store, start: bytes, first: int, count: int) -> bytes | None:

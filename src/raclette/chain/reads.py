@@ -24,7 +24,7 @@ from raclette.chain.recent_blocks import RecentBlocks
 from raclette.chain.rewards import Reward
 from raclette.chain.state import StateLayer
 from raclette.chain.state_snapshots import FrozenState, PastState
-from raclette.chain.state_versions import Versions
+from raclette.chain.state_versions import BlockStates
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.verify import verify_chain
@@ -90,7 +90,7 @@ class ChainReads:
         # Hashes of the head's branch above the base, lowest first.
         self._line = self._read_line()
         # Finds a block's state as a layer or a trie, and rebuilds it if it is not in memory.
-        self._versions = Versions(self._archive, self._tree, self._base, executor, limits)
+        self._versions = BlockStates(self._archive, self._tree, self._base, executor, limits)
         # Locally built blocks by `Header.prehash`, which mining does not change.
         self._built: dict[bytes, Outcome] = {}
         # Caches the receipts and decoded transactions of the latest settled blocks.
@@ -137,7 +137,7 @@ class ChainReads:
         node = self._tree.get(block_hash)
         if node is not None:
             return node.header
-        built = self._built_as(block_hash)
+        built = self._built_outcome(block_hash)
         return built.block.header if built is not None else self._archive.header(block_hash)
 
     def block(self, block_hash: bytes) -> Block | None:
@@ -145,7 +145,7 @@ class ChainReads:
         node = self._tree.get(block_hash)
         if node is not None and node.block is not None:
             return node.block
-        built = self._built_as(block_hash)
+        built = self._built_outcome(block_hash)
         if built is not None:
             return built.block
         header = self._archive.header(block_hash)
@@ -190,7 +190,7 @@ class ChainReads:
         node = self._tree.get(block_hash)
         if node is not None and node.block is not None:
             return node.block.encoded_body
-        built = self._built_as(block_hash)
+        built = self._built_outcome(block_hash)
         return built.block.encoded_body if built is not None else self._archive.encoded_body(block_hash)
 
     def _canonical_hash(self, number: int) -> bytes | None:
@@ -258,7 +258,7 @@ class ChainReads:
         stored = self._archive.receipts(block_hash)
         if stored is None and node is not None:
             return self.executed(block_hash).receipts
-        if stored is None and (built := self._built_as(block_hash)) is not None:
+        if stored is None and (built := self._built_outcome(block_hash)) is not None:
             return built.executed.receipts
         return self._deleted.receipts(block_hash) if stored is None else stored
 
@@ -364,7 +364,7 @@ class ChainReads:
 
     def _old(self, header: Header) -> OldState | None:
         """Return the state from the per-key history for a canonical block more than `undo_depth` below the base."""
-        return self._base.old(header) if self._is_settled(header) else None
+        return self._base.state_from_history(header) if self._is_settled(header) else None
 
     def _layer(self, header: Header) -> StateLayer | None:
         """Return the state after a known block, including one built locally and not checked yet."""
@@ -379,7 +379,7 @@ class ChainReads:
         """Return the state trie after a known block, for Merkle proofs; None if it is unavailable."""
         if (built := self._not_entered(header)) is not None:
             layer = self._layer(header)
-            return built.trie or (None if layer is None else self._versions.over_base(header, layer))
+            return built.trie or (None if layer is None else self._versions.trie_from_layer(header, layer))
         return self._versions.proof_trie(header)
 
     def _need_header(self, block_hash: bytes) -> Header:
@@ -390,9 +390,9 @@ class ChainReads:
 
     def _not_entered(self, header: Header) -> Outcome | None:
         """Return the outcome of a locally built block that has not entered the tree yet."""
-        return None if header.hash in self._tree or self._is_settled(header) else self._built_as(header.hash)
+        return None if header.hash in self._tree or self._is_settled(header) else self._built_outcome(header.hash)
 
-    def _built_as(self, block_hash: bytes) -> Outcome | None:
+    def _built_outcome(self, block_hash: bytes) -> Outcome | None:
         """Return the execution result of the locally built block with this hash, or None."""
         for outcome in self._built.values():
             if outcome.block.header.hash == block_hash:

@@ -2,7 +2,7 @@
 
 The store holds one *flat* state, a plain key-value table: that of the *base* block. Every other state is a *layer* of
 the values that differ from the base. When the base moves, putting the overwritten values underneath the layer's own
-(`put_under`) keeps a layer valid on any branch.
+(`preserve_base_values`) keeps a layer valid on any branch.
 
 A layer consists of *segments*, each a dictionary with the changes of consecutive blocks. A read checks them newest
 first. Segments merge like a binary counter, so 100 blocks cost at most seven look-ups.
@@ -74,7 +74,7 @@ class FlatState:
             values |= read
         return values
 
-    def replaced(self, changes: Changes) -> None:
+    def update_caches(self, changes: Changes) -> None:
         """Update the cache and the indexes with changes that were written to the store."""
         self._remember(changes.items())
         self._indexes.add(changes)
@@ -103,7 +103,7 @@ _Segment: TypeAlias = tuple[int, int, Changes, Indexes]
 
 # A memo for one move of the base, so that layers that shared their underlying values still share them afterwards:
 # id(old values) -> (old values, merged values). Holding the old dictionary keeps its id from being reused.
-Merged: TypeAlias = dict[int, tuple[Changes, Changes]]
+MergeMemo: TypeAlias = dict[int, tuple[Changes, Changes]]
 
 
 class StateLayer:
@@ -155,11 +155,11 @@ class StateLayer:
         return child
 
     @property
-    def underneath(self) -> int:
+    def preserved_count(self) -> int:
         """The number of former base values held; 0 while the base only moves towards this block."""
         return len(self._under or ())
 
-    def put_under(self, before: Changes, merged: Merged) -> None:
+    def preserve_base_values(self, before: Changes, merged: MergeMemo) -> None:
         """Keep the values `before`, which the base has overwritten. Share `merged` among all layers of a move."""
         old = self._under
         if old and id(old) not in merged:
@@ -168,19 +168,19 @@ class StateLayer:
         self._under = merged[id(old)][1] if old else before
         self._maps = self._list_maps()
 
-    def settle(self, base_number: int, before: Changes, merged: Merged) -> None:
+    def drop_persisted_segments(self, base_number: int, before: Changes, merged: MergeMemo) -> None:
         """Drop the segments that the base, now the ancestor `base_number`, has absorbed.
 
         A layer that already holds values of former bases drops nothing, since a dropped segment could uncover an
-        outdated value among them. It adds `before` to them, as `put_under` describes.
+        outdated value among them. It adds `before` to them, as `preserve_base_values` describes.
         """
         if self._under:
-            self.put_under(before, merged)
+            self.preserve_base_values(before, merged)
             return
         self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 
-    def over(self, frozen: Reader) -> "StateLayer":
+    def on_snapshot(self, frozen: Reader) -> "StateLayer":
         """Return the same state over a store snapshot, which stays valid while the chain changes."""
         return StateLayer(FlatState(frozen), self._segments, self._under)
 

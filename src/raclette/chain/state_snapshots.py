@@ -19,7 +19,7 @@ from raclette.chain.ledger import StateReader
 from raclette.chain.limits import ChainLimits
 from raclette.chain.receipt import Receipt
 from raclette.chain.state import StateLayer
-from raclette.chain.state_versions import Versions
+from raclette.chain.state_versions import BlockStates
 from raclette.chain.tree import BlockTree
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.store.contract import Reader, Store
@@ -31,7 +31,7 @@ class FrozenState:
     def __init__(self, frozen: Reader, layer: StateLayer | OldState, before: Mapping[int, bytes]) -> None:
         """Bind the layer to `frozen`, a store snapshot taken while the layer was valid."""
         self._archive = Archive(cast(Store, frozen))  # nothing here writes
-        self._layer = layer.over(frozen)
+        self._layer = layer.on_snapshot(frozen)
         self._before = before
 
     def state(self) -> StateReader:
@@ -54,13 +54,14 @@ class PastState:
         """Read from `frozen`, a store snapshot taken while `base` was the base."""
         archive = self._archive = Archive(cast(Store, frozen))
         self._base, self._header = Base(archive, base, executor, limits), header
-        # `Versions` rebuilds states and tries. Its tree of blocks above the base is empty, since none is needed here.
-        self._versions = Versions(archive, BlockTree(), self._base, executor, limits)
+        # `BlockStates` rebuilds states and tries. Its tree of blocks above the base is empty, since none is needed
+        # here.
+        self._versions = BlockStates(archive, BlockTree(), self._base, executor, limits)
 
     def state(self) -> StateReader | None:
         """Return the state, or None if it is pruned. The first call is slow."""
         # Very old states come from the per-key history; newer ones are rebuilt by undoing blocks from the base.
-        return self._base.old(self._header) or self._versions.layer(self._header)
+        return self._base.state_from_history(self._header) or self._versions.layer(self._header)
 
     def block_hash(self, number: int) -> bytes:
         """Return the hash of the ancestor at `number`, or zeros."""

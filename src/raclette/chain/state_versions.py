@@ -15,7 +15,7 @@ from raclette.chain.execution import Executor, Outcome
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.roots import ordered_root
-from raclette.chain.state import Changes, Merged, StateLayer
+from raclette.chain.state import Changes, MergeMemo, StateLayer
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.trie.state_trie import StateTrie
 from raclette.primitives.errors import InvalidBlock, StoreDamaged
@@ -25,7 +25,7 @@ from raclette.store.contract import Table
 PAST_KEPT_MAX = 4
 
 
-class Versions:
+class BlockStates:
     """Layers and tries by block, over the base."""
 
     def __init__(self, archive: Archive, tree: BlockTree, base: Base, executor: Executor, limits: ChainLimits) -> None:
@@ -55,7 +55,7 @@ class Versions:
             # Getting the layer may re-execute the block, which also sets its trie.
             layer = self.layer(header)
             if node.trie is None and layer is not None and not self._follow(node):
-                node.trie = self.over_base(header, layer)
+                node.trie = self.trie_from_layer(header, layer)
         return node.trie
 
     def _follow(self, node: TreeNode) -> bool:
@@ -81,18 +81,18 @@ class Versions:
         """Return the trie like `trie`, or None if that would read too much history."""
         # `old` is None unless the block is too old for undo records. Its state then comes from the per-key history
         # (`history`), all of which `old_layer` must scan.
-        if header.hash in self._tree or self._base.old(header) is None:
+        if header.hash in self._tree or self._base.state_from_history(header) is None:
             return self.trie(header)
         cached = self._past.get(header.hash)
         if cached is None:
-            layer = self._base.old_layer(header)
+            layer = self._base.layer_from_history(header)
             if layer is None:
                 return None
-            cached = layer, self.over_base(header, layer)
+            cached = layer, self.trie_from_layer(header, layer)
             self._remember(header, cached)
         return cached[1] or self.trie(header)
 
-    def need_changes(self, node: TreeNode) -> None:
+    def ensure_changes(self, node: TreeNode) -> None:
         """Make sure that `node.changes` is set, by executing the block again if necessary."""
         if node.changes is None:
             node.layer = None
@@ -120,43 +120,43 @@ class Versions:
             except InvalidBlock as problem:
                 yield str(problem)
 
-    def hold(self, node: TreeNode, outcome: Outcome, parent: StateLayer) -> None:
+    def attach_outcome(self, node: TreeNode, outcome: Outcome, parent: StateLayer) -> None:
         """Store the `outcome` of a block's execution in its `node`; `parent` is the state before the block."""
         node.executed = outcome.executed
         node.changes = outcome.changes
         node.trie = outcome.trie
         node.layer = parent.child(node.header.number, outcome.changes)
 
-    def moved(self, before: Changes, settled: Set[bytes]) -> None:
+    def on_base_moved(self, before: Changes, settled: Set[bytes]) -> None:
         """Update all states after a move of the base, which overwrote the values `before`.
 
         `settled` holds the hashes of the new base's descendants if it advanced along the tree, and is otherwise empty.
         """
         self._past.clear()
-        merged: Merged = {}  # a memo that lets the layers share their copies of the overwritten values
+        merged: MergeMemo = {}  # a memo that lets the layers share their copies of the overwritten values
         for node in self._tree:
             if node.layer is None:
                 continue
             if node.header.hash in settled:
                 node.layer = self._settled_over(node, node.layer, before, merged)
                 if node.trie is not None:
-                    node.trie.settled(self._base.trie)  # drops the storage tries that it shares with the base
+                    node.trie.drop_shared_storages(self._base.trie)
             else:
                 # The layer keeps the overwritten values beneath its own, so that its reads give the same results.
-                node.layer.put_under(before, merged)
+                node.layer.preserve_base_values(before, merged)
                 # The trie's unloaded nodes were those of the old base. It is rebuilt from the new base on demand.
                 node.trie = None
-        self._base.trie.leave_accounts()  # drops the base's loaded storage tries
+        self._base.trie.drop_storages()
 
-    def _settled_over(self, node: TreeNode, layer: StateLayer, before: Changes, merged: Merged) -> StateLayer:
+    def _settled_over(self, node: TreeNode, layer: StateLayer, before: Changes, merged: MergeMemo) -> StateLayer:
         """Return the layer of a block whose ancestor is the new base."""
         parent_node = self._tree.get(node.header.parent_hash)
         parent = self._base.layer() if parent_node is None else parent_node.layer
-        if layer.underneath and parent is not None and node.changes is not None:
-            # The layer holds values of former bases (`underneath` counts them), from when the base was on another
+        if layer.preserved_count and parent is not None and node.changes is not None:
+            # The layer holds values of former bases, from when the base was on another
             # branch. Rebuild it without them, or all its descendants would inherit them.
             return parent.child(node.header.number, node.changes)
-        layer.settle(self._base.number, before, merged)  # drops the changes that the base now includes
+        layer.drop_persisted_segments(self._base.number, before, merged)
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:
@@ -164,7 +164,7 @@ class Versions:
         side_nodes = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
         spare_keys = self._limits.side_keys_max
         for newer_count, node in enumerate(reversed(side_nodes)):
-            spare_keys -= 0 if node.layer is None else node.layer.underneath
+            spare_keys -= 0 if node.layer is None else node.layer.preserved_count
             # The newest side block is exempt from the limit on keys.
             if newer_count >= self._limits.side_layers_max or (newer_count and spare_keys < 0):
                 node.layer = node.trie = node.changes = node.executed = node.block = None
@@ -174,7 +174,7 @@ class Versions:
             return self._base.layer()
         cached = self._past.get(header.hash)
         if cached is None:
-            past = self._base.past(header)
+            past = self._base.state_from_undo(header)
             if past is None:
                 return None
             cached = past.layer, None
@@ -194,11 +194,11 @@ class Versions:
             return None
         trie = self._past[header.hash][1]
         if trie is None:
-            trie = self.over_base(header, layer)
+            trie = self.trie_from_layer(header, layer)
             self._past[header.hash] = (layer, trie)
         return trie
 
-    def over_base(self, header: Header, layer: StateLayer) -> StateTrie:
+    def trie_from_layer(self, header: Header, layer: StateLayer) -> StateTrie:
         """Build the trie of `layer` from the base's. Raises StoreDamaged if it does not match the header."""
         return self._checked(header, self._executor.update(self._base.trie, layer.difference()))
 
@@ -226,4 +226,4 @@ class Versions:
                 outcome = self._executor.execute(block, step.reward, layer, trie)
             except InvalidBlock as error:
                 raise damaged(Table.BODIES, block.hash, f"no longer executes: {error}") from error
-            self.hold(step, outcome, layer)
+            self.attach_outcome(step, outcome, layer)

@@ -15,7 +15,15 @@ from raclette.chain.history import changes_by_block, history_row
 from raclette.chain.limits import RETENTION, Retention
 from raclette.chain.rewards import Reward
 from raclette.chain.state import Changes
-from raclette.chain.storage_keys import HAS_STORAGE, code_key, is_account, is_code, is_slot, lacks_root, root_in
+from raclette.chain.storage_keys import (
+    HAS_STORAGE,
+    code_key,
+    has_placeholder_root,
+    is_account,
+    is_code,
+    is_slot,
+    root_in,
+)
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
 from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, problem
 from raclette.primitives.errors import StoreDamaged
@@ -83,14 +91,14 @@ def _verify_base(
 def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
     """Yield the problems of a flat state that its root does not reveal: those of code, slots and empty values.
 
-    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root (`lacks_root`).
+    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root.
     """
     for key, value in state.items():
         if not value:
             yield problem(Table.STATE, key, "an empty value, which no state has")
         elif is_code(key) and code_key(keccak256(value)) != key:
             yield problem(Table.STATE, key, "not the code of that hash")
-        elif is_slot(key) and not lacks_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
+        elif is_slot(key) and not has_placeholder_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
             yield problem(Table.STATE, key, "a storage slot that its account's record does not cover")
         elif len(key) == ADDRESS_BYTES and not value.endswith(_PLAIN_ACCOUNT_END) and is_account(value):
             if root_in(value) not in (EMPTY_ROOT, HAS_STORAGE):
@@ -130,7 +138,7 @@ def _verify_past(
             else:
                 overwritten = rows
             parent = archive.need_header(header.parent_hash)
-            trie = base.undone(trie, overwritten)  # should now be the parent's trie
+            trie = base.parent_trie(trie, overwritten)
         except StoreDamaged as damage:
             yield damage.what
             return

@@ -7,8 +7,8 @@ that count.
 
 A *canonical row* maps a number to the hash of the block on the head's branch. The *base* is the block whose state is on
 disk; the *tree* lists the blocks above it and all *side* blocks, which are off the head's branch. A pruned store has
-bodies from number `Kept.block` on and headers from `Kept.header` on. Below that it keeps block 0 and the *anchors*, the
-headers after which the validator set changed.
+bodies from number `FirstKept.block` on and headers from `FirstKept.header` on. Below that it keeps block 0 and the
+*anchors*, the headers after which the validator set changed.
 """
 
 from collections import Counter

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from raclette.chain.chain import Chain
 from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.state import Changes
-from raclette.chain.trie.state_trie import Paths, updated
+from raclette.chain.trie.state_trie import PathCache, updated
 from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS, history_entry
 from raclette.primitives import rlp
 from raclette.primitives.hashing import HASH_BYTES, keccak256
@@ -30,7 +30,7 @@ class HashRecorder:
     """
 
     def __init__(self, chain: Chain) -> None:
-        self._trie, self._paths = chain.idle_trie(), Paths()
+        self._trie, self._paths = chain.idle_trie(), PathCache()
         self._account = chain.state(chain.head.hash).get(HISTORY_ADDRESS)
         self._head_number = chain.head.number
         self.changes: list[Changes] = []

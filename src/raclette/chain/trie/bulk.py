@@ -15,7 +15,7 @@ from itertools import chain, pairwise, starmap, tee
 from operator import xor
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
-from raclette.chain.storage_keys import is_code, is_slot, lacks_root, with_root
+from raclette.chain.storage_keys import has_placeholder_root, is_code, is_slot, with_root
 from raclette.chain.trie.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, Extension, path_of, ref_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import STRING_PREFIXES, encode_bytes, list_prefix
@@ -45,7 +45,7 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
     for key, value in state.items():
         if not value or (len(key) != ADDRESS_BYTES and is_code(key)):
             continue
-        if len(key) == ADDRESS_BYTES and lacks_root(value):
+        if len(key) == ADDRESS_BYTES and has_placeholder_root(value):
             rootless[key] = value
         elif len(key) != ADDRESS_BYTES and is_slot(key):
             # A slot's key is one prefix byte, the account's address and the slot's number.

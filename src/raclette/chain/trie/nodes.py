@@ -84,7 +84,7 @@ def refs_in(branch: bytes) -> list[bytes]:
         raise DecodeError("trie-node", "not one list")
     refs: list[bytes] = []
     while position < end:
-        stop = after(branch, position)
+        stop = item_end(branch, position)
         refs.append(branch[position:stop])
         if stop > end or len(refs) > WIDTH:
             raise DecodeError("trie-node", f"cut, or more than {WIDTH} items")
@@ -92,7 +92,7 @@ def refs_in(branch: bytes) -> list[bytes]:
     return refs
 
 
-def after(branch: bytes, position: int) -> int:
+def item_end(branch: bytes, position: int) -> int:
     """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
     prefix = branch[position]
     if prefix == 0xA0:
@@ -125,7 +125,7 @@ class Extension:
 
     __slots__ = ("child", "child_ref", "path")
 
-    def __init__(self, path: bytes, child: "Kept | None", child_ref: bytes) -> None:
+    def __init__(self, path: bytes, child: "Subtree | None", child_ref: bytes) -> None:
         self.path = path
         self.child = child
         self.child_ref = child_ref
@@ -144,14 +144,14 @@ class Extension:
 class Branch:
     """Sixteen children and the value of the key that ends here (child 16). `encoded` is the RLP of their refs.
 
-    `kids` has the 17 children in memory. None means absent or not loaded; the child's ref tells which.
+    `children` has the 17 children in memory. None means absent or not loaded; the child's ref tells which.
     """
 
-    __slots__ = ("encoded", "kids")
+    __slots__ = ("children", "encoded")
 
-    def __init__(self, encoded: bytes, kids: "list[Kept | None]") -> None:
+    def __init__(self, encoded: bytes, children: "list[Subtree | None]") -> None:
         self.encoded = encoded
-        self.kids = kids
+        self.children = children
 
     @property
     def ref(self) -> bytes:
@@ -170,7 +170,7 @@ class Branch:
 
 Node: TypeAlias = Leaf | Extension | Branch
 # A child in memory: a node object, or a packed subtree (see `subtrees`).
-Kept: TypeAlias = Node | bytes
+Subtree: TypeAlias = Node | bytes
 
 
 def decode_node(data: bytes) -> Node:
@@ -198,10 +198,10 @@ def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
     for kid_ref in refs[:TERMINATOR]:
         if len(kid_ref) != 33 or kid_ref[0] != 0xA0:
             _check_child(kid_ref)
-    kids: list[Kept | None] = [None] * WIDTH
+    children: list[Subtree | None] = [None] * WIDTH
     if refs[TERMINATOR] != EMPTY_REF:
-        kids[TERMINATOR] = Leaf(b"", _string(refs[TERMINATOR]))
-    return Branch(data, kids)
+        children[TERMINATOR] = Leaf(b"", _string(refs[TERMINATOR]))
+    return Branch(data, children)
 
 
 def _check_child(ref: bytes) -> None:
@@ -225,7 +225,7 @@ def is_hashed(node: Node) -> bool:
     return len(node.encode()) >= EMBED_BELOW and not (isinstance(node, Leaf) and not node.path)
 
 
-def new_branch() -> tuple[list[bytes], list[Kept | None]]:
+def new_branch() -> tuple[list[bytes], list[Subtree | None]]:
     """Return empty lists of refs and children for a new Branch."""
     return _NO_REFS.copy(), [None] * WIDTH
 
@@ -237,16 +237,16 @@ __all__ = [
     "WIDTH",
     "Branch",
     "Extension",
-    "Kept",
     "Leaf",
     "Node",
-    "after",
+    "Subtree",
     "decode_node",
     "decode_path",
     "encode_branch",
     "encode_leaf",
     "encode_path",
     "is_hashed",
+    "item_end",
     "new_branch",
     "path_of",
     "ref_of",

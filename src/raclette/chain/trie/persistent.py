@@ -10,8 +10,8 @@ Terms from `nodes` and `subtrees`:
 
 - A *path* has one byte per nibble of a key, then the terminator 16. A *slot* is a child's index in a branch.
 - A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash), or a short node's own RLP list.
-- `Kept` is a subtree in memory: a node object or packed bytes. A branch's `kids` are None if absent or not loaded.
-- `folded` packs a subtree if it can, `unfolded` unpacks its top node, and `subtrees.work` operates on encoded nodes.
+- A `Subtree` is a node object or packed bytes. A branch's `children` are None if absent or not loaded.
+- `subtrees.operations` holds the functions, compiled if possible, that work directly on encoded nodes.
 """
 
 from collections.abc import Mapping
@@ -24,9 +24,9 @@ from raclette.chain.trie.nodes import (
     TERMINATOR,
     Branch,
     Extension,
-    Kept,
     Leaf,
     Node,
+    Subtree,
     decode_node,
     encode_branch,
     is_hashed,
@@ -34,7 +34,7 @@ from raclette.chain.trie.nodes import (
     path_of,
     refs_in,
 )
-from raclette.chain.trie.subtrees import folded, ref_to, unfolded
+from raclette.chain.trie.subtrees import ref_to, try_pack, unpack_top
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 
@@ -45,14 +45,14 @@ Change: TypeAlias = tuple[bytes, bytes | None]
 class NodeSource(Protocol):
     """The storage from which a trie loads its nodes."""
 
-    def load(self, path: bytes, ref: bytes) -> Kept:
+    def load(self, path: bytes, ref: bytes) -> Subtree:
         """Load the node at `path` (nibbles from the root) with the hash in `ref`. Raises StoreDamaged."""
 
 
 class NoSource:
     """The source of a trie that is entirely in memory."""
 
-    def load(self, path: bytes, ref: bytes) -> Kept:
+    def load(self, path: bytes, ref: bytes) -> Subtree:
         raise InvariantBroken(f"trie node {path.hex()} is neither in memory nor in a store")
 
 
@@ -61,7 +61,7 @@ class Trie:
 
     __slots__ = ("root", "source")
 
-    def __init__(self, root: Kept | None = None, source: NodeSource | None = None) -> None:
+    def __init__(self, root: Subtree | None = None, source: NodeSource | None = None) -> None:
         self.root = root
         self.source: NodeSource = NoSource() if source is None else source
 
@@ -107,7 +107,7 @@ class Trie:
         nodes: list[Node] = []
         subtree, depth = self.root, 0
         while subtree is not None:
-            node = unfolded(subtree)
+            node = unpack_top(subtree)
             nodes.append(node)
             if isinstance(node, Leaf):
                 break
@@ -115,47 +115,47 @@ class Trie:
                 if not path.startswith(node.path, depth):
                     break
                 depth += len(node.path)
-                subtree = child_of(node, path[:depth], self.source)
+                subtree = extension_child(node, path[:depth], self.source)
             else:
                 slot = path[depth]
                 depth += 1
-                subtree = kid_of(node, slot, path[:depth], self.source)
+                subtree = branch_child(node, slot, path[:depth], self.source)
         return nodes, depth
 
 
-def kid_of(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Kept | None:
+def branch_child(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Subtree | None:
     """Return a branch's child, loading it if needed. `path` is the child's path."""
-    kid = branch.kids[slot]
+    kid = branch.children[slot]
     if kid is None:
-        ref = subtrees.work.ref_at(branch.encoded, path[-1:])
+        ref = subtrees.operations.ref_at(branch.encoded, path[-1:])
         if ref != EMPTY_REF:
-            kid = branch.kids[slot] = _load(path, ref, source)
+            kid = branch.children[slot] = _load(path, ref, source)
     return kid
 
 
-def child_of(extension: Extension, path: bytes, source: NodeSource) -> Kept:
+def extension_child(extension: Extension, path: bytes, source: NodeSource) -> Subtree:
     """Return an extension's child, loading it if needed. `path` is the child's path."""
     if extension.child is None:
         extension.child = _load(path, extension.child_ref, source)
     return extension.child
 
 
-def _load(path: bytes, ref: bytes, source: NodeSource) -> Kept:
+def _load(path: bytes, ref: bytes, source: NodeSource) -> Subtree:
     """Decode a node that is embedded in its ref, or else load it from `source`."""
-    return folded(decode_node(ref)) if ref[0] >= 0xC0 else source.load(path, ref)
+    return try_pack(decode_node(ref)) if ref[0] >= 0xC0 else source.load(path, ref)
 
 
-def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> Kept:
+def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> Subtree:
     """Build the subtree of items[low:high]: at least one, sorted, distinct, sharing `depth` nibbles."""
     first = items[low][0]
     if high - low == 1:
-        return folded(Leaf(first[depth:], items[low][1]))
+        return try_pack(Leaf(first[depth:], items[low][1]))
     last = items[high - 1][0]
     # Find the first nibble at which the items differ. They are sorted, so comparing the first and last suffices.
     split = depth
     while first[split] == last[split]:
         split += 1
-    refs, kids = new_branch()
+    refs, children = new_branch()
     while low < high:
         slot = items[low][0][split]
         end = low + 1
@@ -163,14 +163,14 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
             end += 1
         kid = build(items, low, end, split + 1)
         refs[slot] = ref_to(kid)
-        kids[slot] = kid
+        children[slot] = kid
         low = end
-    return _prepend(first[depth:split], folded(Branch(encode_branch(refs), kids)))
+    return _prepend(first[depth:split], try_pack(Branch(encode_branch(refs), children)))
 
 
 def _update(
-    node: Kept | None, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
-) -> Kept | None:
+    node: Subtree | None, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+) -> Subtree | None:
     """Return the subtree `node` after changes[low:high], which share `depth` nibbles.
 
     None is the empty subtree. An unchanged subtree is returned as the same object, which callers test with `is`. The
@@ -190,9 +190,9 @@ def _update(
 
 def _update_subtree(
     subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
-) -> Kept | None:
+) -> Subtree | None:
     """Replace values in a packed subtree; unpack it if a change cannot be made in the packed form."""
-    new, put_value = subtree, subtrees.work.put_value
+    new, put_value = subtree, subtrees.operations.put_value
     # With several changes, `settle` computes the hashes once at the end.
     defer_hashes = b"\x01" if high - low > 1 else b"\x00"
     for index in range(low, high):
@@ -200,21 +200,21 @@ def _update_subtree(
         new = put_value(new, path[depth:], value, defer_hashes) if value else b""
         # Empty bytes mean that it must be unpacked. Start again from the original, with all changes.
         if not new:
-            node = unfolded(subtree)
+            node = unpack_top(subtree)
             updated = _update(node, changes, low, high, depth, source)
             if updated is node:
                 return subtree
-            return updated if updated is None or isinstance(updated, bytes) else folded(updated)
+            return updated if updated is None or isinstance(updated, bytes) else try_pack(updated)
     if high - low > 1:
-        new = subtrees.work.settle(new)
+        new = subtrees.operations.settle(new)
     return subtree if new == subtree else new
 
 
 def _update_branch(
     branch: Branch, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
-) -> Kept | None:
-    encoded, kids = branch.encoded, branch.kids.copy()
-    put_ref, path = subtrees.work.put_ref, b""
+) -> Subtree | None:
+    encoded, children = branch.encoded, branch.children.copy()
+    put_ref, path = subtrees.operations.put_ref, b""
     # The branch may collapse only if a child was removed. Packing is tried only if a child was loaded, added or
     # removed, or changed its type.
     removed = may_pack = False
@@ -224,16 +224,16 @@ def _update_branch(
         end = low + 1
         while end < high and changes[end][0][depth] == slot:
             end += 1
-        kid = kids[slot]
+        kid = children[slot]
         if kid is None:
             may_pack = True
-            kid = kids[slot] = kid_of(branch, slot, path[: depth + 1], source)
+            kid = children[slot] = branch_child(branch, slot, path[: depth + 1], source)
         if type(kid) is bytes:
             new = _update_subtree(kid, changes, low, end, depth + 1, source)
         else:
             new = _update(kid, changes, low, end, depth + 1, source)
         if new is not kid:
-            kids[slot] = new
+            children[slot] = new
             removed = removed or new is None
             may_pack = may_pack or type(new) is not type(kid)
             encoded = put_ref(encoded, path[depth : depth + 1], EMPTY_REF if new is None else ref_to(new))
@@ -242,39 +242,39 @@ def _update_branch(
         return branch
     # With 16 of its 17 refs empty, the branch has at most one child.
     if removed and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
-        return _collapse(refs, kids, path[:depth], source)
-    return folded(Branch(encoded, kids)) if may_pack else Branch(encoded, kids)
+        return _collapse(refs, children, path[:depth], source)
+    return try_pack(Branch(encoded, children)) if may_pack else Branch(encoded, children)
 
 
-def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source: NodeSource) -> Kept | None:
+def _collapse(refs: list[bytes], children: list[Subtree | None], prefix: bytes, source: NodeSource) -> Subtree | None:
     """Replace a branch that has at most one child by that child."""
     for slot, ref in enumerate(refs):
         if ref != EMPTY_REF:
             step = bytes((slot,))
-            kid = kids[slot]
+            kid = children[slot]
             return _prepend(step, _load(prefix + step, ref, source) if kid is None else kid)
     return None
 
 
-def _prepend(path: bytes, subtree: Kept) -> Kept:
+def _prepend(path: bytes, subtree: Subtree) -> Subtree:
     """Return `subtree` with `path` prepended to its own path."""
     if not path:
         return subtree
-    node = unfolded(subtree)
+    node = unpack_top(subtree)
     if isinstance(node, Leaf):
-        return folded(Leaf(path + node.path, node.value))
+        return try_pack(Leaf(path + node.path, node.value))
     if isinstance(node, Extension):
-        return folded(Extension(path + node.path, node.child, node.child_ref))
-    return folded(Extension(path, subtree, ref_to(subtree)))
+        return try_pack(Extension(path + node.path, node.child, node.child_ref))
+    return try_pack(Extension(path, subtree, ref_to(subtree)))
 
 
-def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: int) -> Kept | None:
+def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: int) -> Subtree | None:
     path, value = changes[low]
     rest = leaf.path
     if high - low == 1 and path[depth:] == rest:
         if value is None:
             return None
-        return leaf if value == leaf.value else folded(Leaf(rest, value))
+        return leaf if value == leaf.value else try_pack(Leaf(rest, value))
     # Merge the leaf's own entry into the sorted changes, unless one of them replaces it, and rebuild from the result.
     items: list[tuple[bytes, bytes]] = []
     leaf_path = path[:depth] + rest
@@ -295,14 +295,14 @@ def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: 
 
 def _update_extension(
     extension: Extension, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
-) -> Kept | None:
+) -> Subtree | None:
     path = extension.path
     first, last = changes[low][0], changes[high - 1][0]
     # The changes are sorted, so all of them share at least the prefix that both the first and the last share.
     common = min(_common(path, first, depth), _common(path, last, depth))
     if common == len(path):
         child_depth = depth + common
-        child = child_of(extension, first[:child_depth], source)
+        child = extension_child(extension, first[:child_depth], source)
         new = _update(child, changes, low, high, child_depth, source)
         if new is child:
             return extension
@@ -312,13 +312,13 @@ def _update_extension(
     if len(effective) < high - low:
         return _update_extension(extension, effective, 0, len(effective), depth, source) if effective else extension
     # A new key diverges inside the path. Put a branch with one child there, and apply the changes to that branch.
-    refs, kids = new_branch()
+    refs, children = new_branch()
     if common + 1 < len(path):
         shorter = Extension(path[common + 1 :], extension.child, extension.child_ref)
-        refs[path[common]], kids[path[common]] = shorter.ref, folded(shorter)
+        refs[path[common]], children[path[common]] = shorter.ref, try_pack(shorter)
     else:
-        refs[path[common]], kids[path[common]] = extension.child_ref, extension.child
-    new = _update_branch(Branch(encode_branch(refs), kids), changes, low, high, depth + common, source)
+        refs[path[common]], children[path[common]] = extension.child_ref, extension.child
+    new = _update_branch(Branch(encode_branch(refs), children), changes, low, high, depth + common, source)
     return None if new is None else _prepend(path[:common], new)
 
 
@@ -341,4 +341,13 @@ def trie_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> T
     return Trie(build(items, 0, len(items), depth=0) if items else None)
 
 
-__all__ = ["NoSource", "NodeSource", "Trie", "build", "child_of", "kid_of", "root_of_mapping", "trie_of_mapping"]
+__all__ = [
+    "NoSource",
+    "NodeSource",
+    "Trie",
+    "branch_child",
+    "build",
+    "extension_child",
+    "root_of_mapping",
+    "trie_of_mapping",
+]

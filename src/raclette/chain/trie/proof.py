@@ -81,8 +81,8 @@ def _follow(root: bytes, path: bytes, node_of: Callable[[bytes], bytes]) -> byte
         slot = path[depth]
         depth += 1
         # The node is a branch. A path ends with the terminator 16, whose slot holds the branch's own value. That is the
-        # only child that decoding puts into `kids`; the others are reached through `refs`.
-        child = node.kids[slot]
+        # only child that decoding puts into `children`; the others are reached through `refs`.
+        child = node.children[slot]
         if isinstance(child, Leaf):  # the branch's own value
             return child.value
         ref = node.refs[slot]

@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.state import Changes
-from raclette.chain.storage_keys import is_code, is_slot, lacks_root, root_in, with_root
-from raclette.chain.trie.nodes import Kept, path_of
+from raclette.chain.storage_keys import has_placeholder_root, is_code, is_slot, root_in, with_root
+from raclette.chain.trie.nodes import Subtree, path_of
 from raclette.chain.trie.persistent import Change, NodeSource, NoSource, Trie
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 
@@ -27,7 +27,10 @@ class StateTrie(Trie):
     __slots__ = ("storages",)
 
     def __init__(
-        self, root: Kept | None = None, source: NodeSource | None = None, storages: Mapping[bytes, Trie] | None = None
+        self,
+        root: Subtree | None = None,
+        source: NodeSource | None = None,
+        storages: Mapping[bytes, Trie] | None = None,
     ) -> None:
         super().__init__(root, source)
         self.storages: Mapping[bytes, Trie] = storages or {}
@@ -49,15 +52,15 @@ class StateTrie(Trie):
         storage = self.storage(path_of(keccak256(address)))
         return [storage.prove(keccak256(slot.to_bytes(HASH_BYTES))) for slot in slots]
 
-    def settled(self, base: "StateTrie") -> None:
+    def drop_shared_storages(self, base: "StateTrie") -> None:
         """Drop the storage tries that are shared with `base`, the version that has just become the base."""
         if self.storages and self is not base:
             self.storages = {path: trie for path, trie in self.storages.items() if base.storages.get(path) is not trie}
 
-    def leave_accounts(self) -> None:
+    def drop_storages(self) -> None:
         """Drop all storage tries, which the table now supplies.
 
-        Call this on the new base, after `settled` has compared the other versions with it.
+        Call this on the new base, after `drop_shared_storages` has compared the other versions with it.
         """
         self.storages = {}
 
@@ -68,7 +71,7 @@ def _storage_of(source: NodeSource, path: bytes, root: bytes) -> Trie:
     return NoSource().load(path, root) if storage is None else storage(path, root)  # type: ignore[return-value]
 
 
-class Paths:
+class PathCache:
     """A cache of the trie paths of state keys, which saves hashing."""
 
     def __init__(self) -> None:
@@ -84,7 +87,7 @@ class Paths:
         return path
 
 
-def updated(trie: StateTrie, changes: Changes, paths: Paths) -> StateTrie:
+def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
     """Return the trie after `changes`, which must include the account record of every changed slot."""
     # Writes to the state trie itself; slot writes by account path; and (path, record) of the accounts whose storage
     # root must be filled in. Contract code is in no trie.
@@ -93,7 +96,7 @@ def updated(trie: StateTrie, changes: Changes, paths: Paths) -> StateTrie:
     rootless: list[tuple[bytes, bytes]] = []
     for key, value in changes.items():
         if len(key) == ADDRESS_BYTES:
-            if value is None or not lacks_root(value):  # deleted, or without the placeholder
+            if value is None or not has_placeholder_root(value):
                 writes.append((paths.of(key), value))
             else:
                 rootless.append((paths.of(key), value))

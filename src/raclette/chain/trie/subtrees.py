@@ -1,11 +1,11 @@
 """Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
 
 A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
-object, and compiled code updates it in one call (`compiled_functions`). `work` holds the active implementation. The
-Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
+object, and compiled code updates it in one call (`compiled_functions`). `operations` holds the active implementation.
+The Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
 
 Terms from `nodes`: a *path* has one byte per nibble, and a *step* is a path of one nibble. A *ref* stands for a node in
-its parent: its hash as an RLP string, or its encoding if that is short. `Kept` is a node object or a packed subtree.
+its parent: its hash as an RLP string, or its encoding if that is short. `Subtree` is a node object or a packed subtree.
 The operations take and return only bytes, even for flags, like their compiled versions in `subtree_kernel`.
 """
 
@@ -18,13 +18,13 @@ from raclette.chain.trie.nodes import (
     WIDTH,
     Branch,
     Extension,
-    Kept,
     Leaf,
     Node,
-    after,
+    Subtree,
     decode_node,
     encode_leaf,
     encode_path,
+    item_end,
     ref_of,
     refs_in,
 )
@@ -39,7 +39,7 @@ SUBTREE_BYTES_MAX = 2_048
 
 def first_of(subtree: bytes) -> bytes:
     """Return the encoding of the top node."""
-    return subtree[: after(subtree, 0)]  # `after` gives the end of the RLP item at an offset
+    return subtree[: item_end(subtree, 0)]
 
 
 def kind_of(subtree: bytes) -> bytes:
@@ -62,7 +62,7 @@ def kid_at(subtree: bytes, step: bytes) -> bytes:
     refs = refs_in(first_of(subtree))
     if refs[step[0]] == EMPTY_REF:
         return b""
-    start = after(subtree, 0)
+    start = item_end(subtree, 0)
     for ref in refs[: step[0]]:
         if ref != EMPTY_REF:
             start = _end(subtree, start)
@@ -71,7 +71,7 @@ def kid_at(subtree: bytes, step: bytes) -> bytes:
 
 def _end(subtree: bytes, start: int) -> int:
     """Return the end of the subtree that begins at `start`."""
-    stop = after(subtree, start)
+    stop = item_end(subtree, start)
     node = decode_node(subtree[start:stop])
     refs = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
     for ref in refs:
@@ -100,10 +100,10 @@ def settle(subtree: bytes) -> bytes:
 
 def differing(old: bytes, new: bytes) -> bytes:
     """Return the nibbles at which two top branches differ; empty if either top node is not a branch."""
-    before, after = refs_in(first_of(old)), refs_in(first_of(new))
-    if len(before) != WIDTH or len(after) != WIDTH:
+    old_refs, new_refs = refs_in(first_of(old)), refs_in(first_of(new))
+    if len(old_refs) != WIDTH or len(new_refs) != WIDTH:
         return b""
-    return bytes(slot for slot in range(TERMINATOR) if before[slot] != after[slot])
+    return bytes(slot for slot in range(TERMINATOR) if old_refs[slot] != new_refs[slot])
 
 
 def renewed(old: bytes, new: bytes) -> bytes:
@@ -127,14 +127,14 @@ def _ref_offsets(branch: bytes, step: bytes) -> tuple[int, int, int]:
     """Return the offset of the first ref, and the start and end of the ref at `step`."""
     first = position = 1 if branch[0] < 0xF8 else branch[0] - 0xF6
     for _ in range(step[0]):
-        position = after(branch, position)
-    return first, position, after(branch, position)
+        position = item_end(branch, position)
+    return first, position, item_end(branch, position)
 
 
 class SubtreeOperations(NamedTuple):
     """An implementation of the subtree operations; the defaults are the Python fallback.
 
-    `folded` packs a node only if its children's subtrees total at most `most` bytes. With 0, it packs only leaves.
+    `try_pack` packs a node only if its children's subtrees total at most `most` bytes. With 0, it packs only leaves.
     """
 
     most: int = 0
@@ -151,43 +151,43 @@ class SubtreeOperations(NamedTuple):
     put_ref: Callable[[bytes, bytes, bytes], bytes] = put_ref
 
 
-work = SubtreeOperations()
+operations = SubtreeOperations()
 
 
-def work_by(other: SubtreeOperations) -> None:
+def install_operations(other: SubtreeOperations) -> None:
     """Install an equivalent, faster implementation for this process."""
-    global work
-    work = other
+    global operations
+    operations = other
 
 
-def ref_to(kept: Kept) -> bytes:
+def ref_to(kept: Subtree) -> bytes:
     """Return the reference of a node or packed subtree in its parent."""
     if isinstance(kept, Leaf):
         return kept.ref
-    return work.ref_of(kept if isinstance(kept, bytes) else kept.encode())
+    return operations.ref_of(kept if isinstance(kept, bytes) else kept.encode())
 
 
-def loaded(data: bytes) -> Kept:
+def decode_stored(data: bytes) -> Subtree:
     """Decode a stored node whose hash has been verified, leaving its children unloaded. Raises DecodeError."""
-    kind = work.kind_of(data)
+    kind = operations.kind_of(data)
     # A leaf's encoding is already a packed subtree. A branch without a value of its own needs no decoding.
     if kind == LEAF:
         return data
-    if kind == BRANCH and work.ref_at(data, STEPS[TERMINATOR]) == EMPTY_REF:
+    if kind == BRANCH and operations.ref_at(data, STEPS[TERMINATOR]) == EMPTY_REF:
         return Branch(data, [None] * WIDTH)
     return decode_node(data)
 
 
-def unfolded(kept: Kept) -> Node:
+def unpack_top(kept: Subtree) -> Node:
     """Unpack the top node of a subtree; its children stay packed."""
     if not isinstance(kept, bytes):
         return kept
-    first = work.first_of(kept)
+    first = operations.first_of(kept)
     node = decode_node(first)
     if isinstance(node, Extension):
         node.child = kept[len(first) :]
     elif isinstance(node, Branch):
-        node.kids = [work.kid_at(kept, step) or None for step in STEPS]
+        node.children = [operations.kid_at(kept, step) or None for step in STEPS]
     return node
 
 
@@ -196,16 +196,16 @@ def _size_max(children: int) -> int:
     return 33 * children + WIDTH - children + 3
 
 
-def folded(node: Node) -> Kept:
+def try_pack(node: Node) -> Subtree:
     """Pack the node's subtree if it is small and fully loaded; otherwise return the node."""
     if isinstance(node, Leaf):
         # A leaf without a path is a branch's own value, which is not encoded as a node.
-        return work.encode_leaf(node.path, node.value) if node.path else node
-    if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.kids.count(None)):
+        return operations.encode_leaf(node.path, node.value) if node.path else node
+    if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.children.count(None)):
         return node  # too long for its loaded children alone, so it has unloaded ones
-    bytes_left = work.most
+    bytes_left = operations.most
     subtrees: list[bytes] = []
-    for kid in [node.child] if isinstance(node, Extension) else node.kids:
+    for kid in [node.child] if isinstance(node, Extension) else node.children:
         if kid is not None:
             if not isinstance(kid, bytes) or len(kid) > bytes_left:
                 return node
@@ -221,4 +221,4 @@ def folded(node: Node) -> Kept:
     return b"".join([encoded, *subtrees]) if len(subtrees) == children else node
 
 
-__all__ = ["SUBTREE_BYTES_MAX", "SubtreeOperations", "folded", "ref_to", "unfolded", "work_by"]
+__all__ = ["SUBTREE_BYTES_MAX", "SubtreeOperations", "install_operations", "ref_to", "try_pack", "unpack_top"]

@@ -5,9 +5,9 @@ removed ones, so no garbage collection is needed. The unloaded nodes of a later 
 the same path; each is checked against its hash when loaded.
 
 The *base* is the block whose state is on disk. A *ref* stands for a node in its parent: 33 bytes (0xa0 and its hash),
-or a short node's own RLP list. Only roots and hashed nodes are *stored*, that is, have a row in the table. `Kept` is a
-subtree in memory: a node object, or bytes that pack a small subtree. `subtrees.work` operates on such bytes, and
-`unfolded` unpacks their top node.
+or a short node's own RLP list. Only roots and hashed nodes are *stored*, that is, have a row in the table. A `Subtree`
+is a node object, or a small subtree that is *packed* into one byte string. `subtrees.operations` holds the functions
+that work on such bytes.
 """
 
 from collections.abc import Iterator
@@ -18,14 +18,14 @@ from raclette.chain.trie.nodes import (
     TERMINATOR,
     Branch,
     Extension,
-    Kept,
     Node,
+    Subtree,
     decode_node,
     is_hashed,
 )
 from raclette.chain.trie.persistent import NodeSource, Trie
 from raclette.chain.trie.state_trie import StateTrie
-from raclette.chain.trie.subtrees import loaded, ref_to, unfolded
+from raclette.chain.trie.subtrees import decode_stored, ref_to, unpack_top
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Reader, Table
@@ -47,7 +47,7 @@ class _StorageSource:
         self._table = table
         self._path = path
 
-    def load(self, path: bytes, ref: bytes) -> Kept:
+    def load(self, path: bytes, ref: bytes) -> Subtree:
         return self._table.load(self._path + path, ref)
 
 
@@ -61,7 +61,7 @@ class TrieTable:
         # Nodes loaded or written since the last `trim`: an upper bound of what the base trie holds in memory.
         self.resident = 0
 
-    def load(self, path: bytes, ref: bytes) -> Kept:
+    def load(self, path: bytes, ref: bytes) -> Subtree:
         """Load the node at `path` and verify it against `ref`. Raises StoreDamaged."""
         data = self._reader.get(Table.TRIE, path)
         if data is None:
@@ -70,7 +70,7 @@ class TrieTable:
             raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: does not hash to {ref[1:].hex()}")
         self.resident += 1
         try:
-            return loaded(data)
+            return decode_stored(data)
         except DecodeError as error:
             raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: {error}") from error
 
@@ -117,17 +117,17 @@ class TrieTable:
             self.resident = 0
 
 
-def _drop_below(node: Kept | None, levels: int) -> None:
+def _drop_below(node: Subtree | None, levels: int) -> None:
     """Unload everything below `node` except the next `levels` levels of branches and their extensions."""
     if isinstance(node, Extension):
         _drop_below(node.child, levels)
     elif isinstance(node, Branch):
         for slot in range(TERMINATOR):
-            kid = node.kids[slot]
+            kid = node.children[slot]
             if levels and isinstance(kid, (Branch, Extension)):
                 _drop_below(kid, levels - 1)
             else:
-                node.kids[slot] = None
+                node.children[slot] = None
 
 
 def difference(old: Trie, new: Trie) -> list[tuple[bytes, bytes | None]]:
@@ -146,7 +146,7 @@ class _Cursor:
 
     __slots__ = ("inside", "node", "ref", "stored")
 
-    def __init__(self, node: Kept | None, ref: bytes, stored: bool, inside: int = 0) -> None:
+    def __init__(self, node: Subtree | None, ref: bytes, stored: bool, inside: int = 0) -> None:
         self.node = node
         self.ref = ref
         self.stored = stored
@@ -156,7 +156,7 @@ class _Cursor:
 _NOWHERE = _Cursor(None, EMPTY_REF, stored=False)
 
 
-def _root_cursor(root: Kept | None) -> _Cursor:
+def _root_cursor(root: Subtree | None) -> _Cursor:
     return _NOWHERE if root is None else _Cursor(root, ref_to(root), stored=True)
 
 
@@ -175,13 +175,15 @@ class _Difference:
         before, after = _loaded(old, path, self._old), _loaded(new, path, self._new)
         # Fast path: `renewed` lists the changed nodes of two packed subtrees of equal shape, or returns nothing.
         if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
-            records = subtrees.work.renewed(before, after)
+            records = subtrees.operations.renewed(before, after)
             if records:
                 self._add(path, records)
                 return
         # Write the new version's row at this path. If only the old version has a row here, delete it.
         if new.stored and after is not None and new.inside == 0:
-            self._writes.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
+            self._writes.append(
+                (path, subtrees.operations.first_of(after) if isinstance(after, bytes) else after.encode())
+            )
         elif old.stored and old.inside == 0:
             self._writes.append((path, None))
         if (
@@ -191,7 +193,7 @@ class _Difference:
         ):
             return
         # General case: the shapes may differ, so advance both versions by one nibble at a time.
-        was, now = before if before is None else unfolded(before), after if after is None else unfolded(after)
+        was, now = before if before is None else unpack_top(before), after if after is None else unpack_top(after)
         for slot in sorted({*_steps(was, old.inside), *_steps(now, new.inside)}):
             self.compare(path + bytes((slot,)), _step(was, old.inside, slot), _step(now, new.inside, slot))
 
@@ -211,7 +213,7 @@ class _Difference:
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
         """Descend into the differing children of two branches (the hot path). Return False if there are none."""
         old, new = _encoding(before), _encoding(after)
-        slots = subtrees.work.differing(old, new)
+        slots = subtrees.operations.differing(old, new)
         for slot in slots:
             step = subtrees.STEPS[slot]
             self.compare(path + step, _child_cursor(before, old, step), _child_cursor(after, new, step))
@@ -224,16 +226,16 @@ def _encoding(node: bytes | Branch) -> bytes:
 
 
 def _child_cursor(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
-    ref = subtrees.work.ref_at(encoded, step)
-    kid = (subtrees.work.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.kids[step[0]]
+    ref = subtrees.operations.ref_at(encoded, step)
+    kid = (subtrees.operations.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.children[step[0]]
     return _Cursor(kid, ref, stored=len(ref) == 33)
 
 
 def _is_leaf(node: bytes | Branch) -> bool:
-    return isinstance(node, bytes) and subtrees.work.kind_of(node) == subtrees.LEAF
+    return isinstance(node, bytes) and subtrees.operations.kind_of(node) == subtrees.LEAF
 
 
-def _loaded(cursor: _Cursor, path: bytes, source: NodeSource) -> Kept | None:
+def _loaded(cursor: _Cursor, path: bytes, source: NodeSource) -> Subtree | None:
     """Return the cursor's node, loading it if needed; None if the trie has nothing there."""
     if cursor.node is None and cursor.ref != EMPTY_REF:
         cursor.node = decode_node(cursor.ref) if cursor.ref[0] >= 0xC0 else source.load(path, cursor.ref)
@@ -251,7 +253,7 @@ def _step(node: Node | None, inside: int, slot: int) -> _Cursor:
     """Return the position one nibble (`slot`) further down. A leaf has nothing stored below it."""
     if isinstance(node, Branch):
         ref = node.refs[slot]
-        return _Cursor(node.kids[slot], ref, stored=len(ref) == 33)
+        return _Cursor(node.children[slot], ref, stored=len(ref) == 33)
     if isinstance(node, Extension) and node.path[inside] == slot:
         if inside + 1 < len(node.path):
             return _Cursor(node, EMPTY_REF, stored=False, inside=inside + 1)
@@ -261,7 +263,7 @@ def _step(node: Node | None, inside: int, slot: int) -> _Cursor:
 
 def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
     """Yield (path, node) of every stored node in key order, without caching loaded nodes."""
-    stack = [] if trie.root is None else [(b"", unfolded(trie.root))]
+    stack = [] if trie.root is None else [(b"", unpack_top(trie.root))]
     while stack:
         path, node = stack.pop()
         if path == b"" or is_hashed(node):
@@ -274,11 +276,11 @@ def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
             for slot in reversed(range(TERMINATOR)):
                 if refs[slot] != EMPTY_REF:
                     below = path + bytes((slot,))
-                    stack.append((below, _peek(node.kids[slot], refs[slot], below, trie.source)))
+                    stack.append((below, _peek(node.children[slot], refs[slot], below, trie.source)))
 
 
-def _peek(node: Kept | None, ref: bytes, path: bytes, source: NodeSource) -> Node:
+def _peek(node: Subtree | None, ref: bytes, path: bytes, source: NodeSource) -> Node:
     """Return a child as a node object, loading it if needed without attaching it to its parent."""
     if node is not None:
-        return unfolded(node)
-    return decode_node(ref) if ref[0] >= 0xC0 else unfolded(source.load(path, ref))
+        return unpack_top(node)
+    return decode_node(ref) if ref[0] >= 0xC0 else unpack_top(source.load(path, ref))
