@@ -355,7 +355,7 @@ def test_layers_of_a_branch_share_one_copy_of_old_base_values() -> None:
             layer.preserve_base_values(before, merged)
     assert [layer.get(b"own") for layer in layers] == [b"0", b"1", b"2"]
     assert {layer.get(b"all") for layer in layers} == {b"3"}
-    assert len({id(layer._under) for layer in layers}) == 1
+    assert len({id(layer._preserved) for layer in layers}) == 1
 
 
 def test_a_journal_goes_back_to_its_checkpoint() -> None:

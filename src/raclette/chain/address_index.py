@@ -28,8 +28,9 @@ from raclette.store.contract import Reader, Table
 EARNED, SENT, MET, CREATED = 0, 1, 2, 3
 # A log records a token transfer. TOKEN: the subject is the token's contract. HOLDER: it is the sender or recipient.
 TOKEN, HOLDER = 4, 5
-# Kinds whose rows have no place. The subject of HAS_HAD is account | token | token id (if the token has ids); that of
-# WAS_HAD_BY is token | account | token id.
+# These two kinds record that an account has held a token, and their rows have no place. HAS_HAD lists an account's
+# tokens; its subject is account | token | token id (if the token has ids). WAS_HAD_BY lists a token's holders; its
+# subject is token | account | token id.
 HAS_HAD, WAS_HAD_BY = 6, 7
 # The prefix of all rows. They share their table with the index by transaction hash. Older releases look up only hashes
 # in that table, so these rows do not disturb them.
@@ -85,7 +86,7 @@ MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 
 def mention_finder(ledger: Ledger) -> MentionFinder:
-    """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
+    """Return a function that lists a transaction's mentions. The sender gets the kind SENT instead of MET."""
     # The ledger, which executes transactions, may have a hook that lists what they involve. The default lists nothing.
     ledger_mentions = optional_members(ledger).mentions
 
@@ -101,7 +102,7 @@ def mention_finder(ledger: Ledger) -> MentionFinder:
 def places(
     reader: Reader, kinds: Sequence[int], subject: bytes, first: Place = START, end: Place = END, *, newest: bool = True
 ) -> Iterator[Place]:
-    """Return the candidate positions that mention `subject` in [first, end), in descending order if `newest`."""
+    """Return the places that may mention `subject` in [first, end), in descending order if `newest`."""
     scans = []
     for kind in kinds:
         prefix = ROW[kind] + subject

@@ -99,7 +99,7 @@ class Archive:
         self.store = store
         self._headers: OrderedDict[bytes, Header] = OrderedDict()
 
-    def _decoded(self, table: Table, key: bytes, decode: Callable[[bytes], _T]) -> _T | None:
+    def _read_decoded(self, table: Table, key: bytes, decode: Callable[[bytes], _T]) -> _T | None:
         data = self.store.get(table, key)
         if data is None:
             return None
@@ -114,7 +114,7 @@ class Archive:
         if header is not None:
             self._headers.move_to_end(block_hash)
             return header
-        header = self._decoded(Table.HEADERS, block_hash, Header.decode)
+        header = self._read_decoded(Table.HEADERS, block_hash, Header.decode)
         if header is not None:
             if header.hash != block_hash:
                 if self.store.get(Table.META, BORROWED_KEY) != header.hash:
@@ -124,7 +124,7 @@ class Archive:
         return header
 
     def cache_header(self, header: Header) -> None:
-        """Keep a stored header decoded, in place of the least recently used one."""
+        """Cache a stored header. A full cache evicts its least recently used one."""
         self._headers[header.hash] = header
         if len(self._headers) > HEADERS_CACHED_MAX:
             self._headers.popitem(last=False)
@@ -142,7 +142,7 @@ class Archive:
 
     def block(self, header: Header) -> Block:
         """Return the block of a stored header. Raises StoreDamaged."""
-        body = self._decoded(Table.BODIES, header.hash, Block.decode_body)
+        body = self._read_decoded(Table.BODIES, header.hash, Block.decode_body)
         if body is None:
             raise damaged(Table.BODIES, header.hash, "missing")
         return Block(header, body)
@@ -153,7 +153,7 @@ class Archive:
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the receipts of a block that has been canonical, or None."""
-        return self._decoded(Table.RECEIPTS, block_hash, decode_receipts)
+        return self._read_decoded(Table.RECEIPTS, block_hash, decode_receipts)
 
     def canonical(self, number: int) -> bytes | None:
         """Return the canonical block hash at `number`, or None."""
@@ -188,13 +188,14 @@ class Archive:
         value = self.store.get(Table.INDEX, transaction_hash)
         if value is None:
             return None
+        # The value is the block's hash, followed by the position in 4 bytes.
         if len(value) != HASH_BYTES + 4:
             raise damaged(Table.INDEX, transaction_hash, f"{len(value)} bytes, expected {HASH_BYTES + 4}")
         return value[:HASH_BYTES], int.from_bytes(value[HASH_BYTES:], "big")
 
     def undo(self, block_hash: bytes) -> tuple[Reward, Changes] | None:
         """Return the reward and overwritten values of a block at or below the base, or None if pruned."""
-        return self._decoded(Table.UNDO, block_hash, decode_undo)
+        return self._read_decoded(Table.UNDO, block_hash, decode_undo)
 
     def tree(self) -> list[tuple[Header, Reward]]:
         """Return (header, reward) of every block of the tree, by number."""
@@ -248,10 +249,10 @@ def encode_receipts(receipts: Iterable[Receipt]) -> bytes:
 
     A receipt with logs or moves is a list of that record, its logs and, if any, its moves.
     """
-    return rlp.encode([_parts_of(receipt) for receipt in receipts])
+    return rlp.encode([_receipt_item(receipt) for receipt in receipts])
 
 
-def _parts_of(receipt: Receipt) -> rlp.Encodable:
+def _receipt_item(receipt: Receipt) -> rlp.Encodable:
     record = bytes((receipt.type, receipt.succeeded)) + int_to_bytes(receipt.cumulative_gas)
     if not (receipt.logs or receipt.moves):
         return record
@@ -266,7 +267,7 @@ def decode_receipts(data: bytes) -> tuple[Receipt, ...]:
     receipts = []
     for item in rlp.decode_list(data):
         parts = [item] if isinstance(item, bytes) else as_list(item)
-        record = as_bytes(parts[0]) if parts else b""
+        record = as_bytes(parts[0]) if parts else b""  # type byte, status byte (0 or 1), cumulative gas
         if len(record) < 2 or record[1] > 1:
             raise DecodeError("receipt-record", record.hex())
         logs = tuple(map(Log.from_fields, as_list(parts[1]))) if len(parts) > 1 else ()

@@ -46,10 +46,10 @@ class Base:
         self._archive = archive
         self._executor = executor
         self._limits = limits
-        self._table = TrieTable(archive.store)
+        self._trie_table = TrieTable(archive.store)
         self.flat = FlatState(archive.store)
         self.header = header
-        self.trie = self._table.open(header.state_root, EMPTY_ROOT)
+        self.trie = self._trie_table.open(header.state_root, EMPTY_ROOT)
         # Number of the lowest block whose undo record is kept.
         self.undo_from = int.from_bytes(archive.store.get(Table.META, UNDO_FROM_KEY) or b"\x01", "big")
         self.history = History(archive, header, limits)
@@ -74,7 +74,7 @@ class Base:
         return lowest if first is None else min(lowest, max(first - 1, self.number - limits.history_depth))
 
     def state_from_history(self, header: Header) -> OldState | None:
-        """Return an ancestor's state from the per-key history, or None if it is within `undo_depth`."""
+        """Return an ancestor's state from the per-key history, or None if it is recent enough for undo records."""
         if self.number - header.number <= self._limits.undo_depth:
             return None
         return OldState(self._archive.store, self.flat, header.number)
@@ -86,21 +86,22 @@ class Base:
         """
         if not self.history.has_fewer_rows(self._limits.proof_rows_max):
             return None
-        return StateLayer(self.flat, (), under=changed_since(self._archive.store, header.number))
+        return StateLayer(self.flat, (), preserved=changed_since(self._archive.store, header.number))
 
     def begin_history(self) -> None:
         """Initialise the per-key history. Call once, before the base moves."""
         self.history.begin(self.header, self.undo_from, lambda header: self.need_undo(header)[1])
 
-    def advance(self, path: Sequence[TreeNode], trie: StateTrie, forget: Sequence[bytes], undo_from: int) -> Changes:
+    def advance(self, path: Sequence[TreeNode], trie: StateTrie, expired: Sequence[bytes], undo_from: int) -> Changes:
         """Move the base up along the executed blocks `path`, oldest first. Return the overwritten values.
 
-        `trie` is the state trie after the last block. `forget` holds the hashes of the blocks whose undo records are
+        `trie` is the state trie after the last block. `expired` holds the hashes of the blocks whose undo records are
         deleted, which leaves the records from block `undo_from` on.
         """
         batch, merged = Batch(), Changes()
-        before = self.flat.get_many(dict.fromkeys(key for node in path for key in node.changes or {}))
-        latest = before.copy()
+        overwritten = self.flat.get_many(dict.fromkeys(key for node in path for key in node.changes or {}))
+        # `latest` follows the values from block to block, so that each block gets its own undo record.
+        latest = overwritten.copy()
         for node in path:
             changes = node.changes or {}
             undo = {key: latest[key] for key in changes}
@@ -109,13 +110,13 @@ class Base:
             batch.delete(Table.META, tree_key(node.header))
             latest.update(changes)
             merged.update(changes)
-        for block_hash in forget:
+        for block_hash in expired:
             batch.delete(Table.UNDO, block_hash)
-        if forget:
+        if expired:
             batch.put(Table.META, UNDO_FROM_KEY, number_key(undo_from))
-        self._move(batch, path[-1].header, merged, trie)
+        self._write_move(batch, path[-1].header, merged, trie)
         self.undo_from = undo_from
-        return before
+        return overwritten
 
     def retreat(self, blocks: Sequence[Header]) -> tuple[Changes, list[TreeNode]]:
         """Revert `blocks`, given from the base downwards. Return the overwritten values and the blocks' tree nodes."""
@@ -129,12 +130,12 @@ class Base:
             put_tree(batch, header, reward)
         last = blocks[-1]
         parent = self._archive.need_header(last.parent_hash)
-        before = self.flat.get_many(merged)
+        overwritten = self.flat.get_many(merged)
         trie = self._executor.update(self.trie, merged)
         if trie.root_hash != parent.state_root:
             raise damaged(Table.UNDO, last.hash, "does not lead back to the parent's state root")
-        self._move(batch, parent, merged, trie)
-        return before, nodes
+        self._write_move(batch, parent, merged, trie)
+        return overwritten, nodes
 
     def advance_idle(self, batch: Batch, hashes: Sequence[bytes], changes: Sequence[Changes], last: Header) -> Changes:
         """Move the base up to `last` along the idle blocks `hashes`, oldest first. Return the overwritten values.
@@ -142,8 +143,8 @@ class Base:
         `batch` is written atomically with the move. `changes` has each block's changes, or is empty if no block has
         any.
         """
-        before = self.flat.get_many(dict.fromkeys(key for written in changes for key in written))
-        latest = before.copy()
+        overwritten = self.flat.get_many(dict.fromkeys(key for written in changes for key in written))
+        latest = overwritten.copy()
         if not changes:
             batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(reward=0, before={}))))
         for index, written in enumerate(changes):
@@ -151,8 +152,8 @@ class Base:
             batch.put(Table.UNDO, hashes[index], encode_undo(reward=0, before=undo))
             self.history.add(batch, self.number + 1 + index, undo)
             latest.update(written)
-        self._move(batch, last, latest, self._executor.update(self.trie, latest))
-        return before
+        self._write_move(batch, last, latest, self._executor.update(self.trie, latest))
+        return overwritten
 
     def retreat_idle(self, batch: Batch, hashes: Sequence[bytes], parent: Header) -> Changes:
         """Revert the idle blocks `hashes`, oldest first, so that `parent` is the base. Return the overwritten values.
@@ -164,15 +165,15 @@ class Base:
         self.history.revert_block(batch, parent.number + 1, {})
         if parent.state_root != self.header.state_root:
             for number, block_hash in enumerate(hashes, parent.number + 1):
-                undo = self._need_undo(block_hash)[1]
+                _, undo = self._need_undo(block_hash)
                 self.history.revert_block(batch, number, undo)
                 for key, value in undo.items():
                     merged.setdefault(key, value)  # the oldest block overwrote the value that `parent` had
-        before = self.flat.get_many(merged)
-        self._move(batch, parent, merged, self._executor.update(self.trie, merged))
-        return before
+        overwritten = self.flat.get_many(merged)
+        self._write_move(batch, parent, merged, self._executor.update(self.trie, merged))
+        return overwritten
 
-    def _move(self, batch: Batch, header: Header, changes: Changes, trie: StateTrie) -> None:
+    def _write_move(self, batch: Batch, header: Header, changes: Changes, trie: StateTrie) -> None:
         """Add the new state to `batch`, write it, and make `header` the base."""
         if trie.root_hash != header.state_root:
             raise InvariantBroken(f"the base would move to block {header.number} with another state root")
@@ -181,18 +182,18 @@ class Base:
                 batch.delete(Table.STATE, key)
             else:
                 batch.put(Table.STATE, key, value)
-        self._table.write(batch, self.trie, trie)
+        self._trie_table.write(batch, self.trie, trie)
         batch.put(Table.META, BASE_KEY, header.hash)
         self.history.on_base_moved(batch, header)  # records the history's new end and deletes some expired rows
         self._archive.store.write(batch)
         self.flat.update_caches(changes)
         self.header = header
         self.trie = trie
-        self._table.trim(trie, self._limits.trie_nodes_max)  # unloads trie nodes if too many are in memory
+        self._trie_table.trim(trie, self._limits.trie_nodes_max)  # unloads trie nodes if too many are in memory
 
-    def parent_trie(self, trie: StateTrie, before: Changes) -> StateTrie:
+    def parent_trie(self, trie: StateTrie, overwritten: Changes) -> StateTrie:
         """Return the parent's trie from a block's `trie` and its undo values. Raises StoreDamaged."""
-        return self._executor.update(trie, before)
+        return self._executor.update(trie, overwritten)
 
     def need_undo(self, header: Header) -> tuple[Reward, Changes]:
         """Return the reward and the overwritten values of a block at or below the base. Raises StoreDamaged."""
@@ -212,6 +213,7 @@ class Base:
             record = self._archive.undo(cursor.hash)
             if record is None:
                 return None
-            merged.update(record[1])
+            _, undo = record
+            merged.update(undo)
             cursor = self._archive.need_header(cursor.parent_hash)
         return HistoricalState(StateLayer(self.flat, (), merged), merged) if cursor.hash == header.hash else None

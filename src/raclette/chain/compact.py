@@ -33,7 +33,7 @@ def encode_short_ids(transaction_hashes: Iterable[bytes]) -> bytes:
 class Reassembly:
     """A block being rebuilt from short ids. Memory is bounded by BLOCK_TRANSACTIONS_MAX and BLOCK_BYTES_MAX."""
 
-    __slots__ = ("_bytes", "_hashes", "_ids", "_raws", "_root", "_whole", "header")
+    __slots__ = ("_compute_root", "_hashes", "_ids", "_needs_whole_body", "_raws", "_total_bytes", "header")
 
     def __init__(self, header: Header, ids: bytes, lookup: Lookup, root: Root = ordered_root) -> None:
         """Start from the output of `encode_short_ids`; `lookup` is `Mempool.by_short_id`. Raises DecodeError."""
@@ -43,12 +43,12 @@ class Reassembly:
         if count > BLOCK_TRANSACTIONS_MAX:
             raise DecodeError("short-id-count", f"{count}, at most {BLOCK_TRANSACTIONS_MAX}")
         self.header = header
-        self._root = root
+        self._compute_root = root
         self._ids = [ids[i : i + SHORT_ID_BYTES] for i in range(0, len(ids), SHORT_ID_BYTES)]
-        self._bytes = 0
+        self._total_bytes = 0
         # True once the mempool's matches were discarded: the peer supplies the whole body, and a mismatch is its fault.
-        self._whole = False
-        # The raw transactions in block order; None for a missing one. `_bytes` is their total size.
+        self._needs_whole_body = False
+        # The raw transactions in block order; None for a missing one. `_total_bytes` is their total size.
         self._raws: list[bytes | None] = []
         # Full hashes of the transactions found; short ids for the others.
         self._hashes = self._ids.copy()
@@ -56,7 +56,7 @@ class Reassembly:
             self._raws.append(None if pooled is None else pooled.raw)
             if pooled is not None:
                 self._hashes[index] = pooled.hash
-                self._bytes += len(pooled.raw)
+                self._total_bytes += len(pooled.raw)
 
     def __len__(self) -> int:
         return len(self._ids)
@@ -87,10 +87,10 @@ class Reassembly:
             full_hash = keccak256(raw)
             if full_hash[:SHORT_ID_BYTES] != self._ids[index]:
                 raise InvalidBlock("wrong-transaction", f"the one at {index} does not have the id announced")
-            if self._bytes + len(raw) > BLOCK_BYTES_MAX:
+            if self._total_bytes + len(raw) > BLOCK_BYTES_MAX:
                 raise InvalidBlock("block-too-large", f"more than {BLOCK_BYTES_MAX} bytes")
             self._raws[index], self._hashes[index] = raw, full_hash
-            self._bytes += len(raw)
+            self._total_bytes += len(raw)
 
     def block(self) -> Block | None:
         """Return the block if complete, else None. The first root mismatch discards all transactions.
@@ -100,11 +100,11 @@ class Reassembly:
         raws = [raw for raw in self._raws if raw is not None]
         if len(raws) < len(self._raws):
             return None
-        if self._root(raws) == self.header.transactions_root:
+        if self._compute_root(raws) == self.header.transactions_root:
             return Block.with_hashes(self.header, tuple(raws), tuple(self._hashes))
         # The peer is to blame only if no transaction came from our mempool. Otherwise one of ours with a colliding
         # short id may have caused the mismatch.
-        is_peers_fault = self._whole or not raws
+        is_peers_fault = self._needs_whole_body or not raws
         self._forget_all()
         if is_peers_fault:
             raise InvalidBlock("body-root", f"of block {self.header.number}")
@@ -113,12 +113,12 @@ class Reassembly:
     @property
     def is_whole(self) -> bool:
         """Whether the whole body must come from the peer."""
-        return self._whole
+        return self._needs_whole_body
 
     def _forget_all(self) -> None:
         self._raws, self._hashes = [None] * len(self._ids), self._ids.copy()
-        self._bytes = 0
-        self._whole = True
+        self._total_bytes = 0
+        self._needs_whole_body = True
 
     def anew(self) -> "Reassembly":
         """Return a copy with all transactions missing, for another peer's answers."""

@@ -41,13 +41,13 @@ def load_compiled_functions() -> list[BytesFunction]:
 def enable_compiled_functions() -> bool:
     """Enable the compiled functions in this process (0.5 s to compile, once). Return False if unavailable."""
     try:
-        keccak256, read_transfer, *others = load_compiled_functions()
+        keccak256, read_transfer, *operations = load_compiled_functions()
     except CodeUnavailable:
         return False
     # Each call replaces the implementation that its module uses.
     hashing.install_keccak256(keccak256)
     transaction.read_transfers_by(read_transfer)
-    subtrees.install_operations(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))
+    subtrees.install_operations(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *operations))
     return True
 
 

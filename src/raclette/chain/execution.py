@@ -69,11 +69,11 @@ class Outcome:
 
 
 class Executor:
-    """The runner of a ledger on a parent's state; computes all roots. Stateless except for a cache of key hashes."""
+    """Runs a block's transactions on its parent's state and computes the roots. It only caches the hashes of keys."""
 
     def __init__(self, ledger: Ledger, decode: Callable[[bytes], Transaction], limits: ChainLimits) -> None:
         self._ledger = ledger
-        self._optional = optional_members(ledger)
+        self._ledger_hooks = optional_members(ledger)
         self.decode = decode
         self._limits = limits
         self._paths = PathCache()
@@ -113,11 +113,11 @@ class Executor:
         refused = result.refused
         # Find a transaction that removes the last stake, and execute the block again without it.
         while keeps_stake and not has_stake(self._ledger, journal):
-            if (ending := ending_transaction(self._ledger, context, layer, result.included)) is None:
+            if (culprit := ending_transaction(self._ledger, context, layer, result.included)) is None:
                 break
-            journal, others = StateJournal(layer), [tx for tx in result.included if tx is not ending]
+            journal, others = StateJournal(layer), [tx for tx in result.included if tx is not culprit]
             result = self._ledger.execute(context, others, journal, strict=False)
-            refused = [*refused, (ending, LAST_STAKE), *result.refused]
+            refused = [*refused, (culprit, LAST_STAKE), *result.refused]
         pay_others(self._ledger, context, reward, journal)
         changes = journal.changes()
         new_trie = self.update(trie, changes)
@@ -129,6 +129,7 @@ class Executor:
             beneficiary=draft.beneficiary,
             state_root=new_trie.root_hash,
             transactions_root=ordered_root(raws),
+            # `repeat` enables a cache, since the receipts of plain transfers are the same in every block.
             receipts_root=ordered_root([receipt.encode() for receipt in result.receipts], repeat=True),
             logs_bloom=bloom_of_receipts(result.receipts),
             difficulty=draft.difficulty,
@@ -138,8 +139,8 @@ class Executor:
             mix_hash=draft.mix_hash,
             nonce=draft.nonce,
             base_fee=context.base_fee,
-            later=self._optional.later_fields(context.number, draft.timestamp),
-            blob_gas=self._optional.blob_gas_of(result.included),
+            later=self._ledger_hooks.later_fields(context.number, draft.timestamp),
+            blob_gas=self._ledger_hooks.blob_gas_of(result.included),
         )
         executed = Executed(header, tuple(result.receipts), tuple(result.included))
         block = Block.with_hashes(header, raws, tuple(transaction.hash for transaction in result.included))
@@ -172,7 +173,7 @@ class Executor:
         if header.base_fee != base_fee:
             raise InvalidBlock("base-fee", f"{header.base_fee}, the chain's is {base_fee}")
         # The number of header fields from Ethereum's forks after London that this block must have.
-        later = self._optional.later_fields(header.number, header.timestamp)
+        later = self._ledger_hooks.later_fields(header.number, header.timestamp)
         if header.later != later:
             raise InvalidBlock("header-fields", f"{header.later} of later forks, the chain's blocks have {later}")
         if header.gas_used > header.gas_limit:
@@ -200,7 +201,7 @@ class Executor:
         pay_others(self._ledger, context, reward, journal)
         if result.gas_used != header.gas_used:
             raise InvalidBlock("gas-used", f"{result.gas_used}, the header says {header.gas_used}")
-        if self._optional.blob_gas_of(transactions) != header.blob_gas:
+        if self._ledger_hooks.blob_gas_of(transactions) != header.blob_gas:
             raise InvalidBlock("blob-gas", f"the header says {header.blob_gas}")
         if ordered_root([receipt.encode() for receipt in result.receipts], repeat=True) != header.receipts_root:
             raise InvalidBlock("receipts-root", "execution gives other receipts")

@@ -13,7 +13,7 @@ from typing import Any
 from raclette.primitives.spelling import did_you_mean
 
 # Header fields that are zero in every block 0, or null before the fork that introduces them.
-_ZEROS = (
+_ZERO_FIELDS = (
     *("number", "slotNumber", "gasUsed", "parentHash", "parentBeaconBlockRoot", "excessBlobGas", "blobGasUsed"),
     *("mixHash", "mixhash"),
 )
@@ -21,14 +21,14 @@ _HASH_DIGITS = 64
 # "ctical byzantine fault tolerance": every block of an IBFT or QBFT chain has it as its mixHash.
 _BFT_MIX_HASH = "0x63746963616c2062797a616e74696e65206661756c7420746f6c6572616e6365"
 # Fork activations by block or time, and client-specific sections and switches.
-_SETTINGS = re.compile(
+_FOREIGN_SETTINGS = re.compile(
     r"\w+(Block|Time)|terminalTotalDifficulty(Passed)?|daoForkSupport|blobSchedule|depositContractAddress|ethash|clique|"
     r"ibft2?|istanbul|qbft|isQuorum|zeroBaseFee|discovery|evmStackSize|contractSizeLimit|(maxCode|txn)Size\w*"
 )
 # The settings that activate a hard fork.
-_FORKS = re.compile(r"\w+(Block|Time)|terminalTotalDifficulty")
+_FORK_SETTINGS = re.compile(r"\w+(Block|Time)|terminalTotalDifficulty")
 # Ledgers that receive those activations as their parameter `fork`.
-_WITH_FORKS = ("evm",)
+_LEDGERS_WITH_FORKS = ("evm",)
 
 
 def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
@@ -53,14 +53,14 @@ def strip_ignored_keys(
 
     `keys` and `config_keys` are the keys that Raclette reads at the top level and in `config`.
     """
-    data = respelled(data, (*keys, *_ZEROS))
+    data = respelled(data, (*keys, *_ZERO_FIELDS))
     cleaned = {key: value for key, value in data.items() if not _is_ignorable(key, value)}
     unused = [key for key in data if key not in cleaned]
     config = data.get("config")
     if isinstance(config, Mapping):
         config = respelled(config, config_keys)
-        ledger = _with_forks(config)
-        cleaned["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
+        ledger = _ledger_with_forks(config)
+        cleaned["config"] = {key: value for key, value in config.items() if not _FOREIGN_SETTINGS.fullmatch(key)}
         if len(cleaned["config"]) < len(config):  # another client's file: keep only known keys and typos
             # A likely misspelling of a known key stays, so that the parser reports it instead of ignoring it.
             known = [key for key in cleaned["config"] if key in config_keys or did_you_mean(key, config_keys)]
@@ -72,19 +72,19 @@ def strip_ignored_keys(
     return cleaned, tuple(unused)
 
 
-def _with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` with the forks from `config`, if it accepts forks and sets none itself."""
+def _ledger_with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return `config.ledger` plus the fork settings of `config`; {} unless that ledger takes forks and has none."""
     ledger = config.get("ledger")
     section = {"name": ledger} if isinstance(ledger, str) else ledger
-    if not isinstance(section, Mapping) or section.get("name") not in _WITH_FORKS or "fork" in section:
+    if not isinstance(section, Mapping) or section.get("name") not in _LEDGERS_WITH_FORKS or "fork" in section:
         return {}
-    forks = {key: value for key, value in config.items() if _FORKS.fullmatch(key) and value is not None}
+    forks = {key: value for key, value in config.items() if _FORK_SETTINGS.fullmatch(key) and value is not None}
     return {**section, "fork": forks} if forks else {}
 
 
 def _is_ignorable(key: str, value: Any) -> bool:
     """Return whether a top-level key can be dropped, because it is null or has its standard value for block 0."""
-    if key not in _ZEROS:
+    if key not in _ZERO_FIELDS:
         return value is None and key != "alloc"
     if key.lower() == "mixhash":  # mixHash is computed, so only the standard values are ignored
         return value in ("0x" + "0" * _HASH_DIGITS, _BFT_MIX_HASH)
@@ -96,8 +96,8 @@ def missing_config_message(unused: Sequence[str], used: Sequence[str]) -> str:
 
     `unused` are the paths of the file's ignored keys, and `used` the top-level keys that Raclette reads.
     """
-    aside = f"; not used here: {', '.join(unused)}" if unused else ""
+    ignored_note = f"; not used here: {', '.join(unused)}" if unused else ""
     return (
         'a genesis of geth or Besu: add config.protocol and config.ledger, for example "protocol": "nakamoto", '
-        f'"ledger": "bank"; used are config.chainId, {", ".join(used)}{aside}'
+        f'"ledger": "bank"; used are config.chainId, {", ".join(used)}{ignored_note}'
     )

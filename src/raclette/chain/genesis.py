@@ -54,7 +54,7 @@ ADDRESSES_AT_ONCE = 10_000
 UINT64_MAX = 2**64 - 1
 UINT256_MAX = 2**256 - 1
 
-_CANONICAL: Any = {"sort_keys": True, "separators": (",", ":"), "ensure_ascii": True, "allow_nan": False}
+_CANONICAL_OPTIONS: Any = {"sort_keys": True, "separators": (",", ":"), "ensure_ascii": True, "allow_nan": False}
 _CONFIG_KEYS = ("chainId", "protocol", "ledger")
 # Whether the genesis hash covers the accounts' exact text ("fixed", the default) or only their state ("free").
 SPELLINGS = ("fixed", "free")
@@ -109,22 +109,22 @@ class Genesis:
             _check_keys(config, _CONFIG_KEYS, "config.", mistakes)
             # A file with neither protocol nor ledger is taken for one of geth or Besu, and gets one error that explains
             # what to add. The exception is an empty `config` in a file without ignored keys.
-            if config.keys() & _CONFIG_KEYS[1:] or not (unused or config or "config" not in data):
+            if config.keys() & {"protocol", "ledger"} or not (unused or config or "config" not in data):
                 fields |= _protocol_and_ledger(config, mistakes)
             else:
                 mistakes.add(foreign_genesis.missing_config_message(unused, _KEYS[1:]))
             fields["chain_id"] = mistakes.attempt(_chain_id, config)
-        for key, (name, read) in _READERS.items():
+        for key, (name, parse) in _PARSERS.items():
             if key in data:
-                fields[name] = mistakes.attempt(read, data[key], key)
+                fields[name] = mistakes.attempt(parse, data[key], key)
         fields["alloc"] = plain_accounts(fields.get("alloc") or {}, mistakes)
         return cls(**{name: value for name, value in fields.items() if value is not None})
 
     def to_json(self) -> dict[str, Any]:
         """Return JSON data from which `from_json` builds an equal Genesis. Quantities are 0x strings."""
-        return self._rules() | {"alloc": dict(self.alloc)}
+        return self._json_without_alloc() | {"alloc": dict(self.alloc)}
 
-    def _rules(self) -> dict[str, Any]:
+    def _json_without_alloc(self) -> dict[str, Any]:
         """Return `to_json` without `alloc`, which sorts before all other keys."""
         spelling = {} if self.spelling == SPELLINGS[0] else {"spelling": self.spelling}
         return spelling | {
@@ -150,7 +150,7 @@ class Genesis:
         ConfigError with the path of any non-JSON value.
         """
         try:
-            rules = json.dumps(self._rules(), **_CANONICAL).encode()
+            rules = json.dumps(self._json_without_alloc(), **_CANONICAL_OPTIONS).encode()
             if self.spelling == "free":
                 return keccak256(rules)
             # Splice `alloc` in as the first key; `rules[1:]` drops the opening brace.
@@ -163,21 +163,25 @@ class Genesis:
 
 
 def _canonical_alloc(alloc: Mapping[str, Any]) -> bytes:
-    """Encode `alloc`, using orjson where it matches `json`: no escapes, 64-bit integers, no NaN (null)."""
+    """Return the canonical JSON of `alloc`, exactly as the module `json` writes it.
+
+    orjson is faster, but escapes characters differently, writes NaN as null, and raises TypeError for integers beyond
+    64 bits. Its output is used only if none of these cases can have occurred.
+    """
     try:
         text = orjson.dumps(alloc if type(alloc) is dict else dict(alloc), option=orjson.OPT_SORT_KEYS)
-        if text.isascii() and not any(odd in text for odd in (b"\\", b"\x7f", b"null")):
+        if text.isascii() and not any(marker in text for marker in (b"\\", b"\x7f", b"null")):
             return text
     except TypeError:
         pass
-    return json.dumps(dict(alloc), **_CANONICAL).encode()
+    return json.dumps(dict(alloc), **_CANONICAL_OPTIONS).encode()
 
 
 def make_genesis_block(
     genesis: Genesis, ledger: Ledger, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Block, dict[bytes, bytes]]:
     """Return block 0 and its state; `root_of` computes a state root. Raises ConfigError with all errors."""
-    state = _first_state(ledger, genesis.alloc)
+    state = _initial_state(ledger, genesis.alloc)
     header = Header(
         parent_hash=bytes(32),
         number=0,
@@ -195,15 +199,15 @@ def make_genesis_block(
     return Block(header), state
 
 
-def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
+def _initial_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
     """Return the ledger's initial state. If that fails, try each account alone, so as to report all errors."""
     try:
         return ledger.genesis(alloc)
-    except ConfigError as first:
+    except ConfigError as combined_error:
         mistakes = ErrorCollector()
-        for text, entry in sorted(alloc.items()):
-            mistakes.attempt(ledger.genesis, {text: entry})
-        mistakes.add(str(first))  # an error about several accounts, not about any single one
+        for account, entry in sorted(alloc.items()):
+            mistakes.attempt(ledger.genesis, {account: entry})
+        mistakes.add(str(combined_error))  # an error about several accounts, not about any single one
         raise mistakes.error() from None
 
 
@@ -212,7 +216,7 @@ def quantity(value: Any, path: str, *, low: int = 0, high: int = UINT256_MAX) ->
     number: int | None = None
     # The limit of 80 characters bounds the cost of parsing; a 256-bit number has at most 78 digits.
     if type(value) is str and value.isdecimal() and value.isascii() and len(value) <= 80:
-        number = int(value)  # as nearly every balance is written
+        number = int(value)  # fast path: nearly every balance is a decimal string
     elif isinstance(value, int) and not isinstance(value, bool):
         number = value
     elif isinstance(value, str) and len(value) <= 80 and value.isascii():
@@ -224,14 +228,14 @@ def quantity(value: Any, path: str, *, low: int = 0, high: int = UINT256_MAX) ->
             except ValueError:
                 number = None
     if number is None or not low <= number <= high:
-        raise ConfigError(f"{path} is {_show(value)}; accepted: an integer (decimal or 0x) from {low} to {high}")
+        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: an integer (decimal or 0x) from {low} to {high}")
     return number
 
 
 def address(value: Any, path: str) -> bytes:
     """Parse a 20-byte address from JSON. Raises ConfigError with `path`."""
     if not isinstance(value, str):
-        raise ConfigError(f"{path} is {_show(value)}; accepted: an address of {2 * ADDRESS_BYTES} hex digits")
+        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: an address of {2 * ADDRESS_BYTES} hex digits")
     try:
         return parse_address(value)
     except DecodeError as error:
@@ -266,7 +270,7 @@ def _load(source: str | bytes) -> Mapping[str, Any]:
 def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
-        raise ConfigError(f"{_show(repeated_key(pairs))} appears twice in one object")
+        raise ConfigError(f"{_short_repr(repeated_key(pairs))} appears twice in one object")
     return mapping
 
 
@@ -284,14 +288,14 @@ def _check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str, mis
 
 def _section(value: Any, path: str) -> Mapping[str, Any]:
     if not isinstance(value, Mapping):
-        raise ConfigError(f"{path} is {_show(value)}; accepted: an object")
+        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: an object")
     return value
 
 
 def _protocol_and_ledger(config: Mapping[str, Any], mistakes: ErrorCollector) -> dict[str, Any]:
     """Return the fields of `Genesis` that hold the names and parameters of the protocol and the ledger."""
     fields: dict[str, Any] = {}
-    for key in _CONFIG_KEYS[1:]:
+    for key in ("protocol", "ledger"):
         named = mistakes.attempt(_named, config, key)
         if named is not None:
             fields[key], fields[f"{key}_parameters"] = named
@@ -310,7 +314,7 @@ def _named(config: Mapping[str, Any], key: str) -> tuple[str, dict[str, Any]]:
     if isinstance(section, str):
         section = {"name": section}
     if not isinstance(section, Mapping) or not isinstance(section.get("name"), str) or not section["name"]:
-        raise ConfigError(f'config.{key} is {_show(section)}; accepted: a name, or {{"name": ..., parameters}}')
+        raise ConfigError(f'config.{key} is {_short_repr(section)}; accepted: a name, or {{"name": ..., parameters}}')
     parameters = {name: value for name, value in section.items() if name != "name"}
     check_plain(parameters, f"config.{key}")
     return section["name"], parameters
@@ -325,7 +329,7 @@ def _extra_data(value: Any, path: str) -> bytes:
         except ValueError:
             data = None
     if data is None or len(data) > EXTRA_DATA_BYTES_MAX:
-        raise ConfigError(f"{path} is {_show(value)}; accepted: text or 0x, at most {EXTRA_DATA_BYTES_MAX} bytes")
+        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: text or 0x, at most {EXTRA_DATA_BYTES_MAX} bytes")
     return data
 
 
@@ -340,12 +344,12 @@ def _nonce(value: Any, path: str) -> bytes:
 
 def _spelling(value: Any, path: str) -> str:
     if value not in SPELLINGS:
-        raise ConfigError(f"{path} is {_show(value)}; accepted: {', '.join(SPELLINGS)}")
+        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: {', '.join(SPELLINGS)}")
     return str(value)
 
 
 # JSON key: field of `Genesis`, and its parser, which takes value and path.
-_READERS: Mapping[str, tuple[str, Callable[[Any, str], Any]]] = {
+_PARSERS: Mapping[str, tuple[str, Callable[[Any, str], Any]]] = {
     "timestamp": ("timestamp", partial(quantity, high=UINT64_MAX)),
     "extraData": ("extra_data", _extra_data),
     "gasLimit": ("gas_limit", partial(quantity, low=GAS_LIMIT_MIN, high=UINT64_MAX)),
@@ -356,10 +360,10 @@ _READERS: Mapping[str, tuple[str, Callable[[Any, str], Any]]] = {
     "alloc": ("alloc", _section),
     "spelling": ("spelling", _spelling),
 }
-_KEYS = ("config", *_READERS)
+_KEYS = ("config", *_PARSERS)
 
 
-def _show(value: Any) -> str:
+def _short_repr(value: Any) -> str:
     text = repr(value)
     return text if len(text) <= 60 else text[:57] + "..."
 

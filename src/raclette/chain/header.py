@@ -42,15 +42,16 @@ LATER_FIELDS = (
 ENCODED_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
-# Offset of the logs bloom in an encoded header: after the list prefix and six fixed-size fields.
+# The RLP prefix of the 256-byte logs bloom, and its offset in an encoded header. Before it come the list's prefix (3
+# bytes), five hashes and an address, each with a prefix of one byte.
 _BLOOM_PREFIX = b"\xb9\x01\x00"
-_BLOOM_AT = 3 + 5 * (1 + len(ZERO_HASH)) + 1 + ADDRESS_BYTES
+_BLOOM_OFFSET = 3 + 5 * (1 + len(ZERO_HASH)) + 1 + ADDRESS_BYTES
 
 
 def bloom_in(encoded: bytes) -> bytes | None:
     """Return the logs bloom of an encoded header without decoding it; None if the layout is unexpected."""
-    start = _BLOOM_AT + len(_BLOOM_PREFIX)
-    return encoded[start : start + BLOOM_BYTES] if encoded[_BLOOM_AT:start] == _BLOOM_PREFIX else None
+    start = _BLOOM_OFFSET + len(_BLOOM_PREFIX)
+    return encoded[start : start + BLOOM_BYTES] if encoded[_BLOOM_OFFSET:start] == _BLOOM_PREFIX else None
 
 
 class EncodedHeader(NamedTuple):
@@ -62,11 +63,10 @@ class EncodedHeader(NamedTuple):
 
 @dataclass(frozen=True)
 class Header:
-    """What a block commits to. `hash` names the block.
+    """A block's header. Its `hash` identifies the block.
 
     `timestamp` is in whole seconds since 1970 (as Ethereum's); `difficulty` is the expected number of hashes for
-    proof-of-work engines and 1 for the others. It has as many of the `LATER_FIELDS` as `later` says, with
-    `blob_gas` for the second.
+    proof-of-work engines and 1 for the others.
     """
 
     parent_hash: bytes
@@ -120,7 +120,7 @@ class Header:
 
     @cached_property
     def hash(self) -> bytes:
-        """keccak256 of the RLP: the block's name."""
+        """keccak256 of the RLP: the block's identifier."""
         return keccak256(self.encoded)
 
     @cached_property
@@ -133,10 +133,10 @@ class Header:
         """Return a copy with another nonce (8 bytes)."""
         return replace(self, nonce=nonce)
 
-    def known_as(self, name: bytes) -> "Header":
-        """Return a copy whose `hash` is `name`, for a block of a forked chain whose headers have more fields."""
+    def known_as(self, block_hash: bytes) -> "Header":
+        """Return a copy whose `hash` is `block_hash`, for a block of a forked chain whose headers have more fields."""
         copy = replace(self)
-        vars(copy)["hash"] = name
+        vars(copy)["hash"] = block_hash
         return copy
 
     @classmethod

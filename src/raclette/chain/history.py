@@ -25,18 +25,20 @@ from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.state import Changes, FlatState, end_of
 from raclette.store.contract import Batch, Reader, Table
 
+# The key prefix of all rows.
 ROW = b"history/"
-_END = end_of(ROW)
+_ROWS_END = end_of(ROW)
 NUMBER_BYTES = 8
 # Sorts after all rows of a key.
-_LAST = b"\xff" * NUMBER_BYTES
+_LAST_SUFFIX = b"\xff" * NUMBER_BYTES
 # Blocks per batch when a history is first built.
 BLOCKS_AT_ONCE = 256
-# Rows scanned for pruning, per operation in the batch.
-ROWS_SWEPT = 4
+# Each move of the base *sweeps*: it scans some rows and deletes the expired ones. It scans this many rows for each
+# operation in its batch.
+ROWS_SWEPT_PER_WRITE = 4
 # Minimum of rows scanned, so that pruning finishes on a node that no longer adds rows.
 ROWS_SWEPT_MIN = 1_000
-# Rows that `changes_by_block` holds, at about 250 bytes each.
+# How many rows `changes_by_block` holds in memory at once, at about 250 bytes each.
 ROWS_HELD_MAX = 1_000_000
 
 
@@ -47,15 +49,15 @@ class OldState(StateReader):
         self._reader, self._flat = reader, flat
         self._next_number_key = number_key(number + 1)
 
-    def on_snapshot(self, frozen: Reader) -> "OldState":
+    def on_snapshot(self, snapshot: Reader) -> "OldState":
         """Return the same state over a store snapshot."""
-        return OldState(frozen, FlatState(frozen), int.from_bytes(self._next_number_key) - 1)
+        return OldState(snapshot, FlatState(snapshot), int.from_bytes(self._next_number_key) - 1)
 
     def get(self, key: bytes) -> bytes | None:
         first = ROW + key + self._next_number_key
-        for row, before in self._reader.scan(Table.UNDO, first, ROW + key + _LAST):
+        for row, old_value in self._reader.scan(Table.UNDO, first, ROW + key + _LAST_SUFFIX):
             if len(row) == len(first):  # skip the rows of longer state keys that begin with `key`
-                return before or None
+                return old_value or None
         return self._flat.get(key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
@@ -68,8 +70,8 @@ class OldState(StateReader):
 def changed_since(reader: Reader, number: int) -> Changes:
     """Return the values after block `number` of all keys changed since. Scans the whole history."""
     # In reverse, so that the first row after the block wins.
-    rows = reader.scan(Table.UNDO, ROW, _END, reverse=True)
-    return {_key_of(row): before or None for row, before in rows if _number_of(row) > number}
+    rows = reader.scan(Table.UNDO, ROW, _ROWS_END, reverse=True)
+    return {_key_of(row): old_value or None for row, old_value in rows if _number_of(row) > number}
 
 
 def changes_by_block(reader: Reader, first: int) -> Iterator[tuple[int, Changes]]:
@@ -92,13 +94,13 @@ def _highest_changes(reader: Reader, start: int, end: int) -> tuple[int, dict[in
     by_block: dict[int, Changes] = {}
     number_heap: list[int] = []
     row_count = 0
-    for row, before in reader.scan(Table.UNDO, ROW, _END):
+    for row, old_value in reader.scan(Table.UNDO, ROW, _ROWS_END):
         number = _number_of(row)
         if not start <= number < end:
             continue
         if number not in by_block:
             heappush(number_heap, number)
-        by_block.setdefault(number, {})[_key_of(row)] = before or None
+        by_block.setdefault(number, {})[_key_of(row)] = old_value or None
         row_count += 1
         if row_count > ROWS_HELD_MAX and len(by_block) > 1:
             lowest = heappop(number_heap)
@@ -125,16 +127,16 @@ class History:
 
     def __init__(self, archive: Archive, base: Header, limits: ChainLimits) -> None:
         self._archive, self._limits = archive, limits
-        self.first, reached = self._read()
+        self.first, end_hash = self._read_extent()
         # A history that does not end at the base is unusable until `begin` completes it.
-        if reached != base.hash:
+        if end_hash != base.hash:
             self.first = None
         # Whether new rows are written: only if states are wanted beyond those that undo records serve.
-        self._adds = limits.history_depth > limits.undo_depth
+        self._is_enabled = limits.history_depth > limits.undo_depth
         # Whether each move of the base deletes expired rows, and the key at which that scan continues.
-        self._sweeps, self._swept_to = False, ROW
+        self._needs_sweep, self._sweep_cursor = False, ROW
 
-    def _read(self) -> tuple[int | None, bytes]:
+    def _read_extent(self) -> tuple[int | None, bytes]:
         """Return the lowest block number and the hash of the base up to which the history is complete."""
         record = self._archive.store.get(Table.META, HISTORY_KEY) or b""
         return int.from_bytes(record[:NUMBER_BYTES]) if record else None, record[NUMBER_BYTES:]
@@ -144,24 +146,24 @@ class History:
 
         Rows are missing if the history was just enabled, or if an older version has moved the base.
         """
-        if not self._adds:
+        if not self._is_enabled:
             # Rows that are left from an earlier setting are deleted gradually.
-            self._sweeps = not self.has_fewer_rows(1)
+            self._needs_sweep = not self.has_fewer_rows(1)
             return
-        self._sweeps = self._limits.history_depth < HISTORY_ALL
-        first, reached = self._read()
-        header = self._archive.header(reached) if reached else None
+        self._needs_sweep = self._limits.history_depth < HISTORY_ALL
+        first, end_hash = self._read_extent()
+        header = self._archive.header(end_hash) if end_hash else None
         # Start over unless the stored history ends at a canonical block from which the undo records continue.
-        if header is None or header.number < undo_from - 1 or self._archive.canonical(header.number) != reached:
+        if header is None or header.number < undo_from - 1 or self._archive.canonical(header.number) != end_hash:
             self._delete_all()
             missing, first = [*range(undo_from, base.number + 1)], undo_from
         else:
             first = base.number + 1 if first is None else first
             # Extend the stored history at both ends: down to the oldest undo record, and up to the base.
             missing = [*range(undo_from, first), *range(header.number + 1, base.number + 1)]
-        for at in range(0, len(missing), BLOCKS_AT_ONCE):
+        for offset in range(0, len(missing), BLOCKS_AT_ONCE):
             batch = Batch()
-            for number in missing[at : at + BLOCKS_AT_ONCE]:
+            for number in missing[offset : offset + BLOCKS_AT_ONCE]:
                 block_hash = self._archive.need_hash(Table.CANONICAL, number_key(number))
                 self.add(batch, number, undo_of(self._archive.need_header(block_hash)))
             self._archive.store.write(batch)
@@ -170,53 +172,53 @@ class History:
         self.on_base_moved(batch, base)
         self._archive.store.write(batch)
 
-    def add(self, batch: Batch, number: int, before: Changes) -> None:
+    def add(self, batch: Batch, number: int, overwritten: Changes) -> None:
         """Record the values that block `number` overwrote."""
-        if self._adds:
+        if self._is_enabled:
             suffix = number_key(number)
-            for key, value in before.items():
+            for key, value in overwritten.items():
                 batch.put(Table.UNDO, ROW + key + suffix, value or b"")
 
-    def revert_block(self, batch: Batch, number: int, before: Changes) -> None:
+    def revert_block(self, batch: Batch, number: int, overwritten: Changes) -> None:
         """Delete the rows of a reverted block."""
         if self.first is not None:
             suffix = number_key(number)
-            for key in before:
+            for key in overwritten:
                 batch.delete(Table.UNDO, ROW + key + suffix)
             self.first = min(self.first, number)
 
     def on_base_moved(self, batch: Batch, base: Header) -> None:
         """Record the new base and prune some expired rows, cycling through the table."""
         # Rows of blocks below `oldest` have expired. If the history is disabled, that is all of them.
-        oldest = base.number + 1 - (self._limits.history_depth if self._adds else 0)
-        if self._sweeps and oldest > 0:
-            self.first = max(self.first or 0, oldest) if self._adds else None
+        oldest = base.number + 1 - (self._limits.history_depth if self._is_enabled else 0)
+        if self._needs_sweep and oldest > 0:
+            self.first = max(self.first or 0, oldest) if self._is_enabled else None
             self._sweep(batch, oldest)
             batch.delete(Table.META, HISTORY_KEY)  # written again below, unless the history is disabled
-        if self._adds and self.first is not None:
+        if self._is_enabled and self.first is not None:
             batch.put(Table.META, HISTORY_KEY, number_key(self.first) + base.hash)
 
     def _sweep(self, batch: Batch, oldest: int) -> None:
         """Scan the next portion of the rows, and delete those of blocks below `oldest`."""
-        count = max(ROWS_SWEPT_MIN, ROWS_SWEPT * len(batch))
-        rows = [row for row, _ in islice(self._archive.store.scan(Table.UNDO, self._swept_to, _END), count)]
+        count = max(ROWS_SWEPT_MIN, ROWS_SWEPT_PER_WRITE * len(batch))
+        rows = [row for row, _ in islice(self._archive.store.scan(Table.UNDO, self._sweep_cursor, _ROWS_END), count)]
         for row in rows:
             if _number_of(row) < oldest:
                 batch.delete(Table.UNDO, row)
-        self._swept_to = rows[-1] + b"\0" if len(rows) == count else ROW
+        self._sweep_cursor = rows[-1] + b"\0" if len(rows) == count else ROW
         # A disabled history needs only one pass through the table.
-        self._sweeps = self._adds or self._swept_to != ROW
+        self._needs_sweep = self._is_enabled or self._sweep_cursor != ROW
 
     def _delete_all(self) -> None:
-        while rows := list(self._rows(10 * ROWS_SWEPT_MIN)):
+        while rows := list(self._row_keys(10 * ROWS_SWEPT_MIN)):
             batch = Batch()
             for row in rows:
                 batch.delete(Table.UNDO, row)
             self._archive.store.write(batch)
 
-    def _rows(self, limit: int) -> Iterator[bytes]:
-        return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _END), limit))
+    def _row_keys(self, limit: int) -> Iterator[bytes]:
+        return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _ROWS_END), limit))
 
     def has_fewer_rows(self, rows: int) -> bool:
         """Return whether the history has fewer than `rows` rows."""
-        return sum(1 for _ in self._rows(rows)) < rows
+        return sum(1 for _ in self._row_keys(rows)) < rows

@@ -2,8 +2,8 @@
 
 It indexes canonical blocks in *turns* of a few milliseconds; indexing while a block becomes the head would delay
 consensus. A *mention* is one occurrence of an address in a transaction, or among the accounts that a block pays
-(*earnings*). The *trail* records progress: the last indexed block and some of its ancestors, from which indexing
-resumes after a reorganisation.
+(*earnings*). *Checkpoints* record the progress: the last indexed block and some of its ancestors. After a
+reorganisation, indexing resumes from the newest checkpoint that is still canonical.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,11 +24,11 @@ from raclette.store.contract import Batch, Reader, Store, Table
 # limit on blocks ends a turn that meets only empty ones.
 TRANSACTIONS_PER_TURN = 32
 BLOCKS_PER_TURN = 64
-# The key of the trail in the table META. Its value has the number and hash of each block.
+# The key of the checkpoints in the table META. Its value has the number and hash of each block.
 REACHED_KEY = b"mentions/reached"
-# The last byte of a stored trail. Releases up to 0.22 write neither it nor rows of earnings, so a trail without it
-# counts as empty and the blocks are indexed again.
-_WITH_EARNINGS = b"\1"
+# The last byte of that value. Releases up to 0.22 write neither this byte nor rows of earnings, so checkpoints without
+# it are ignored and the blocks are indexed again.
+_VERSION_BYTE = b"\1"
 # Rows deleted at once.
 ROWS_AT_ONCE = 10_000
 
@@ -48,10 +48,10 @@ class Index:
         """Resume indexing. `decode` may cache the ledger's decoder. `on_demand` defers the work until a query."""
         self.on_demand = on_demand
         self.reader: Reader = store
-        self._chain, self._mentions, self._store = chain, mention_finder(ledger), store
+        self._chain, self._find_mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
-        # (number, hash) of the trail's blocks, newest first.
-        self._trail = _read_trail(store.get(Table.META, REACHED_KEY) or b"")
+        # (number, hash) of each checkpoint, newest first.
+        self._checkpoints = _read_checkpoints(store.get(Table.META, REACHED_KEY) or b"")
         # The block being indexed, its remaining (position, raw transaction, receipt), and whether any of its
         # transactions so far may pay a fee.
         self._header: Header | None = None
@@ -63,35 +63,35 @@ class Index:
         """The number of the last indexed canonical block. Pruned blocks (below `chain.first`) count as indexed."""
         canonical = self._chain.canonical
         lowest = max(self._chain.genesis.number, self._chain.first) - 1  # a fork of another chain starts above 0
-        for number, block_hash in self._trail:
+        for number, block_hash in self._checkpoints:
             header = canonical(number)
             if header is not None and header.hash == block_hash:
                 return max(number, lowest)
         return lowest
 
-    def turn(self, room: int = TRANSACTIONS_PER_TURN) -> bool:
-        """Index up to `room` transactions, a few milliseconds of work. Return False if there is nothing to do."""
+    def turn(self, budget: int = TRANSACTIONS_PER_TURN) -> bool:
+        """Index up to `budget` transactions, a few milliseconds of work. Return False if there is nothing to do."""
         batch, blocks_done = Batch(), 0
-        while room and blocks_done < BLOCKS_PER_TURN and (header := self._current_block()) is not None:
-            chunk = list(islice(self._remaining, room))
+        while budget and blocks_done < BLOCKS_PER_TURN and (header := self._current_block()) is not None:
+            chunk = list(islice(self._remaining, budget))
             for index, raw, receipt in chunk:
                 transaction = self._decode(raw)
-                for mention in self._mentions(transaction, receipt):
+                for mention in self._find_mentions(transaction, receipt):
                     batch.put(Table.INDEX, row_of(mention, header.number, index), b"")
                 # A UTXO transaction (no nonce) may pay a fee although its `fee` per gas is rounded down to 0.
                 self._has_fees |= bool(header.base_fee or transaction.fee or transaction.nonce is None)
-            if len(chunk) < room:  # the block is finished
+            if len(chunk) < budget:  # the block is finished
                 # Earnings belong to no transaction, so they get the position `BLOCK_END`, after all of them.
                 for account in self._earners(header):
                     batch.put(Table.INDEX, row_of(Mention(EARNED, account), header.number, BLOCK_END), b"")
-                self._trail = [(header.number, header.hash)]
+                self._checkpoints = [(header.number, header.hash)]
                 self._header = None
                 blocks_done += 1
-            room -= len(chunk)
+            budget -= len(chunk)
         if blocks_done:
-            self._trail += self._restart_points(self._trail[0][0])
-            trail = b"".join(n.to_bytes(NUMBER_BYTES) + h for n, h in self._trail)
-            batch.put(Table.META, REACHED_KEY, trail + _WITH_EARNINGS)
+            self._checkpoints += self._older_checkpoints(self._checkpoints[0][0])
+            record = b"".join(number.to_bytes(NUMBER_BYTES) + block_hash for number, block_hash in self._checkpoints)
+            batch.put(Table.META, REACHED_KEY, record + _VERSION_BYTE)
         if batch.operations:
             self._store.write(batch)
         return bool(batch.operations)
@@ -112,6 +112,7 @@ class Index:
         if self._header is not None and chain.is_canonical(self._header) and not chain.is_pruned(self._header.number):
             return self._header
         header, self._has_fees = chain.canonical(self.reached + 1), False
+        # An empty block needs no reading of its body and receipts.
         if header is not None and header.transactions_root == EMPTY_ROOT:
             self._header, self._remaining = header, iter(())
             return header
@@ -123,7 +124,7 @@ class Index:
         self._remaining = zip(range(len(receipts)), block.transactions, receipts, strict=True)
         return header
 
-    def _restart_points(self, number: int) -> Iterator[tuple[int, bytes]]:
+    def _older_checkpoints(self, number: int) -> Iterator[tuple[int, bytes]]:
         """Yield (number, hash) of ancestors of block `number` at doubling distances, down to the final block."""
         step = 1
         while number > self._chain.finalized.number:
@@ -135,21 +136,22 @@ class Index:
 
     def clear(self) -> Iterator[int]:
         """Delete the index, yielding the number of rows of each deleted batch."""
-        self._trail, self._header = [], None
+        self._checkpoints, self._header = [], None
         batch = Batch()
         batch.delete(Table.META, REACHED_KEY)
         self._store.write(batch)
+        # `MARK` is the key prefix of all rows of the address index.
         rows = self._store.scan(Table.INDEX, MARK, end_of(MARK))
-        while part := [row for row, _ in islice(rows, ROWS_AT_ONCE)]:
+        while chunk := [row for row, _ in islice(rows, ROWS_AT_ONCE)]:
             batch = Batch()
-            for row in part:
+            for row in chunk:
                 batch.delete(Table.INDEX, row)
             self._store.write(batch)
-            yield len(part)
+            yield len(chunk)
 
 
-def _read_trail(data: bytes) -> list[tuple[int, bytes]]:
-    """Decode a stored trail; the result is empty if `data` lacks the final byte `_WITH_EARNINGS`."""
+def _read_checkpoints(data: bytes) -> list[tuple[int, bytes]]:
+    """Decode the stored checkpoints; the result is empty if `data` lacks the final byte `_VERSION_BYTE`."""
     size = NUMBER_BYTES + HASH_BYTES
-    parts = (data[at : at + size] for at in range(0, len(data) - 1, size) if len(data) % size == len(_WITH_EARNINGS))
+    parts = (data[at : at + size] for at in range(0, len(data) - 1, size) if len(data) % size == len(_VERSION_BYTE))
     return [(int.from_bytes(part[:NUMBER_BYTES]), part[NUMBER_BYTES:]) for part in parts]

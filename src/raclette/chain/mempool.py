@@ -2,8 +2,9 @@
 
 Each sender's transactions form a lane in nonce order. The gapless part from the state's next nonce is *pending*
 (executable), the rest is *queued*. Blocks take the pending heads by fee; a full pool evicts the cheapest lane tails.
-A sender's first missing nonce also evicts its own queued ones, which could otherwise never leave.
-Every operation is O(log n) per transaction. See `mempool_lanes` and `mempool_order`.
+A transaction that fills its sender's first nonce gap may also evict that sender's queued transactions, which would
+otherwise keep out the very transaction that they wait for. Every operation is O(log n) per transaction. See
+`mempool_lanes` and `mempool_order`.
 
 A ledger without nonces (`Transaction.nonce` is None) gets one lane per transaction. `conflicts` detect double spends,
 and a transaction that depends on another is held outside the lanes (`mempool_held`).
@@ -42,11 +43,11 @@ from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE, Nanoseconds
 
-# Earlier transactions of a sender that `check_after` replays before a new one, which bounds it to milliseconds. Beyond
-# that the check is skipped.
+# The ledger's `check_after` replays a sender's earlier transactions before it judges a new one. The check is skipped if
+# there are more than this many, so that it takes only milliseconds.
 TRIED_MAX = 64
-# Fill ratio below which the pool has room again for rejected transactions.
-ROOM = 0.9
+# `has_room` counts the pool as full from this fraction of its limits on.
+FULL_RATIO = 0.9
 # Fee of a transaction that the next block cannot contain at any price: below every base fee.
 BARRED = -1
 # `OptionalMembers.check_after`, which few ledgers have.
@@ -57,9 +58,9 @@ CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReade
 class MempoolLimits:
     """Bounds of the pool, and how blocks are chosen from it."""
 
-    # Most transactions: four seconds of the fastest network we measured, and about 20 MB of memory.
+    # The capacity in transactions: four seconds' worth on the fastest network we measured, and about 20 MB of memory.
     count_max: int = 10_000
-    # Their bytes on the wire.
+    # The capacity in bytes of raw transactions.
     bytes_max: int = 32 * MEBIBYTE
     # One sender's share. Enough for a payroll, small enough that filling the pool takes several funded accounts.
     sender_count_max: int = 2_500
@@ -115,14 +116,14 @@ class Mempool:
         optional = optional_members(ledger)
         self._check_after = optional.check_after
         # Returns the accounts other than the sender whose nonces a transaction increments.
-        self._counts_up = optional.counts_up
+        self._other_nonce_owners = optional.counts_up
         self._check_at = optional.check_at
         self._check_submission = optional.check_submission
         self._clock = clock
         self._adaptive = ledger if isinstance(ledger, Adaptive) else None
         # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee
         # themselves.
-        self._next: BlockContext | None = None
+        self._next_block: BlockContext | None = None
         self._parent_time = 0
         self._base_fee = 0
         self._random = random
@@ -192,18 +193,18 @@ class Mempool:
         """Yield the accounts whose nonces these transactions use."""
         for transaction in transactions:
             yield transaction.sender
-            if self._counts_up is not None:
-                yield from self._counts_up(transaction)
+            if self._other_nonce_owners is not None:
+                yield from self._other_nonce_owners(transaction)
 
     def has_room(self) -> bool:
-        """Return whether the pool is filled to less than `ROOM`, not counting transactions behind nonce gaps."""
-        if self._waiting.pending < ROOM * len(self._entries):
+        """Return whether the pool is filled to less than `FULL_RATIO`, or less than that fraction of it is pending."""
+        if self._waiting.pending < FULL_RATIO * len(self._entries):
             return True
         limits = self.limits
-        return len(self) < ROOM * limits.count_max and self._waiting.bytes < ROOM * limits.bytes_max
+        return len(self) < FULL_RATIO * limits.count_max and self._waiting.bytes < FULL_RATIO * limits.bytes_max
 
     def take_evicted(self) -> list[bytes]:
-        """Return the transactions that were evicted since the last call."""
+        """Return the hashes of the transactions that were evicted since the last call."""
         evicted, self._evicted_hashes = self._evicted_hashes, []
         return evicted
 
@@ -226,12 +227,12 @@ class Mempool:
         return self._held.get(transaction_hash) if entry is None else entry.transaction
 
     def in_order(self, hashes: Iterable[bytes]) -> list[bytes]:
-        """Return those of the hashes that are pooled and not held, in order of arrival."""
+        """Sort the hashes by their transactions' arrival, leaving out unknown and held transactions."""
         entries = sorted(filter(None, map(self._entry, hashes)), key=lambda entry: entry.arrival)
         return [entry.transaction.hash for entry in entries]
 
     def raws(self, hashes: Iterable[bytes]) -> list[bytes]:
-        """Return the raw bytes of those of `hashes` that are in the pool."""
+        """Return the raw transactions with these hashes, leaving out any that are not in the pool."""
         return [pooled.raw for pooled in map(self.get, hashes) if pooled is not None]
 
     def by_short_id(self, short_id: bytes) -> Transaction | None:
@@ -262,12 +263,12 @@ class Mempool:
 
     def best(self, limit: int) -> list[Transaction]:
         """Return up to `limit` pending transactions in inclusion order."""
-        out: list[Transaction] = []
+        chosen: list[Transaction] = []
         for transaction in self._ranking.in_order(skip=()):
-            if len(out) >= limit:
+            if len(chosen) >= limit:
                 break
-            out.append(transaction)
-        return out
+            chosen.append(transaction)
+        return chosen
 
     def stats(self) -> dict[str, int]:
         """Return counts and bytes; `limit` is the capacity in transactions."""
@@ -289,8 +290,8 @@ class Mempool:
         the pool changes during iteration.
         """
         if self.limits.sample and self._random is not None:
-            waiting = [entry.transaction for entry in self._entries.values()]
-            chosen = best_of_sample(waiting, self.of_pending, skip, self.limits.sample, self.limits.keep, self._random)
+            waiting, limits = [entry.transaction for entry in self._entries.values()], self.limits
+            chosen = best_of_sample(waiting, self._executable_in_lane, skip, limits.sample, limits.keep, self._random)
             return iter(chosen)
         return self._ranking.in_order(skip, self._base_fee)
 
@@ -298,7 +299,7 @@ class Mempool:
         """Return the `keep` best (0: all) of `sample` pending transactions, drawn at random from `seed`."""
         waiting = [entry.transaction for entry in self._entries.values() if is_pending(entry)]
         waiting.sort(key=lambda transaction: transaction.hash)
-        return best_of_sample(waiting, self.of_pending, skip, sample, keep or sample, Random(seed))
+        return best_of_sample(waiting, self._executable_in_lane, skip, sample, keep or sample, Random(seed))
 
     def has_pending_from(self, sender: bytes) -> bool:
         """Return whether the sender has an executable transaction."""
@@ -307,7 +308,7 @@ class Mempool:
             return sender in self._waiting.loose
         return lane.entries[lane.next].fee >= self._base_fee
 
-    def of_pending(self, transaction: Transaction) -> Iterator[Transaction]:
+    def _executable_in_lane(self, transaction: Transaction) -> Iterator[Transaction]:
         """Yield the transactions of the same lane that the next block can include, in nonce order."""
         lane = self._lanes.get(lane_key(transaction))
         if lane is not None:
@@ -322,14 +323,14 @@ class Mempool:
         """Re-rank the pool by the fees of a block on `parent`."""
         if self._adaptive is None:
             return
-        before, self._next = self._next, next_context(self._ledger, parent)
-        base_fee = self._base_fee = self._next.base_fee
+        previous, self._next_block = self._next_block, next_context(self._ledger, parent)
+        base_fee = self._base_fee = self._next_block.base_fee
         self._parent_time = parent.timestamp
         # A new gas limit may change which transactions are barred; a new base fee changes only the others' prices.
-        if before is None or before.gas_limit != self._next.gas_limit:
+        if previous is None or previous.gas_limit != self._next_block.gas_limit:
             for entry in self._entries.values():
-                entry.fee = self._worth(entry.transaction)
-        elif before.base_fee != base_fee:
+                entry.fee = self._rank_fee(entry.transaction)
+        elif previous.base_fee != base_fee:
             price_at = self._adaptive.price_at
             for entry in self._entries.values():
                 if entry.fee != BARRED:
@@ -342,13 +343,13 @@ class Mempool:
         """Reprice the pool, since the clock may have passed a hard fork that bars a transaction. Call periodically."""
         if self._adaptive is None:
             return
-        changed = [(one, fee) for one in self._entries.values() if (fee := self._worth(one.transaction)) != one.fee]
+        changed = [(one, fee) for one in self._entries.values() if (fee := self._rank_fee(one.transaction)) != one.fee]
         for entry, fee in changed:
             entry.fee = fee
         if changed:
             self._ranking.rerank()
 
-    def _worth(self, transaction: Transaction) -> int:
+    def _rank_fee(self, transaction: Transaction) -> int:
         """Return the price per gas in the next block, or BARRED if that block cannot include it."""
         try:
             return self._price(transaction)
@@ -357,14 +358,14 @@ class Mempool:
 
     def _price(self, transaction: Transaction) -> int:
         """Return the price per gas in the next block. Raises Refused if that block cannot include it."""
-        if self._adaptive is None or self._next is None:
+        if self._adaptive is None or self._next_block is None:
             return transaction.fee
         # The next block will be dated by its proposer's clock. If the chain has been idle, a hard fork may have
         # activated since the head's timestamp, so judge the transaction at the present time.
-        if self._clock is not None and (now := max(self._clock(), self._parent_time)) != self._next.timestamp:
-            self._next = replace(self._next, timestamp=now)
-        self._adaptive.check_next(transaction, self._next)
-        return self._adaptive.price_at(transaction, self._next.base_fee)
+        if self._clock is not None and (now := max(self._clock(), self._parent_time)) != self._next_block.timestamp:
+            self._next_block = replace(self._next_block, timestamp=now)
+        self._adaptive.check_next(transaction, self._next_block)
+        return self._adaptive.price_at(transaction, self._next_block.base_fee)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Validate a transaction against `state` and the next block, without adding it. Raises Refused, Early.
@@ -374,7 +375,7 @@ class Mempool:
         self._price(transaction)
         return self._ledger.admit(transaction, state)
 
-    def _standing(self, transaction: Transaction, state: StateReader) -> Standing:
+    def _admit_now(self, transaction: Transaction, state: StateReader) -> Standing:
         """Ask the ledger whether it admits a transaction now. Raises Refused, Early."""
         standing = self._ledger.admit(transaction, state)
         if self._check_at is not None and self._clock is not None:
@@ -394,6 +395,8 @@ class Mempool:
         Raises Refused: already-known, oversized, underpriced, nonce-too-low, nonce-too-high, replacement-underpriced,
         conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or the ledger's reason.
         """
+        # Steps: check size and price; let the ledger validate the transaction; check it against the pooled ones of its
+        # sender, or its conflicts; make room; insert it.
         tx_hash, size, limits, held = transaction.hash, len(transaction.raw), self.limits, self._held
         same_id = self._entries.get(tx_hash[:SHORT_ID_BYTES])
         if (same_id is not None and same_id.transaction.hash == tx_hash) or tx_hash in held.waiters:
@@ -401,7 +404,7 @@ class Mempool:
         if size > limits.transaction_bytes_max:
             detail = f"oversized data: transaction size {size}, limit {limits.transaction_bytes_max}"
             raise Refused("oversized", detail)
-        fee = transaction.fee if self._next is None else self._price(transaction)
+        fee = transaction.fee if self._next_block is None else self._price(transaction)
         if fee < limits.fee_min:
             detail = f"transaction underpriced: gas tip cap {fee}, minimum needed {limits.fee_min}"
             raise Refused("underpriced", detail)
@@ -412,9 +415,9 @@ class Mempool:
             # A short-id collision (2**32 hashes of work): keep only the first transaction.
             raise Refused("short-id", "already known: another transaction has the same short id")
         try:
-            standing = self._standing(transaction, state)
+            standing = self._admit_now(transaction, state)
         except Early as early:  # it depends on the unconfirmed transactions `early.needs`
-            self._check_bounds(size)
+            self._check_room_for_held(size)
             if self._check_after is not None:
                 self._check_after(transaction, [one for one in map(self.get, early.needs) if one is not None], state)
             held.hold(transaction, early, self.__contains__, now)
@@ -426,11 +429,11 @@ class Mempool:
             self._check_submission(transaction, state, self._clock())
         displaced: list[Entry] = []
         if transaction.nonce is None:
-            replaced = self._check_loose(transaction, fee)
+            replaced = self._check_conflicts(transaction, fee)
         else:
             replaced, displaced = self._check_lane(transaction, transaction.nonce, standing, fee)
             if self._check_after is not None:
-                self._try_after(self._check_after, transaction, transaction.nonce, state)
+                self._dry_run(self._check_after, transaction, transaction.nonce, state)
         count = len(self._entries) + len(held.waiters)
         if displaced or count >= limits.count_max or self._waiting.bytes + held.bytes + size > limits.bytes_max:
             self._make_room(transaction, standing, fee, replaced, displaced)
@@ -455,18 +458,19 @@ class Mempool:
         lane = self._lanes.get(transaction.sender)
         if nonce < next_nonce:
             raise Refused("nonce-too-low", f"nonce too low: next nonce {next_nonce}, tx nonce {nonce}")
+        # Take the lane's first missing nonce, its totals, and the `old` entry that has the new transaction's nonce.
         if lane is None:
-            end, cost, count, size, old = next_nonce, 0, 0, 0, None
+            gap_nonce, cost, count, size, old = next_nonce, 0, 0, 0, None
         else:
             if lane.next != next_nonce:
                 self._waiting.set_next_nonce(lane, next_nonce)
-            end, cost, count, size = lane.end, lane.cost, len(lane.nonces), lane.bytes
+            gap_nonce, cost, count, size = lane.end, lane.cost, len(lane.nonces), lane.bytes
             old = lane.entries.get(nonce)
-        if nonce > end + self.limits.gap_max:
-            detail = f"nonce too high: next nonce {end}, tx nonce {nonce}, at most {self.limits.gap_max} ahead"
+        if nonce > gap_nonce + self.limits.gap_max:
+            detail = f"nonce too high: next nonce {gap_nonce}, tx nonce {nonce}, at most {self.limits.gap_max} ahead"
             raise Refused("nonce-too-high", detail)
         if old is not None:
-            self._check_bump(fee, old)
+            self._check_price_bump(fee, old)
             cost, count, size = cost - old.cost, count - 1, size - old.transaction.size
         if cost + standing.cost > standing.funds:
             detail = (
@@ -478,16 +482,16 @@ class Mempool:
         size += len(transaction.raw)
         displaced: list[Entry] = []
         # Only the lane's first missing nonce displaces queued entries, highest nonce first.
-        if lane is not None and nonce == end:
+        if lane is not None and nonce == gap_nonce:
             for later in reversed(lane.nonces):
                 if later < nonce or (count < self.limits.sender_count_max and size <= self.limits.sender_bytes_max):
                     break
                 displaced.append(lane.entries[later])
                 count, size = count - 1, size - lane.entries[later].transaction.size
-        self._check_share(count, size)
+        self._check_sender_limits(count, size)
         return old, displaced
 
-    def _try_after(self, check: CheckAfter, transaction: Transaction, nonce: int, state: StateReader) -> None:
+    def _dry_run(self, check: CheckAfter, transaction: Transaction, nonce: int, state: StateReader) -> None:
         """Run the ledger's check after the sender's earlier transactions. Raises Refused.
 
         A transaction that fails this check would never enter a block. Its nonce would stay unused, which would hold up
@@ -499,7 +503,7 @@ class Mempool:
         earlier = [lane.entries[before].transaction for before in range(lane.next, nonce)]
         check(transaction, earlier, state)
 
-    def _check_loose(self, transaction: Transaction, fee: int) -> Entry | None:
+    def _check_conflicts(self, transaction: Transaction, fee: int) -> Entry | None:
         """Check the conflicts of a transaction without nonce. Return the entry to replace, if any."""
         # The pooled entries that consume one of the same resources, such as a UTXO, by their unique arrival number.
         rivals: dict[int, Entry] = {}
@@ -512,20 +516,20 @@ class Mempool:
         old = next(iter(rivals.values()), None)
         count, sender_bytes = self._waiting.loose.get(transaction.sender, (0, 0))
         if old is not None:
-            self._check_bump(fee, old)
+            self._check_price_bump(fee, old)
             if old.transaction.sender == transaction.sender:
                 count, sender_bytes = count - 1, sender_bytes - old.transaction.size
-        self._check_share(count, sender_bytes + len(transaction.raw))
+        self._check_sender_limits(count, sender_bytes + len(transaction.raw))
         return old
 
-    def _check_bump(self, fee: int, old: Entry) -> None:
+    def _check_price_bump(self, fee: int, old: Entry) -> None:
         if fee * 100 < old.fee * (100 + self.limits.price_bump):
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
         # The percentage alone would let a fee of 0 replace a fee of 0.
         if fee <= old.fee:
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
 
-    def _check_share(self, count: int, sender_bytes: int) -> None:
+    def _check_sender_limits(self, count: int, sender_bytes: int) -> None:
         """Check the per-sender limits. `count` excludes the new transaction, and `sender_bytes` includes it."""
         if count >= self.limits.sender_count_max:
             raise Refused("account-limit", f"account limit exceeded: pooled {count} txs")
@@ -535,10 +539,10 @@ class Mempool:
     def _make_room(
         self, transaction: Transaction, standing: Standing, fee: int, replaced: Entry | None, displaced: list[Entry]
     ) -> None:
-        """Evict the `displaced` entries, and the worst tails as needed. Raises Refused(pool-full): then all stay."""
+        """Evict the `displaced` entries, and the worst tails as needed. If it raises Refused, nothing is evicted."""
         lane = self._lanes.get(transaction.sender)
-        end = (standing.next_nonce or 0) if lane is None else lane.end
-        is_queued = transaction.nonce is not None and transaction.nonce > end
+        gap_nonce = (standing.next_nonce or 0) if lane is None else lane.end
+        is_queued = transaction.nonce is not None and transaction.nonce > gap_nonce
         leaving = dict.fromkeys(displaced)
         freed = displaced if replaced is None else [replaced]
         excess_count = len(self) + 1 - len(freed) - self.limits.count_max
@@ -556,7 +560,7 @@ class Mempool:
             self._evicted_hashes.append(entry.transaction.hash)
         self._evicted += len(leaving)
 
-    def _check_bounds(self, size: int) -> None:
+    def _check_room_for_held(self, size: int) -> None:
         """Raise Refused(pool-full) if a held transaction does not fit; it never evicts others."""
         if len(self) >= self.limits.count_max or self._waiting.bytes + self._held.bytes + size > self.limits.bytes_max:
             raise Refused("pool-full", "txpool is full")
@@ -578,16 +582,16 @@ class Mempool:
         self.expect(head)
         returned = tuple(returned)
         self._rewind_lanes(returned)
-        self._take_out(included, state)  # first, so that there is room
+        self._remove_included(included, state)  # makes room for the reverted transactions
         self._update_other_nonces(returned, state)
         included_hashes = {transaction.hash for transaction in included}
         lost = [transaction for transaction in returned if transaction.hash not in included_hashes]
-        back = self.returned(lost, state, now)
-        self._release(state)
-        if len(back) < len(lost) and len(self) < self.limits.count_max:
-            # The transactions just rechecked may have freed room.
-            back += self.returned([transaction for transaction in lost if transaction.hash not in self], state, now)
-        return back
+        readded = self.returned(lost, state, now)
+        self._retry_held(state)
+        if len(readded) < len(lost) and len(self) < self.limits.count_max:
+            # Retrying the held transactions may have dropped some, so there may now be room for the rejected ones.
+            readded += self.returned([transaction for transaction in lost if transaction.hash not in self], state, now)
+        return readded
 
     def _rewind_lanes(self, transactions: Iterable[Transaction]) -> None:
         """Lower the lanes' next nonces to those of reverted transactions, which may fail to re-enter."""
@@ -601,16 +605,16 @@ class Mempool:
 
         Each sender's first remaining transaction is revalidated, since the block may have spent its funds.
         """
-        self._take_out(tuple(transactions), state)
-        self._release(state)
+        self._remove_included(tuple(transactions), state)
+        self._retry_held(state)
 
-    def _take_out(self, transactions: Sequence[Transaction], state: StateReader) -> None:
+    def _remove_included(self, transactions: Sequence[Transaction], state: StateReader) -> None:
         """Remove included transactions and their conflicts, and advance their senders' lanes."""
         next_nonces: dict[bytes, int] = {}
         for transaction in transactions:
             nonce = transaction.nonce
             if nonce is None:
-                self._included_loose(transaction)
+                self._remove_included_loose(transaction)
             elif nonce >= next_nonces.get(transaction.sender, 0):
                 next_nonces[transaction.sender] = nonce + 1
         for sender, next_nonce in next_nonces.items():
@@ -621,31 +625,31 @@ class Mempool:
                 self._waiting.drop(lane)
             else:
                 self._waiting.set_next_nonce(lane, next_nonce)
-                self._recheck(lane, state)
+                self._recheck_head(lane, state)
         self._update_other_nonces(transactions, state)
         self._ranking.drop_stale_heads()
 
     def _update_other_nonces(self, transactions: Iterable[Transaction], state: StateReader) -> None:
         """Update the lanes of accounts whose nonces were changed by other senders' transactions."""
-        if self._counts_up is None:
+        if self._other_nonce_owners is None:
             return
-        for account in dict.fromkeys(chain.from_iterable(map(self._counts_up, transactions))):
+        for account in dict.fromkeys(chain.from_iterable(map(self._other_nonce_owners, transactions))):
             lane = self._lanes.get(account)
             if lane is None:
                 continue
             next_nonce: int = self._ledger.query("nonce", [account], state)
             if lane.next != next_nonce:
                 self._waiting.set_next_nonce(lane, next_nonce)
-                self._recheck(lane, state)
+                self._recheck_head(lane, state)
 
-    def _release(self, state: StateReader) -> None:
+    def _retry_held(self, state: StateReader) -> None:
         """Retry held transactions whose dependencies have left the pool, until none is left."""
         while ready := self._held.take_ready(self.__contains__):
             for transaction, since in ready:
                 with suppress(Refused):
                     self.add(transaction, state, since)
 
-    def _included_loose(self, transaction: Transaction) -> None:
+    def _remove_included_loose(self, transaction: Transaction) -> None:
         entry = self._entry(transaction.hash)
         if entry is not None:
             self._waiting.remove(entry)
@@ -687,13 +691,13 @@ class Mempool:
         self._expired += len(expired)
         return expired
 
-    def _recheck(self, lane: Lane, state: StateReader) -> None:
+    def _recheck_head(self, lane: Lane, state: StateReader) -> None:
         """Revalidate the lane's head: remove it if the ledger rejects it, else take the ledger's next nonce."""
         head = lane.entries.get(lane.next)
         if head is None:
             return
         try:
-            standing = self._standing(head.transaction, state)
+            standing = self._admit_now(head.transaction, state)
         except Refused:
             self._waiting.remove(head)
             return

@@ -30,7 +30,7 @@ class DependentTransactions:
         # By transaction hash. Other classes only read it.
         self.waiters: dict[bytes, _Waiter] = {}
         # Number of held transactions by sender.
-        self._senders: dict[bytes, int] = {}
+        self._count_by_sender: dict[bytes, int] = {}
         # Total size of the raw transactions.
         self.bytes = 0
 
@@ -47,24 +47,24 @@ class DependentTransactions:
         waiter = self.waiters.get(transaction_hash)
         return None if waiter is None else waiter.transaction
 
-    def hold(self, transaction: Transaction, early: Early, waits: Callable[[bytes], bool], since: int) -> None:
+    def hold(self, transaction: Transaction, early: Early, is_pooled: Callable[[bytes], bool], arrived_ns: int) -> None:
         """Hold a transaction that the ledger rejected with `early`, if all its dependencies are in the pool.
 
-        `waits` tells whether a hash is in the pool. Raises `early` if a dependency is not, or Refused at a limit.
+        Raises `early` if a dependency is missing, or Refused at a limit.
         """
-        if not early.needs or not all(map(waits, early.needs)):
+        if not early.needs or not all(map(is_pooled, early.needs)):
             raise early
-        if self._senders.get(transaction.sender, 0) >= self._sender_count_max:
+        if self._count_by_sender.get(transaction.sender, 0) >= self._sender_count_max:
             raise Refused("account-limit", f"account limit exceeded: {self._sender_count_max} txs wait for others")
         if len(self.waiters) >= self._count_max:
             raise Refused("pool-full", "txpool is full")
-        self.waiters[transaction.hash] = _Waiter(transaction, early.needs, since)
-        self._senders[transaction.sender] = self._senders.get(transaction.sender, 0) + 1
+        self.waiters[transaction.hash] = _Waiter(transaction, early.needs, arrived_ns)
+        self._count_by_sender[transaction.sender] = self._count_by_sender.get(transaction.sender, 0) + 1
         self.bytes += transaction.size
 
-    def take_ready(self, waits: Callable[[bytes], bool]) -> list[tuple[Transaction, int]]:
+    def take_ready(self, is_pooled: Callable[[bytes], bool]) -> list[tuple[Transaction, int]]:
         """Remove and return, with arrival times, the transactions with a dependency that has left the pool."""
-        ready = [waiter for waiter in self.waiters.values() if not all(map(waits, waiter.needs))]
+        ready = [waiter for waiter in self.waiters.values() if not all(map(is_pooled, waiter.needs))]
         self._drop(ready)
         return [(waiter.transaction, waiter.since) for waiter in ready]
 
@@ -76,9 +76,9 @@ class DependentTransactions:
         self._drop([waiter])
         return waiter.transaction
 
-    def expire(self, before: int) -> list[Transaction]:
-        """Remove and return the transactions that arrived before `before`."""
-        old = [waiter for waiter in self.waiters.values() if waiter.since < before]
+    def expire(self, cutoff_ns: int) -> list[Transaction]:
+        """Remove and return the transactions that arrived before `cutoff_ns`."""
+        old = [waiter for waiter in self.waiters.values() if waiter.since < cutoff_ns]
         self._drop(old)
         return [waiter.transaction for waiter in old]
 
@@ -87,6 +87,6 @@ class DependentTransactions:
             transaction = waiter.transaction
             del self.waiters[transaction.hash]
             self.bytes -= transaction.size
-            self._senders[transaction.sender] -= 1
-            if not self._senders[transaction.sender]:
-                del self._senders[transaction.sender]
+            self._count_by_sender[transaction.sender] -= 1
+            if not self._count_by_sender[transaction.sender]:
+                del self._count_by_sender[transaction.sender]

@@ -26,7 +26,7 @@ class Lanes:
         self.by_key: dict[bytes, Lane] = {}
         # The entry that holds each conflict key.
         self.claims: dict[bytes, Entry] = {}
-        # Per sender of loose (nonce-less) transactions: count and bytes.
+        # [count, total bytes] of each sender's transactions that have no nonce.
         self.loose: dict[bytes, list[int]] = {}
         self.ranking = Ranking(self.by_key, takes_turns=takes_turns)
         # The total size of all raw transactions, and the number of pending ones.
@@ -34,11 +34,10 @@ class Lanes:
         self.pending = 0
         self._arrivals = 0
 
-    def insert(self, transaction: Transaction, standing: Standing, now: int, fee: int) -> None:
+    def insert(self, transaction: Transaction, standing: Standing, now_ns: int, fee: int) -> None:
         """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block.
 
-        `standing` is the ledger's report of the sender's next nonce and the transaction's cost; `now` is in
-        nanoseconds.
+        `standing` is the ledger's report of the sender's next nonce and the transaction's cost.
         """
         key, nonce, size = lane_key(transaction), transaction.nonce or 0, len(transaction.raw)
         ranking, cost = self.ranking, standing.cost
@@ -47,7 +46,7 @@ class Lanes:
             lane = self.by_key[key] = Lane(key, standing.next_nonce or 0)
         self._arrivals += 1
         ranking.version += 1  # lets a running iteration over the ranking notice the change
-        entry = Entry(transaction, lane, self._arrivals, now, cost, fee)
+        entry = Entry(transaction, lane, self._arrivals, now_ns, cost, fee)
         self.entries[transaction.hash[:SHORT_ID_BYTES]] = lane.entries[nonce] = entry
         self.bytes += size
         lane.bytes += size
@@ -66,7 +65,7 @@ class Lanes:
         else:
             insort(lane.nonces, nonce)
             if nonce == lane.end:
-                self._extend(lane)
+                self._extend_pending(lane)
         # `rank_head` enters a new head into the inclusion order. `rank_tail` updates the lane's rank for eviction,
         # which depends on the fees from the given nonce upwards.
         if nonce == lane.next:
@@ -100,7 +99,7 @@ class Lanes:
             self.pending += lane.end - next_nonce
         else:
             lane.end = next_nonce
-            self._extend(lane)
+            self._extend_pending(lane)
         if not lane.nonces:
             self.by_key.pop(lane.key, None)
             return
@@ -144,7 +143,7 @@ class Lanes:
             if self.claims.get(claim) is entry:
                 del self.claims[claim]
 
-    def _extend(self, lane: Lane) -> None:
+    def _extend_pending(self, lane: Lane) -> None:
         """Extend the lane's pending range up to its next nonce gap."""
         end = lane.end
         entries = lane.entries

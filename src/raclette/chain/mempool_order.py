@@ -5,7 +5,8 @@ A *lane* holds one sender's transactions. Those without a nonce gap before them 
 full pool evicts tails, worst first.
 
 Stale heap items are skipped, and a heap is rebuilt when most of it is stale: amortised constant work. Tails are
-maintained only while the pool is full. Ordered reading leaves a heap intact by walking it as a tree with a second heap.
+maintained only while the pool is full. To read a heap in order without popping it, the code walks it as a binary tree,
+and keeps the unvisited children in a second heap, the *frontier*.
 
 Equal fees are ordered by arrival. On a chain with free gas, a long lane would then delay all later ones at no cost, so
 lanes *take turns* instead: a new head goes behind all other heads, and its successors rank by the gas ahead of them in
@@ -21,8 +22,8 @@ from typing import TypeAlias
 from raclette.chain.ledger import Transaction
 from raclette.primitives.errors import Misuse
 
-# A heap or queue is rebuilt when it exceeds twice its live entries by this much.
-SLACK = 64
+# A heap is rebuilt when it exceeds twice its live entries by this much.
+REBUILD_SLACK = 64
 # Exceeds every turn. The sort key `gas ahead * _TURNS_END + turn` thus compares the gas first.
 _TURNS_END = 1 << 64
 
@@ -30,13 +31,13 @@ _TURNS_END = 1 << 64
 class Entry:
     """A mempool transaction and the `fee` that it would pay in the next block.
 
-    `floor` is the lowest fee among it and its direct predecessors, so an expensive tail does not protect a cheap lane;
-    it is valid while tails are maintained. `in_heads` and `as_tail` record its presence in the heaps. `turn`
-    orders heads of equal fee.
+    `floor` is the lowest fee of this entry and the gapless nonces before it. Eviction ranks by the floor, so that one
+    expensive tail cannot protect a cheap lane. The floor is valid only while the heap of tails is maintained.
+    `in_heads` and `tail_item` record its presence in the heaps. `turn` orders heads of equal fee.
     """
 
     __slots__ = (
-        *("arrival", "as_tail", "cost", "fee", "floor", "gone", "in_heads"),
+        *("arrival", "tail_item", "cost", "fee", "floor", "gone", "in_heads"),
         *("lane", "since", "transaction", "turn"),
     )
 
@@ -51,7 +52,7 @@ class Entry:
         self.cost = cost
         self.floor = fee
         self.in_heads = False
-        self.as_tail: _Tail | None = None
+        self.tail_item: _TailItem | None = None
         # True once the entry has left the pool; the heaps may still hold it.
         self.gone = False
 
@@ -85,9 +86,9 @@ class Lane:
 
 
 # (-fee, turn, entry): unique by turn, so entries are never compared.
-_Head: TypeAlias = tuple[int, int, Entry]
+_HeadItem: TypeAlias = tuple[int, int, Entry]
 # (is pending, floor, -arrival, serial number, entry): unique by serial number.
-_Tail: TypeAlias = tuple[bool, int, int, int, Entry]
+_TailItem: TypeAlias = tuple[bool, int, int, int, Entry]
 
 
 def is_pending(entry: Entry) -> bool:
@@ -101,9 +102,9 @@ class Ranking:
 
     def __init__(self, lanes: Mapping[bytes, Lane], *, takes_turns: bool = False) -> None:
         self._lanes = lanes
-        self._takes_turns, self._turns = takes_turns, 0
-        self._heads: list[_Head] = []
-        self._tails: list[_Tail] = []
+        self._takes_turns, self._last_turn = takes_turns, 0
+        self._heads: list[_HeadItem] = []
+        self._tails: list[_TailItem] = []
         self._tail_serial = 0
         # Counts the changes of the pool, so that a stale reading is noticed.
         self.version = 0
@@ -112,8 +113,8 @@ class Ranking:
         # Whether the tails have been used since they were last rebuilt.
         self._tails_used = False
 
-    def in_order(self, skip: Container[bytes], least: int = 0) -> Iterator[Transaction]:
-        """Yield executable transactions by fee and nonce, except those in `skip`, down to the fee `least`.
+    def in_order(self, skip: Container[bytes], min_fee: int = 0) -> Iterator[Transaction]:
+        """Yield executable transactions by fee and nonce, except those in `skip`, down to the fee `min_fee`.
 
         Raises Misuse if the pool changes during iteration.
         """
@@ -127,7 +128,7 @@ class Ranking:
             frontier.append((heads[0][0], heads[0][1], 0, heads[0][2]))
         while frontier:
             negated_fee, turn, index, entry = heappop(frontier)
-            if -negated_fee < least:
+            if -negated_fee < min_fee:
                 return
             lane = entry.lane
             transaction = entry.transaction
@@ -135,8 +136,8 @@ class Ranking:
             if index >= 0:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(heads):
-                        child_key, next_turn, child_entry = heads[child]
-                        heappush(frontier, (child_key, next_turn, child, child_entry))
+                        child_negated_fee, next_turn, child_entry = heads[child]
+                        heappush(frontier, (child_negated_fee, next_turn, child, child_entry))
                 if entry.gone or nonce != lane.next:  # a stale item: no longer the head of its lane
                     continue
             successor = lane.entries.get(nonce + 1)
@@ -155,15 +156,15 @@ class Ranking:
     def rank_head(self, entry: Entry) -> None:
         """Register the entry as its lane's first executable one."""
         if self._takes_turns:
-            entry.turn = self._turns = self._turns + 1
+            entry.turn = self._last_turn = self._last_turn + 1
         if not entry.in_heads and not self._heads_outdated:
-            if len(self._heads) > 2 * len(self._lanes) + SLACK:
+            if len(self._heads) > 2 * len(self._lanes) + REBUILD_SLACK:
                 self._rebuild_heads()
                 if entry.in_heads:  # the rebuild has already added it
                     return
-            heappush(self._heads, self._as_head(entry))
+            heappush(self._heads, self._make_head_item(entry))
 
-    def _as_head(self, entry: Entry) -> _Head:
+    def _make_head_item(self, entry: Entry) -> _HeadItem:
         entry.in_heads = True
         return -(min(entry.fee, 0) if self._takes_turns else entry.fee), entry.turn, entry
 
@@ -173,12 +174,12 @@ class Ranking:
             return
         heads = self._heads
         while heads:
-            entry = heads[0][2]
+            _, _, entry = heads[0]
             if not entry.gone and (entry.transaction.nonce or 0) == entry.lane.next:
                 break
             heappop(heads)
             entry.in_heads = False
-        if len(heads) > 2 * len(self._lanes) + SLACK:
+        if len(heads) > 2 * len(self._lanes) + REBUILD_SLACK:
             self._rebuild_heads()
 
     def rank_tail(self, lane: Lane, nonce: int) -> None:
@@ -186,7 +187,7 @@ class Ranking:
         if self._tails_outdated or not lane.nonces:
             return
         lane.set_floors(nonce)
-        if len(self._tails) > 2 * len(self._lanes) + SLACK:
+        if len(self._tails) > 2 * len(self._lanes) + REBUILD_SLACK:
             # Without an eviction since the last rebuild, stop maintaining the tails until `worst` needs them.
             if not self._tails_used:
                 self._tails_outdated = True
@@ -194,13 +195,14 @@ class Ranking:
             self._tails_used = False
             self._rebuild_tails()
         entry = lane.entries[lane.nonces[-1]]
-        if entry.as_tail is None or entry.as_tail[:2] != (is_pending(entry), entry.floor):
-            heappush(self._tails, self._as_tail(entry))
+        # Push a new item only if the tail's rank has changed. That makes its old item stale.
+        if entry.tail_item is None or entry.tail_item[:2] != (is_pending(entry), entry.floor):
+            heappush(self._tails, self._make_tail_item(entry))
 
-    def _as_tail(self, entry: Entry) -> _Tail:
+    def _make_tail_item(self, entry: Entry) -> _TailItem:
         self._tail_serial += 1
-        entry.as_tail = (is_pending(entry), entry.floor, -entry.arrival, self._tail_serial, entry)
-        return entry.as_tail
+        entry.tail_item = (is_pending(entry), entry.floor, -entry.arrival, self._tail_serial, entry)
+        return entry.tail_item
 
     def worst(self) -> Entry | None:
         """Return the tail to evict first: queued before pending, then lowest fee, then newest."""
@@ -213,11 +215,11 @@ class Ranking:
         while self._tails:
             item = self._tails[0]
             entry = item[-1]
-            if not entry.gone and entry.as_tail is item and entry.lane.nonces[-1] == (entry.transaction.nonce or 0):
+            if not entry.gone and entry.tail_item is item and entry.lane.nonces[-1] == (entry.transaction.nonce or 0):
                 return entry
             heappop(self._tails)
-            if entry.as_tail is item:
-                entry.as_tail = None
+            if entry.tail_item is item:
+                entry.tail_item = None
         return None
 
     def worst_first(self) -> Iterator[Entry]:
@@ -225,10 +227,10 @@ class Ranking:
         first, tails = self.worst(), self._tails
         if first is None:
             return
-        yield first  # mostly the only one that is asked for
+        yield first  # most callers stop here
         # Walk the heap as `in_order` does. The frontier holds (item, index in `tails`); the index is -1 for a
         # predecessor within a lane.
-        frontier: list[tuple[_Tail, int]] = [(tails[0], 0)]
+        frontier: list[tuple[_TailItem, int]] = [(tails[0], 0)]
         while frontier:
             item, index = heappop(frontier)
             entry = item[-1]
@@ -237,7 +239,7 @@ class Ranking:
                 for child in (2 * index + 1, 2 * index + 2):
                     if child < len(tails):
                         heappush(frontier, (tails[child], child))
-                if entry.gone or entry.as_tail is not item or lane.nonces[-1] != nonce:
+                if entry.gone or entry.tail_item is not item or lane.nonces[-1] != nonce:
                     continue
             if index:  # index 0 is `first`, which was yielded above
                 yield entry
@@ -259,12 +261,12 @@ class Ranking:
         for lane in self._lanes.values():
             head = lane.entries.get(lane.next)
             if head is not None:
-                self._heads.append(self._as_head(head))
+                self._heads.append(self._make_head_item(head))
         heapify(self._heads)
 
     def _rebuild_tails(self) -> None:
         self._tails_outdated = False
         for *_, entry in self._tails:
-            entry.as_tail = None
-        self._tails = [self._as_tail(lane.entries[lane.nonces[-1]]) for lane in self._lanes.values()]
+            entry.tail_item = None
+        self._tails = [self._make_tail_item(lane.entries[lane.nonces[-1]]) for lane in self._lanes.values()]
         heapify(self._tails)

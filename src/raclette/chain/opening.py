@@ -19,7 +19,7 @@ from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Batch, Store, Table
 
 # Most state and trie rows in one batch. A larger state takes several, and only the last one records the genesis. After
-# a crash in between, the next start deletes the partial state, since it may be given another genesis.
+# a crash in between, the next start deletes the partial state, since that start may use a different genesis.
 ROWS_AT_ONCE_MAX = 20_000
 
 
@@ -41,7 +41,7 @@ def begin(
         nodes = nodes_of_state(state) if nodes is None else nodes
         if genesis.transactions or root_of_nodes(nodes) != genesis.header.state_root:
             raise Misuse("the genesis block has transactions, or not the root of its state")
-        _clear(store)
+        _delete_partial_state(store)
         batch = write_state(store, state, nodes)
         put_genesis(batch, genesis, chain_id)
         store.write(batch)
@@ -58,7 +58,7 @@ def begin(
         raise StoreRefused(f"the store has chain {stored_id}, not {chain_id}")
 
 
-def _clear(store: Store) -> None:
+def _delete_partial_state(store: Store) -> None:
     """Delete the state and trie rows that an interrupted initialisation has left."""
     for table in (Table.STATE, Table.TRIE):
         rows = store.scan(table)

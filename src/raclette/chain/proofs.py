@@ -25,19 +25,19 @@ ITEM_BYTES_MAX = 16 << 20
 def prove_item(items: Sequence[bytes], index: int) -> list[bytes]:
     """Return the trie nodes from `roots.ordered_root(items)` to one item."""
     # Unlike the state trie, a list's trie does not hash its keys (`secure`).
-    trie = trie_of_mapping({_key(position): item for position, item in enumerate(items)}, secure=False)
-    return trie.prove(_key(index))
+    trie = trie_of_mapping({_index_key(position): item for position, item in enumerate(items)}, secure=False)
+    return trie.prove(_index_key(index))
 
 
 def proven_item(root: bytes, index: int, proof: Sequence[bytes]) -> bytes:
     """Return the item of the list with this root. Raises InvalidProof."""
-    item = verify_proof(root, _key(index), proof, ITEM_BYTES_MAX)
+    item = verify_proof(root, _index_key(index), proof, ITEM_BYTES_MAX)
     if item is None:
         raise InvalidProof("proof-absent", f"the list has no item {index}")
     return item
 
 
-def _key(index: int) -> bytes:
+def _index_key(index: int) -> bytes:
     return encode_bytes(int_to_bytes(index))
 
 
@@ -76,15 +76,16 @@ def _check_key_limit(keys_read: int) -> None:
 
 
 class ProvenState:
-    """A `StateReader` of the values that `parts`, untrusted trie nodes and contract codes, prove under a state root.
+    """A `StateReader` that returns only values that are proven against the state root `root`.
 
-    A read raises InvalidProof if the proof is insufficient, and Refused at a scan or beyond KEYS_MAX. The ledger's
-    query may catch these errors, so call `check` after the query.
+    `parts` is the untrusted proof: trie nodes and contract code, in any order. A read raises InvalidProof if the proof
+    is insufficient, and Refused at a scan or beyond KEYS_MAX. The ledger's query may catch these errors, so call
+    `check` after the query.
     """
 
     def __init__(self, root: bytes, parts: Iterable[bytes]) -> None:
         self._root = root
-        self._parts = {keccak256(part): part for part in parts}
+        self._by_hash = {keccak256(part): part for part in parts}
         self._read: dict[bytes, bytes | None] = {}
         self._failure: RacletteError | None = None
 
@@ -92,7 +93,7 @@ class ProvenState:
         if key not in self._read:
             try:
                 _check_key_limit(len(self._read))
-                self._read[key] = self._proven(key)
+                self._read[key] = self._proven_value(key)
             except (InvalidProof, Refused) as failure:
                 self.fail(failure)
         return self._read[key]
@@ -110,7 +111,7 @@ class ProvenState:
         if self._failure is not None:
             raise self._failure
 
-    def _proven(self, key: bytes) -> bytes | None:
+    def _proven_value(self, key: bytes) -> bytes | None:
         """Return the proven value in the form that ledgers read (`storage_keys`).
 
         In that form, an account with storage has the placeholder `HAS_STORAGE` instead of its storage root.
@@ -118,19 +119,19 @@ class ProvenState:
         # A code key is one prefix byte and the code's hash, so the code proves itself. A slot is in the storage trie
         # whose root its account's record holds. Every other key is in the state trie.
         if is_code(key):
-            if key[1:] not in self._parts:
+            if key[1:] not in self._by_hash:
                 raise InvalidProof("proof-incomplete", f"it lacks the code 0x{key[1:].hex()}")
-            return self._parts[key[1:]]
+            return self._by_hash[key[1:]]
         if is_slot(key):
             address, slot = slot_parts(key)
-            return self._value(_storage_root(self._value(self._root, address)), slot)
-        value = self._value(self._root, key)
+            return self._trie_value(_storage_root(self._trie_value(self._root, address)), slot)
+        value = self._trie_value(self._root, key)
         if value is not None and len(key) == ADDRESS_BYTES and _storage_root(value) != EMPTY_ROOT:
             return with_root(value, HAS_STORAGE)
         return value
 
-    def _value(self, root: bytes, key: bytes) -> bytes | None:
-        return value_among(root, keccak256(key), self._parts)
+    def _trie_value(self, root: bytes, key: bytes) -> bytes | None:
+        return value_among(root, keccak256(key), self._by_hash)
 
 
 def _storage_root(record: bytes | None) -> bytes:

@@ -11,8 +11,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.primitives.errors import Refused
 
-# A block's capacity as a fixed-point number.
-WHOLE = 1 << 32
+# The share of a whole block. Shares are fixed-point numbers, in which this stands for 1.
+FULL_BLOCK = 1 << 32
 
 
 def fair_order(
@@ -23,23 +23,24 @@ def fair_order(
     The order is kept if all fit. Otherwise the proposer that has used the least space goes first, since invalid
     transactions also take space and could crowd out other proposers.
     """
-    # Summed shares by proposer: `offered` of all its transactions, ignoring gas; `used` of the decoded ones.
+    # Each proposer's total share. `offered` covers all its transactions but not their gas, which is known only after
+    # decoding. `used` covers the decoded ones, with their gas.
     offered: Counter[int] = Counter()
     used: Counter[int] = Counter()
     # (the proposer's used share up to and including the transaction, transaction).
     ranked: list[tuple[int, Transaction]] = []
     for raw, proposer in proposed:
-        share = max(len(raw) * WHOLE // limits.bytes_max, WHOLE // limits.transactions_max)
+        share = max(len(raw) * FULL_BLOCK // limits.bytes_max, FULL_BLOCK // limits.transactions_max)
         offered[proposer] += share
         # Skip whatever exceeds one block per proposer before decoding it, since decoding costs most.
-        if offered[proposer] > WHOLE:
+        if offered[proposer] > FULL_BLOCK:
             continue
         try:
             transaction = decode(raw)
         except Refused:
             continue
-        used[proposer] += max(share, transaction.gas * WHOLE // max(1, gas_limit))
+        used[proposer] += max(share, transaction.gas * FULL_BLOCK // max(1, gas_limit))
         ranked.append((used[proposer], transaction))
-    if used.total() > WHOLE:
+    if used.total() > FULL_BLOCK:
         ranked.sort(key=lambda pair: pair[0])
     return list({transaction.raw: transaction for _, transaction in ranked}.values())

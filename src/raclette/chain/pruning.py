@@ -15,24 +15,24 @@ from raclette.store.contract import Batch, Store, Table
 
 
 def prune_step(
-    archive: Archive, kept: FirstKept, target: int, anchors: Container[int], windows: Retention = RETENTION
+    archive: Archive, kept: FirstKept, target: int, anchors: Container[int], retention: Retention = RETENTION
 ) -> FirstKept:
     """Delete some blocks below number `target` in one batch, and return the new lower bounds. Raises StoreDamaged.
 
-    `kept` has the present bounds, `anchors` the anchors' block numbers, and `windows` the limits of one step.
+    `kept` has the present bounds, `anchors` the anchors' block numbers, and `retention` the limits of one step.
     """
-    batch, first_block, transactions, size = Batch(), max(kept.block, 1), 0, 0
-    end = min(target, first_block + windows.step_blocks)
-    while first_block < end and transactions < windows.step_transactions and size < windows.step_bytes:
+    batch, first_block, transaction_count, total_bytes = Batch(), max(kept.block, 1), 0, 0
+    end = min(target, first_block + retention.step_blocks)
+    while first_block < end and transaction_count < retention.step_transactions and total_bytes < retention.step_bytes:
         block = archive.block(archive.need_header(archive.need_hash(Table.CANONICAL, number_key(first_block))))
         batch.delete_all(Table.INDEX, block.transaction_hashes)
         batch.delete(Table.BODIES, block.hash)
         batch.delete(Table.RECEIPTS, block.hash)
-        transactions += len(block.transactions)
-        size += sum(map(len, block.transactions))
+        transaction_count += len(block.transactions)
+        total_bytes += sum(map(len, block.transactions))
         first_block += 1
     # Headers are kept for `headers_below` more blocks than bodies, and one step deletes a bounded number of them.
-    first_header = max(kept.header, min(first_block - windows.headers_below, kept.header + 2 * windows.step_blocks))
+    first_header = max(kept.header, min(first_block - retention.headers_below, kept.header + 2 * retention.step_blocks))
     numbers = [number for number in range(max(kept.header, 1), first_header) if number not in anchors]
     archive.forget_headers(batch, archive.canonical_many(numbers))
     batch.delete_all(Table.CANONICAL, map(number_key, numbers))
@@ -41,8 +41,8 @@ def prune_step(
     return FirstKept(first_block, first_header)
 
 
-def sweep_mentions(store: Store, start: bytes, first: int, count: int) -> bytes | None:
-    """Scan `count` rows of the address index from key `start` on, and delete those of blocks below number `first`.
+def sweep_mentions(store: Store, start: bytes, first_block: int, count: int) -> bytes | None:
+    """Scan `count` rows of the address index from key `start` on; delete the rows of blocks below `first_block`.
 
     Returns the key at which to continue, or None at the end. Looking up a block's rows directly would need its senders,
     whose recovery costs far more than a scan. The rows from kind `HAS_HAD` on record who has held a token; they belong
@@ -51,7 +51,7 @@ def sweep_mentions(store: Store, start: bytes, first: int, count: int) -> bytes 
     # `MARK` is the prefix of all rows of the index, and `ROW[kind]` that of one kind.
     rows = [row for row, _ in islice(store.scan(Table.INDEX, max(start, MARK), ROW[HAS_HAD]), count)]
     # A row's key ends with its `Place`, which sorts by block number.
-    batch, lowest = Batch(), Place(number=first, position=0).encode()
+    batch, lowest = Batch(), Place(number=first_block, position=0).encode()
     batch.delete_all(Table.INDEX, (row for row in rows if row[-PLACE_BYTES:] < lowest))
     if batch.operations:
         store.write(batch)

@@ -47,24 +47,24 @@ class DeletedBlocks:
     """
 
     def __init__(self) -> None:
-        self._kept: dict[bytes, bytes | tuple[Block, tuple[Receipt, ...]]] = {}
+        self._records: dict[bytes, bytes | tuple[Block, tuple[Receipt, ...]]] = {}
 
     def add(self, blocks: Iterable[tuple[bytes, bytes | tuple[Block, tuple[Receipt, ...]]]]) -> None:
         """Add blocks and evict the oldest beyond `DELETED_BLOCKS_MAX`."""
         for block_hash, record in blocks:
-            self._kept.pop(block_hash, None)
-            self._kept[block_hash] = record
-        for block_hash in list(islice(self._kept, max(0, len(self._kept) - DELETED_BLOCKS_MAX))):
-            del self._kept[block_hash]
+            self._records.pop(block_hash, None)
+            self._records[block_hash] = record
+        for block_hash in list(islice(self._records, max(0, len(self._records) - DELETED_BLOCKS_MAX))):
+            del self._records[block_hash]
 
     def block(self, block_hash: bytes) -> Block | None:
         """Return the block, or None if it is not kept."""
-        record = self._kept.get(block_hash)
+        record = self._records.get(block_hash)
         return Block(Header.decode(record)) if isinstance(record, bytes) else None if record is None else record[0]
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the block's receipts, or None if it is not kept."""
-        record = self._kept.get(block_hash)
+        record = self._records.get(block_hash)
         return () if isinstance(record, bytes) else None if record is None else record[1]
 
 
@@ -111,7 +111,7 @@ class ChainReads:
 
     @property
     def first(self) -> int:
-        """The number from which every block is kept whole; 0 if none is pruned. Block 0 is always kept."""
+        """The lowest number from which no block is pruned; 0 if none is. Block 0 is always kept."""
         return self.kept.block
 
     def is_pruned(self, number: int) -> bool:
@@ -173,17 +173,17 @@ class ChainReads:
             yield EncodedHeader(block_hash, header), certificate or b""
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
-        """Return those of `count` canonical headers from `number` up whose logs bloom satisfies `is_wanted`."""
+        """Scan `count` canonical headers from `number` up. Return each one whose logs bloom satisfies `is_wanted`."""
         end = number + count
         settled = range(max(0, number), min(end, self._base.number + 1))
         store = self._archive.store
-        hashes = [found for found in store.get_many(Table.CANONICAL, list(map(number_key, settled))) if found]
+        hashes = [stored for stored in store.get_many(Table.CANONICAL, list(map(number_key, settled))) if stored]
         rows = zip(hashes, store.get_many(Table.HEADERS, hashes), strict=True)
         # Test the bloom in the encoded header first, so that only likely matches are decoded.
         blooms = ((block_hash, None if row is None else bloom_in(row)) for block_hash, row in rows)
-        found = [self.header(block_hash) for block_hash, bloom in blooms if bloom is None or is_wanted(bloom)]
-        found += map(self.canonical, range(max(number, self._base.number + 1), end))
-        return [header for header in found if header is not None and is_wanted(header.logs_bloom)]
+        candidates = [self.header(block_hash) for block_hash, bloom in blooms if bloom is None or is_wanted(bloom)]
+        candidates += map(self.canonical, range(max(number, self._base.number + 1), end))
+        return [header for header in candidates if header is not None and is_wanted(header.logs_bloom)]
 
     def encoded_body(self, block_hash: bytes) -> bytes | None:
         """Return the RLP of a block's body, without decoding what the store has; None if the block is unknown."""
@@ -277,8 +277,8 @@ class ChainReads:
             raise Pruned(f"block {header.number}", self.first)
         receipts = self._archive.receipts(block_hash)
         if receipts is None and node is not None:
-            # The block was never canonical, so its receipts are not stored, and they have left memory. Asking for its
-            # cleared layer executes it again, which sets `node.executed`.
+            # The block was never canonical, so its receipts are not stored, and they have left memory. Clear its layer
+            # and request it again: that re-executes the block, which sets `node.executed`.
             node.layer = None
             self._versions.layer(header)
             if node.executed is not None:
@@ -292,10 +292,11 @@ class ChainReads:
         location = self._archive.place(transaction_hash)
         if location is None:
             return None
-        header = self.header(location[0])
+        block_hash, position = location
+        header = self.header(block_hash)
         if header is None:
-            raise damaged(Table.INDEX, transaction_hash, f"block {location[0].hex()} is missing")
-        return header, location[1]
+            raise damaged(Table.INDEX, transaction_hash, f"block {block_hash.hex()} is missing")
+        return header, position
 
     def state(self, block_hash: bytes) -> StateReader:
         """Return the state after a block, valid until the chain changes. Raises Misuse if unknown or pruned."""
@@ -307,39 +308,39 @@ class ChainReads:
 
     def state_or_none(self, block_hash: bytes) -> StateReader | None:
         """Return the state after a block, or None if it is unknown or older than `oldest_state`."""
-        header = self._kept(block_hash)
-        return None if header is None else self._old(header) or self._layer(header)
+        header = self._header_with_state(block_hash)
+        return None if header is None else self._history_state(header) or self._layer(header)
 
     def entries(self, header: Header | None = None) -> Iterator[tuple[bytes, bytes]]:
         """Iterate over the state after a recent block, by default the head, from a store snapshot. Raises Misuse."""
         layer = self._layer(header or self.head)
         if layer is None:
             raise Misuse(f"the state of block {(header or self.head).number} is not kept")
-        return _overlaid(self._archive.store.snapshot().scan(Table.STATE), layer.difference())
+        return _with_changes(self._archive.store.snapshot().scan(Table.STATE), layer.difference())
 
     def prove(self, block_hash: bytes, key: bytes) -> list[bytes] | None:
         """Return the Merkle proof of `key` after a block, in eth_getProof's order; None if unavailable."""
-        header = self._kept(block_hash)
+        header = self._header_with_state(block_hash)
         trie = None if header is None else self._trie(header)
         return None if trie is None else trie.prove(keccak256(key))
 
     def prove_slots(self, block_hash: bytes, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
         """Return a proof from the account's storage root for each slot; None if the state is unavailable."""
-        header = self._kept(block_hash)
+        header = self._header_with_state(block_hash)
         trie = None if header is None else self._trie(header)
         return None if trie is None else trie.prove_slots(address, slots)
 
     def past(self, block_hash: bytes) -> PastState | None:
         """Return a lazy state of a block below the base, for another thread; None for any other block."""
-        header = self._kept(block_hash)
+        header = self._header_with_state(block_hash)
         if header is None or header.hash == self._base.header.hash or not self._is_settled(header):
             return None
         return PastState(self._archive.store.snapshot(), self._base.header, header, self._executor, self._limits)
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
         """Return a state snapshot for another thread, or None if pruned. Use `past` below the base."""
-        header = self._kept(block_hash)
-        layer = None if header is None else self._old(header) or self._layer(header)
+        header = self._header_with_state(block_hash)
+        layer = None if header is None else self._history_state(header) or self._layer(header)
         if header is None or layer is None:
             return None
         ancestor_hashes: dict[int, bytes] = {}
@@ -348,7 +349,7 @@ class ChainReads:
             ancestor_hashes[header.number] = header.hash
         return FrozenState(self._archive.store.snapshot(), layer, ancestor_hashes)
 
-    def _kept(self, block_hash: bytes) -> Header | None:
+    def _header_with_state(self, block_hash: bytes) -> Header | None:
         """Return the header if the block's state is available."""
         header = self.header(block_hash)
         if header is None:
@@ -362,7 +363,7 @@ class ChainReads:
         """The number of the lowest block whose state is available."""
         return max(self._base.oldest_state, self.first)
 
-    def _old(self, header: Header) -> OldState | None:
+    def _history_state(self, header: Header) -> OldState | None:
         """Return the state from the per-key history for a canonical block more than `undo_depth` below the base."""
         return self._base.state_from_history(header) if self._is_settled(header) else None
 
@@ -370,14 +371,14 @@ class ChainReads:
         """Return the state after a known block, including one built locally and not checked yet."""
         if (node := self._tree.get(header.hash)) is not None and node.layer is not None:
             return node.layer
-        if (built := self._not_entered(header)) is not None:
+        if (built := self._built_outside_tree(header)) is not None:
             parent = self._layer(self._need_header(header.parent_hash))
             return None if parent is None else parent.child(header.number, built.changes)
         return self._versions.layer(header)
 
     def _trie(self, header: Header) -> StateTrie | None:
         """Return the state trie after a known block, for Merkle proofs; None if it is unavailable."""
-        if (built := self._not_entered(header)) is not None:
+        if (built := self._built_outside_tree(header)) is not None:
             layer = self._layer(header)
             return built.trie or (None if layer is None else self._versions.trie_from_layer(header, layer))
         return self._versions.proof_trie(header)
@@ -388,7 +389,7 @@ class ChainReads:
             raise Misuse(f"block {block_hash.hex()} is not in the tree")
         return header
 
-    def _not_entered(self, header: Header) -> Outcome | None:
+    def _built_outside_tree(self, header: Header) -> Outcome | None:
         """Return the outcome of a locally built block that has not entered the tree yet."""
         return None if header.hash in self._tree or self._is_settled(header) else self._built_outcome(header.hash)
 
@@ -420,7 +421,7 @@ class ChainReads:
         return BlockCheck(self._archive, self.genesis, self.head, self._base, plan).verify_range
 
 
-def _overlaid(
+def _with_changes(
     flat: Iterator[tuple[bytes, bytes]], changes: Mapping[bytes, bytes | None]
 ) -> Iterator[tuple[bytes, bytes]]:
     """Yield the entries of the base state `flat` with `changes` applied; None deletes a key."""

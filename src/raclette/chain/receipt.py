@@ -61,7 +61,7 @@ class Move(NamedTuple):
 
 
 @lru_cache(maxsize=4_096)
-def _bits(entry: bytes) -> int:
+def _bloom_bits(entry: bytes) -> int:
     """Return the three bloom bits of an entry (Yellow Paper, 4.3.1: M3:2048)."""
     hashed = keccak256(entry)
     bits = 0
@@ -74,32 +74,32 @@ def bloom_of(logs: Iterable[Log]) -> bytes:
     """Return the bloom filter of the logs' addresses and topics."""
     bits = 0
     for log in logs:
-        bits |= _bits(log.address)
+        bits |= _bloom_bits(log.address)
         for topic in log.topics:
-            bits |= _bits(topic)
+            bits |= _bloom_bits(topic)
     return bits.to_bytes(BLOOM_BYTES) if bits else ZERO_BLOOM
 
 
 def may_have(bloom: bytes, entry: bytes) -> bool:
     """Return whether the bloom filter may contain this address or topic."""
-    bits = _bits(entry)
+    bits = _bloom_bits(entry)
     return int.from_bytes(bloom) & bits == bits
 
 
 # The RLP of the bloom filter and the log list of a receipt without logs.
 _NO_LOGS = rlp.encode_bytes(ZERO_BLOOM) + b"\xc0"
 # Size of the cache of encoded receipts without logs: those of plain transfers are the same in every block.
-ENCODED_REMEMBERED = 4_096
+ENCODINGS_CACHED = 4_096
 
 
-def _encoded(succeeded: bool, cumulative_gas: int, kind: int, logs: bytes = _NO_LOGS) -> bytes:
+def _encode_receipt(succeeded: bool, cumulative_gas: int, kind: int, logs: bytes = _NO_LOGS) -> bytes:
     """Encode a receipt; `logs` is the encoded bloom filter and log list."""
     # 0x01 and 0x80 are the RLP of the statuses 1 and 0.
     body = rlp.wrap_list((b"\x01" if succeeded else b"\x80", rlp.encode_bytes(int_to_bytes(cumulative_gas)), logs))
     return bytes((kind,)) + body if kind else body
 
 
-_known_encoded = lru_cache(ENCODED_REMEMBERED)(_encoded)
+_encode_cached = lru_cache(ENCODINGS_CACHED)(_encode_receipt)
 
 
 class Receipt(NamedTuple):
@@ -118,13 +118,14 @@ class Receipt(NamedTuple):
     def encode(self) -> bytes:
         """Return the consensus encoding, to which the receipts root commits."""
         if not self.logs:
-            return _known_encoded(self.succeeded, self.cumulative_gas, self.type)
+            return _encode_cached(self.succeeded, self.cumulative_gas, self.type)
         logs = rlp.encode_bytes(bloom_of(self.logs)) + rlp.encode([log.fields() for log in self.logs])
-        return _encoded(self.succeeded, self.cumulative_gas, self.type, logs)
+        return _encode_receipt(self.succeeded, self.cumulative_gas, self.type, logs)
 
     @classmethod
     def decode(cls, data: bytes) -> "Receipt":
         """Decode the consensus encoding. Raises DecodeError."""
+        # EIP-2718: a first byte below 0x80 is the transaction's type. A legacy receipt has no such byte.
         kind = data[0] if data and data[0] < 0x80 else 0
         items = rlp.decode_list(data[1:] if kind else data, 4)  # status, cumulative gas, bloom, logs
         status = as_bytes(items[0])

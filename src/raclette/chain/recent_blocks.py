@@ -19,24 +19,24 @@ class RecentBlocks:
     def __init__(self, count_max: int, bytes_max: int = BYTES_MAX) -> None:
         self._count_max, self._bytes_max = count_max, bytes_max
         # (block, estimated bytes) by block hash, oldest first.
-        self._kept: dict[bytes, tuple[Executed, int]] = {}
-        self._bytes = 0
+        self._cache: dict[bytes, tuple[Executed, int]] = {}
+        self._total_bytes = 0
 
     def get(self, block_hash: bytes) -> Executed | None:
         """Return a cached block, or None."""
-        entry = self._kept.get(block_hash)
+        entry = self._cache.get(block_hash)
         return None if entry is None else entry[0]
 
     def add(self, executed: Executed) -> None:
         """Cache a block, and evict the oldest ones beyond the limits."""
-        cache = self._kept
+        cache = self._cache
         if executed.header.hash in cache:  # a block can be added again after a reorganisation
             return
         size = _size_of(executed)
         cache[executed.header.hash] = executed, size
-        self._bytes += size
-        while len(cache) > self._count_max or self._bytes > self._bytes_max:
-            self._bytes -= cache.pop(next(iter(cache)))[1]
+        self._total_bytes += size
+        while len(cache) > self._count_max or self._total_bytes > self._bytes_max:
+            self._total_bytes -= cache.pop(next(iter(cache)))[1]
 
 
 def _size_of(executed: Executed) -> int:

@@ -15,9 +15,9 @@ from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 
 
 class Split(NamedTuple):
-    """The reward of a block that pays `own` to its beneficiary, and amounts to different `others` in sorted order."""
+    """A reward for several accounts: the beneficiary gets the amount `own`, and `others` get the rest."""
 
-    # `others` holds (address, amount) pairs.
+    # `others` holds sorted (address, amount) pairs, one for each account.
     own: int
     others: tuple[tuple[bytes, int], ...]
 

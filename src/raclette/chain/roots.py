@@ -19,14 +19,14 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import PREFIXES, STRING_PREFIXES, encode_bytes, list_prefix, wrap_list
 
 # Cached list roots: a body is hashed when it is complete and again before execution.
-ROOTS_REMEMBERED = 4
+ROOTS_CACHED = 4
 # Cached leaves of lists with repeating items: enough for a large block, at half a kilobyte each.
-LEAVES_REMEMBERED = 4_096
+LEAVES_CACHED = 4_096
 # Longer items are not cached: a receipt with logs is unique and may have megabytes.
 REPEATING_BYTES_MAX = 300
 
 # Returns the ref of an item's leaf whose remaining path is empty.
-Leaves: TypeAlias = Callable[[bytes], bytes]
+LeafRef: TypeAlias = Callable[[bytes], bytes]
 
 
 def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
@@ -34,82 +34,83 @@ def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
     if not items:
         return EMPTY_ROOT
     caches_leaves = repeat and max(map(len, items)) <= REPEATING_BYTES_MAX
-    return _root_of(tuple(items), _known_leaf if caches_leaves else _pathless_leaf)
+    return _root_of(tuple(items), _known_leaf if caches_leaves else _pathless_leaf_ref)
 
 
-@lru_cache(ROOTS_REMEMBERED)
-def _root_of(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
+@lru_cache(ROOTS_CACHED)
+def _root_of(items: tuple[bytes, ...], leaf_ref: LeafRef) -> bytes:
     count = len(items)
     if count == 1:
-        return keccak256(_leaf(items[0], rest=0x80, digits=2))
+        return keccak256(_encode_leaf(items[0], path=0x80, nibbles=2))
     refs = [EMPTY_REF] * WIDTH
     # The root's children 0 to 7 hold the indexes 1 to 127. Child 8 holds index 0 and those from 128 on.
     for start in range(0, min(count, 128), 16):
-        refs[start >> 4] = _subtree_ref(items, max(1, start), min(count, start + 16), digits=1, leaves=leaves)
-    refs[8] = ref_of(_leaf(items[0], rest=0, digits=1)) if count <= 128 else _long_keys(items, leaves)
+        refs[start >> 4] = _subtree_ref(items, max(1, start), min(count, start + 16), nibbles=1, leaf_ref=leaf_ref)
+    refs[8] = ref_of(_encode_leaf(items[0], path=0, nibbles=1)) if count <= 128 else _child_8_ref(items, leaf_ref)
     return keccak256(wrap_list(refs))
 
 
-def _long_keys(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
+def _child_8_ref(items: tuple[bytes, ...], leaf_ref: LeafRef) -> bytes:
     """Return the ref for the keys that start with nibble 8: index 0 and the multi-byte keys."""
     refs = [EMPTY_REF] * WIDTH
-    refs[0] = ref_of(_leaf(items[0], rest=0, digits=0))
+    refs[0] = ref_of(_encode_leaf(items[0], path=0, nibbles=0))
     start, index_bytes = 128, 1
     while start < len(items):
         end = 1 << 8 * index_bytes
-        refs[index_bytes] = _subtree_ref(items, start, min(len(items), end), 2 * index_bytes, leaves)
+        refs[index_bytes] = _subtree_ref(items, start, min(len(items), end), 2 * index_bytes, leaf_ref)
         start, index_bytes = end, index_bytes + 1
     return ref_of(wrap_list(refs))
 
 
-def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, digits: int, leaves: Leaves) -> bytes:
-    """Return the ref of the subtree of items[start:end], whose paths are the last `digits` nibbles of each index."""
+def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, nibbles: int, leaf_ref: LeafRef) -> bytes:
+    """Return the ref of the subtree of items[start:end], whose paths are the last `nibbles` nibbles of each index."""
     if end - start == 1:
-        return ref_of(_leaf(items[start], start & (1 << 4 * digits) - 1, digits))
-    below = digits - 1  # becomes the number of nibbles after the first one in which the indexes differ
-    while start >> 4 * below == end - 1 >> 4 * below:
-        below -= 1
+        return ref_of(_encode_leaf(items[start], start & ((1 << 4 * nibbles) - 1), nibbles))
+    # The branch is at the first nibble in which the indexes differ. Count the nibbles that follow that one.
+    child_nibbles = nibbles - 1
+    while start >> (4 * child_nibbles) == (end - 1) >> (4 * child_nibbles):
+        child_nibbles -= 1
     refs = [EMPTY_REF] * WIDTH
-    if below:
+    if child_nibbles:
         # Each child of the branch covers one aligned run of `step` indexes.
-        step = 1 << 4 * below
+        step = 1 << 4 * child_nibbles
         while start < end:
-            stop = min(end, (start | step - 1) + 1)
-            refs[start >> 4 * below & 15] = _subtree_ref(items, start, stop, below, leaves)
+            stop = min(end, (start | (step - 1)) + 1)
+            refs[(start >> 4 * child_nibbles) & 15] = _subtree_ref(items, start, stop, child_nibbles, leaf_ref)
             start = stop
     else:
         first = start & 15
-        refs[first : first + end - start] = map(leaves, items[start:end])
+        refs[first : first + end - start] = map(leaf_ref, items[start:end])
     branch = ref_of(wrap_list(refs))
-    shared = digits - 1 - below
+    shared = nibbles - 1 - child_nibbles
     if not shared:
         return branch
     # The leading nibbles that all indexes share become an extension node above the branch.
-    path = _path(end - 1 >> 4 * (below + 1) & (1 << 4 * shared) - 1, shared, flag=0)
+    path = _encode_path(((end - 1) >> 4 * (child_nibbles + 1)) & ((1 << 4 * shared) - 1), shared, flag=0)
     return ref_of(wrap_list((encode_bytes(path), branch)))
 
 
-def _pathless_leaf(item: bytes) -> bytes:
+def _pathless_leaf_ref(item: bytes) -> bytes:
     """Return the ref of a leaf whose remaining path is empty, the common case."""
     size = len(item)
     # Take the general path if the leaf may be too short to be hashed, or the item is too long for the table below.
     if not EMBED_BELOW <= size < PREFIXES:
-        return ref_of(_leaf(item, rest=0, digits=0))
+        return ref_of(_encode_leaf(item, path=0, nibbles=0))
     # The same result from a table of RLP prefixes. 0x20 is a leaf's empty path, and 0xa0 the RLP prefix of a hash.
     prefix = STRING_PREFIXES[size]
     return b"\xa0" + keccak256(list_prefix(1 + len(prefix) + size) + b"\x20" + prefix + item)
 
 
-_known_leaf = lru_cache(LEAVES_REMEMBERED)(_pathless_leaf)
+_known_leaf = lru_cache(LEAVES_CACHED)(_pathless_leaf_ref)
 
 
-def _leaf(item: bytes, rest: int, digits: int) -> bytes:
-    """Encode a leaf whose remaining path is the `digits` hex digits of `rest`."""
-    return wrap_list((encode_bytes(_path(rest, digits, flag=2)), encode_bytes(item)))
+def _encode_leaf(item: bytes, path: int, nibbles: int) -> bytes:
+    """Encode a leaf whose remaining path is the number `path`, written with `nibbles` hex digits."""
+    return wrap_list((encode_bytes(_encode_path(path, nibbles, flag=2)), encode_bytes(item)))
 
 
-def _path(number: int, digits: int, flag: int) -> bytes:
+def _encode_path(number: int, nibbles: int, flag: int) -> bytes:
     """Hex-prefix encode a number (Yellow Paper, appendix C): flag 2 for a leaf, 0 for an extension."""
-    if digits & 1:
-        return (flag + 1 << 4 * digits | number).to_bytes(digits + 1 >> 1)
-    return (flag << 4 * digits + 4 | number).to_bytes((digits >> 1) + 1)
+    if nibbles & 1:
+        return ((flag + 1) << (4 * nibbles) | number).to_bytes((nibbles + 1) >> 1)
+    return (flag << (4 * nibbles + 4) | number).to_bytes((nibbles >> 1) + 1)

@@ -1,8 +1,8 @@
 """State of a block as an overlay on the last persisted state.
 
 The store holds one *flat* state, a plain key-value table: that of the *base* block. Every other state is a *layer* of
-the values that differ from the base. When the base moves, putting the overwritten values underneath the layer's own
-(`preserve_base_values`) keeps a layer valid on any branch.
+the values that differ from the base. When the base moves, a layer on another branch must still give the same answers.
+It therefore *preserves* the values that the move overwrote, and reads them after its own changes.
 
 A layer consists of *segments*, each a dictionary with the changes of consecutive blocks. A read checks them newest
 first. Segments merge like a binary counter, so 100 blocks cost at most seven look-ups.
@@ -51,7 +51,7 @@ class FlatState:
         value = self._cache.get(key, _MISSING)
         if value is _MISSING:
             value = self._reader.get(Table.STATE, key)
-            self._remember(((key, value),))
+            self._add_to_cache(((key, value),))
         return value
 
     def keys(self, prefix: bytes) -> list[bytes]:
@@ -70,16 +70,16 @@ class FlatState:
         if len(values) < len(keys):
             misses = [key for key in keys if key not in values]
             read = dict(zip(misses, self._reader.get_many(Table.STATE, misses), strict=True))
-            self._remember(read.items())
+            self._add_to_cache(read.items())
             values |= read
         return values
 
     def update_caches(self, changes: Changes) -> None:
         """Update the cache and the indexes with changes that were written to the store."""
-        self._remember(changes.items())
+        self._add_to_cache(changes.items())
         self._indexes.add(changes)
 
-    def _remember(self, entries: Iterable[tuple[bytes, bytes | None]]) -> None:
+    def _add_to_cache(self, entries: Iterable[tuple[bytes, bytes | None]]) -> None:
         if len(self._cache) >= CACHED_ENTRIES_MAX:
             self._cache.clear()
         self._cache.update(entries)
@@ -101,7 +101,7 @@ def keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[b
 _Segment: TypeAlias = tuple[int, int, Changes, Indexes]
 
 
-# A memo for one move of the base, so that layers that shared their underlying values still share them afterwards:
+# A memo for one move of the base, so that layers that shared their preserved values still share them afterwards:
 # id(old values) -> (old values, merged values). Holding the old dictionary keeps its id from being reused.
 MergeMemo: TypeAlias = dict[int, tuple[Changes, Changes]]
 
@@ -109,20 +109,20 @@ MergeMemo: TypeAlias = dict[int, tuple[Changes, Changes]]
 class StateLayer:
     """The read-only state after one block. Valid until the chain drops the block."""
 
-    __slots__ = ("_base", "_maps", "_segments", "_under", "_under_indexes")
+    __slots__ = ("_base", "_maps", "_preserved", "_preserved_indexes", "_segments")
 
-    def __init__(self, base: FlatState, segments: tuple[_Segment, ...] = (), under: Changes | None = None) -> None:
-        """Create a layer from `segments`, newest first; `under` holds the values of former bases."""
+    def __init__(self, base: FlatState, segments: tuple[_Segment, ...] = (), preserved: Changes | None = None) -> None:
+        """Create a layer from `segments`, newest first; `preserved` holds the values of former bases."""
         self._base = base
         self._segments = segments
-        self._under = under
-        self._under_indexes = Indexes()
+        self._preserved = preserved
+        self._preserved_indexes = Indexes()
         self._maps = self._list_maps()
 
     def _list_maps(self) -> tuple[Changes, ...]:
         """Return the dictionaries that a read checks before the base, in that order."""
         maps = tuple(values for _, _, values, _ in self._segments)
-        return (*maps, self._under) if self._under else maps
+        return (*maps, self._preserved) if self._preserved else maps
 
     def get(self, key: bytes) -> bytes | None:
         for values in self._maps:
@@ -139,8 +139,8 @@ class StateLayer:
         """Iterate over the keys whose records may have the term."""
         for _, _, values, indexes in self._segments:
             yield from indexes.candidates(indexer, term, values.items)
-        if self._under:
-            yield from self._under_indexes.candidates(indexer, term, self._under.items)
+        if self._preserved:
+            yield from self._preserved_indexes.candidates(indexer, term, self._preserved.items)
         yield from self._base.candidates(indexer, term)
 
     def child(self, number: int, changes: Changes) -> "StateLayer":
@@ -148,41 +148,41 @@ class StateLayer:
         segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
         # Merge the two newest segments while the newer one holds at least as many blocks.
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
-            newer, older = segments[0], segments[1]
-            segments[:2] = [(newer[0], newer[1] + older[1], {**older[2], **newer[2]}, Indexes())]
-        child = StateLayer(self._base, tuple(segments), self._under)
-        child._under_indexes = self._under_indexes
+            (newest, newer_blocks, newer_values, _), (_, older_blocks, older_values, _) = segments[0], segments[1]
+            segments[:2] = [(newest, newer_blocks + older_blocks, {**older_values, **newer_values}, Indexes())]
+        child = StateLayer(self._base, tuple(segments), self._preserved)
+        child._preserved_indexes = self._preserved_indexes
         return child
 
     @property
     def preserved_count(self) -> int:
         """The number of former base values held; 0 while the base only moves towards this block."""
-        return len(self._under or ())
+        return len(self._preserved or ())
 
-    def preserve_base_values(self, before: Changes, merged: MergeMemo) -> None:
-        """Keep the values `before`, which the base has overwritten. Share `merged` among all layers of a move."""
-        old = self._under
-        if old and id(old) not in merged:
-            merged[id(old)] = old, {**before, **old}
-        self._under_indexes = Indexes()
-        self._under = merged[id(old)][1] if old else before
+    def preserve_base_values(self, overwritten: Changes, memo: MergeMemo) -> None:
+        """Keep the values that a move of the base has overwritten. Pass the same `memo` to all layers for one move."""
+        old = self._preserved
+        if old and id(old) not in memo:
+            memo[id(old)] = old, {**overwritten, **old}
+        self._preserved_indexes = Indexes()
+        self._preserved = memo[id(old)][1] if old else overwritten
         self._maps = self._list_maps()
 
-    def drop_persisted_segments(self, base_number: int, before: Changes, merged: MergeMemo) -> None:
-        """Drop the segments that the base, now the ancestor `base_number`, has absorbed.
+    def drop_persisted_segments(self, base_number: int, overwritten: Changes, memo: MergeMemo) -> None:
+        """Drop the segments that are on disk now that the base has advanced to this block's ancestor `base_number`.
 
         A layer that already holds values of former bases drops nothing, since a dropped segment could uncover an
-        outdated value among them. It adds `before` to them, as `preserve_base_values` describes.
+        outdated value among them. It adds `overwritten` to them, as `preserve_base_values` describes.
         """
-        if self._under:
-            self.preserve_base_values(before, merged)
+        if self._preserved:
+            self.preserve_base_values(overwritten, memo)
             return
         self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 
-    def on_snapshot(self, frozen: Reader) -> "StateLayer":
+    def on_snapshot(self, snapshot: Reader) -> "StateLayer":
         """Return the same state over a store snapshot, which stays valid while the chain changes."""
-        return StateLayer(FlatState(frozen), self._segments, self._under)
+        return StateLayer(FlatState(snapshot), self._segments, self._preserved)
 
     def difference(self) -> Changes:
         """Return the changes that turn the base state into this state."""
@@ -195,7 +195,7 @@ class StateLayer:
 class StateJournal:
     """A state in which a block is being executed: writes stay here, and can be taken back to a checkpoint."""
 
-    __slots__ = ("_indexed", "_indexes", "_journal", "_parent", "_read", "_written")
+    __slots__ = ("_indexed_to", "_indexes", "_journal", "_parent", "_read", "_written")
 
     def __init__(self, parent: StateReader) -> None:
         self._parent = parent
@@ -203,8 +203,8 @@ class StateJournal:
         self._written: Changes = {}
         # (key, what `_written` held before), oldest first.
         self._journal: list[tuple[bytes, bytes | _Missing | None]] = []
-        # The indexes cover the writes up to the checkpoint `_indexed`.
-        self._indexes, self._indexed = Indexes(), 0
+        # The indexes cover the writes up to the checkpoint `_indexed_to`.
+        self._indexes, self._indexed_to = Indexes(), 0
 
     def get(self, key: bytes) -> bytes | None:
         value = self._written.get(key, _MISSING)
@@ -223,8 +223,8 @@ class StateJournal:
 
     def candidates(self, indexer: Indexer, term: int) -> Iterator[bytes]:
         """Iterate over the keys whose records may have the term."""
-        self._indexes.add(self.changes_since(self._indexed))
-        self._indexed = self.checkpoint()
+        self._indexes.add(self.changes_since(self._indexed_to))
+        self._indexed_to = self.checkpoint()
         yield from self._indexes.candidates(indexer, term, self._written.items)
         yield from candidates_in(self._parent, indexer, term)
 
@@ -238,8 +238,8 @@ class StateJournal:
 
     def revert(self, mark: int) -> None:
         # If indexed writes are reverted, discard the indexes. The next search rebuilds them.
-        if mark < self._indexed:
-            self._indexes, self._indexed = Indexes(), 0
+        if mark < self._indexed_to:
+            self._indexes, self._indexed_to = Indexes(), 0
         for key, before in reversed(self._journal[mark:]):
             if before is _MISSING:
                 del self._written[key]

@@ -26,13 +26,13 @@ from raclette.store.contract import Reader, Store
 
 
 class FrozenState:
-    """A snapshot of the state `layer`. `before` holds the hashes of its non-canonical ancestors by number."""
+    """A snapshot of the state `layer`. `ancestor_hashes` has the block's non-canonical ancestors by number."""
 
-    def __init__(self, frozen: Reader, layer: StateLayer | OldState, before: Mapping[int, bytes]) -> None:
-        """Bind the layer to `frozen`, a store snapshot taken while the layer was valid."""
-        self._archive = Archive(cast(Store, frozen))  # nothing here writes
-        self._layer = layer.on_snapshot(frozen)
-        self._before = before
+    def __init__(self, snapshot: Reader, layer: StateLayer | OldState, ancestor_hashes: Mapping[int, bytes]) -> None:
+        """Bind the layer to `snapshot`, a store snapshot taken while the layer was valid."""
+        self._archive = Archive(cast(Store, snapshot))  # nothing here writes
+        self._layer = layer.on_snapshot(snapshot)
+        self._ancestor_hashes = ancestor_hashes
 
     def state(self) -> StateReader:
         """Return the state."""
@@ -40,7 +40,7 @@ class FrozenState:
 
     def block_hash(self, number: int) -> bytes:
         """Return the hash of the ancestor at `number`, or zeros."""
-        return self._before.get(number) or self._archive.canonical(number) or ZERO_HASH
+        return self._ancestor_hashes.get(number) or self._archive.canonical(number) or ZERO_HASH
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the receipts of a block that has been canonical, or None."""
@@ -50,18 +50,18 @@ class FrozenState:
 class PastState:
     """The lazily rebuilt state after `header`. Use it in one thread; the result of `state` may be read in another."""
 
-    def __init__(self, frozen: Reader, base: Header, header: Header, executor: Executor, limits: ChainLimits) -> None:
-        """Read from `frozen`, a store snapshot taken while `base` was the base."""
-        archive = self._archive = Archive(cast(Store, frozen))
+    def __init__(self, snapshot: Reader, base: Header, header: Header, executor: Executor, limits: ChainLimits) -> None:
+        """Read from `snapshot`, a store snapshot taken while `base` was the base."""
+        archive = self._archive = Archive(cast(Store, snapshot))
         self._base, self._header = Base(archive, base, executor, limits), header
         # `BlockStates` rebuilds states and tries. Its tree of blocks above the base is empty, since none is needed
         # here.
-        self._versions = BlockStates(archive, BlockTree(), self._base, executor, limits)
+        self._states = BlockStates(archive, BlockTree(), self._base, executor, limits)
 
     def state(self) -> StateReader | None:
         """Return the state, or None if it is pruned. The first call is slow."""
         # Very old states come from the per-key history; newer ones are rebuilt by undoing blocks from the base.
-        return self._base.state_from_history(self._header) or self._versions.layer(self._header)
+        return self._base.state_from_history(self._header) or self._states.layer(self._header)
 
     def block_hash(self, number: int) -> bytes:
         """Return the hash of the ancestor at `number`, or zeros."""
@@ -69,10 +69,10 @@ class PastState:
 
     def prove(self, key: bytes) -> list[bytes] | None:
         """Return the Merkle proof of `key`, or None if unavailable."""
-        trie = self._versions.proof_trie(self._header)
+        trie = self._states.proof_trie(self._header)
         return None if trie is None else trie.prove(keccak256(key))
 
     def prove_slots(self, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
         """Return the Merkle proof of each storage slot, or None if unavailable."""
-        trie = self._versions.proof_trie(self._header)
+        trie = self._states.proof_trie(self._header)
         return None if trie is None else trie.prove_slots(address, slots)

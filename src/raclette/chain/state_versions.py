@@ -21,12 +21,12 @@ from raclette.chain.trie.state_trie import StateTrie
 from raclette.primitives.errors import InvalidBlock, StoreDamaged
 from raclette.store.contract import Table
 
-# Cached states below the base, for side branches and queries.
+# How many states below the base are cached, for side branches and queries.
 PAST_KEPT_MAX = 4
 
 
 class BlockStates:
-    """Layers and tries by block, over the base."""
+    """Gives `Chain` the layer or trie of any known block, and keeps them valid when the base moves."""
 
     def __init__(self, archive: Archive, tree: BlockTree, base: Base, executor: Executor, limits: ChainLimits) -> None:
         self._archive = archive
@@ -54,11 +54,11 @@ class BlockStates:
         if node.trie is None:
             # Getting the layer may re-execute the block, which also sets its trie.
             layer = self.layer(header)
-            if node.trie is None and layer is not None and not self._follow(node):
+            if node.trie is None and layer is not None and not self._build_trie_stepwise(node):
                 node.trie = self.trie_from_layer(header, layer)
         return node.trie
 
-    def _follow(self, node: TreeNode) -> bool:
+    def _build_trie_stepwise(self, node: TreeNode) -> bool:
         """Build the node's trie block by block; return False if that is not possible.
 
         This is safer than applying all changes to the base's trie at once. Suppose that one block changes a trie node
@@ -74,13 +74,13 @@ class BlockStates:
         if trie is None:
             return False
         for step in reversed(path):
-            trie = step.trie = self._checked(step.header, self._executor.update(trie, step.changes or {}))
+            trie = step.trie = self._with_verified_root(step.header, self._executor.update(trie, step.changes or {}))
         return True
 
     def proof_trie(self, header: Header) -> StateTrie | None:
         """Return the trie like `trie`, or None if that would read too much history."""
-        # `old` is None unless the block is too old for undo records. Its state then comes from the per-key history
-        # (`history`), all of which `old_layer` must scan.
+        # Only a block that is too old for undo records has a state from the per-key history. Its trie needs a scan of
+        # the whole history, which `layer_from_history` refuses if there are too many rows.
         if header.hash in self._tree or self._base.state_from_history(header) is None:
             return self.trie(header)
         cached = self._past.get(header.hash)
@@ -89,7 +89,7 @@ class BlockStates:
             if layer is None:
                 return None
             cached = layer, self.trie_from_layer(header, layer)
-            self._remember(header, cached)
+            self._cache_past(header, cached)
         return cached[1] or self.trie(header)
 
     def ensure_changes(self, node: TreeNode) -> None:
@@ -110,7 +110,7 @@ class BlockStates:
                     yield f"table undo, key {parent.hash.hex()}: the state that a block of the tree builds on is gone"
                 else:
                     self._executor.execute(self._archive.block(node.header), node.reward, layer, trie)
-                receipts = self._archive.receipts(node.header.hash)  # of blocks that were on the head's branch once
+                receipts = self._archive.receipts(node.header.hash)  # None if the block was never canonical
                 encoded = [receipt.encode() for receipt in receipts or ()]
                 if receipts is not None and ordered_root(encoded, repeat=True) != node.header.receipts_root:
                     key = node.header.hash.hex()
@@ -127,28 +127,29 @@ class BlockStates:
         node.trie = outcome.trie
         node.layer = parent.child(node.header.number, outcome.changes)
 
-    def on_base_moved(self, before: Changes, settled: Set[bytes]) -> None:
-        """Update all states after a move of the base, which overwrote the values `before`.
+    def on_base_moved(self, overwritten: Changes, descendants: Set[bytes]) -> None:
+        """Update all states after a move of the base, which overwrote the values `overwritten`.
 
-        `settled` holds the hashes of the new base's descendants if it advanced along the tree, and is otherwise empty.
+        `descendants` holds the hashes of the new base's descendants if it advanced along the tree, and is otherwise
+        empty.
         """
         self._past.clear()
-        merged: MergeMemo = {}  # a memo that lets the layers share their copies of the overwritten values
+        memo: MergeMemo = {}  # lets the layers share their copies of the overwritten values
         for node in self._tree:
             if node.layer is None:
                 continue
-            if node.header.hash in settled:
-                node.layer = self._settled_over(node, node.layer, before, merged)
+            if node.header.hash in descendants:
+                node.layer = self._descendant_layer(node, node.layer, overwritten, memo)
                 if node.trie is not None:
                     node.trie.drop_shared_storages(self._base.trie)
             else:
                 # The layer keeps the overwritten values beneath its own, so that its reads give the same results.
-                node.layer.preserve_base_values(before, merged)
+                node.layer.preserve_base_values(overwritten, memo)
                 # The trie's unloaded nodes were those of the old base. It is rebuilt from the new base on demand.
                 node.trie = None
         self._base.trie.drop_storages()
 
-    def _settled_over(self, node: TreeNode, layer: StateLayer, before: Changes, merged: MergeMemo) -> StateLayer:
+    def _descendant_layer(self, node: TreeNode, layer: StateLayer, overwritten: Changes, memo: MergeMemo) -> StateLayer:
         """Return the layer of a block whose ancestor is the new base."""
         parent_node = self._tree.get(node.header.parent_hash)
         parent = self._base.layer() if parent_node is None else parent_node.layer
@@ -156,7 +157,7 @@ class BlockStates:
             # The layer holds values of former bases, from when the base was on another
             # branch. Rebuild it without them, or all its descendants would inherit them.
             return parent.child(node.header.number, node.changes)
-        layer.drop_persisted_segments(self._base.number, before, merged)
+        layer.drop_persisted_segments(self._base.number, overwritten, memo)
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:
@@ -178,10 +179,10 @@ class BlockStates:
             if past is None:
                 return None
             cached = past.layer, None
-            self._remember(header, cached)
+            self._cache_past(header, cached)
         return cached[0]
 
-    def _remember(self, header: Header, state: tuple[StateLayer, StateTrie | None]) -> None:
+    def _cache_past(self, header: Header, state: tuple[StateLayer, StateTrie | None]) -> None:
         self._past[header.hash] = state
         if len(self._past) > PAST_KEPT_MAX:
             self._past.popitem(last=False)
@@ -200,9 +201,9 @@ class BlockStates:
 
     def trie_from_layer(self, header: Header, layer: StateLayer) -> StateTrie:
         """Build the trie of `layer` from the base's. Raises StoreDamaged if it does not match the header."""
-        return self._checked(header, self._executor.update(self._base.trie, layer.difference()))
+        return self._with_verified_root(header, self._executor.update(self._base.trie, layer.difference()))
 
-    def _checked(self, header: Header, trie: StateTrie) -> StateTrie:
+    def _with_verified_root(self, header: Header, trie: StateTrie) -> StateTrie:
         if trie.root_hash != header.state_root:
             raise damaged(Table.UNDO, header.hash, "records (or history) do not give the state root of this block")
         return trie

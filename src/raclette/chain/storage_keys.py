@@ -64,7 +64,7 @@ def is_account(record: bytes) -> bool:
     return sizes[0] <= 8 and sizes[1] <= HASH_BYTES and sizes[2:] == [HASH_BYTES, HASH_BYTES]
 
 
-def has_placeholder_root(record: bytes) -> bool:
+def has_stub_root(record: bytes) -> bool:
     """Return whether the record has the `HAS_STORAGE` placeholder."""
     return record[_ROOT] == HAS_STORAGE
 

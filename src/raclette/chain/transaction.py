@@ -44,7 +44,7 @@ ORDINARY = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
 
 # Largest transaction on the wire, as geth's pool: sixteen of them fill a block of BLOCK_BYTES_MAX.
 TRANSACTION_BYTES_MAX = 128 * 1024
-# EIP-2681: a nonce fits 64 bits and can still be counted up.
+# EIP-2681: a nonce fits 64 bits and can still be incremented.
 NONCE_MAX = 2**64 - 2
 # Chain ids must leave room for EIP-155's v = 35 + 2 * chain id + parity in JavaScript's exact integers.
 CHAIN_ID_MAX = (2**53 - 37) // 2
@@ -119,8 +119,8 @@ _ZERO_SCALAR = bytes(32)
 _PARITY_BYTES = (b"\x00", b"\x01")
 
 
-# For the path of every transfer: `_new` creates a named tuple from all its fields in a third of the constructor's time.
-_new, _number = tuple.__new__, int.from_bytes
+# Shortcuts for the hot path of transfers. `_new` creates a named tuple in a third of its constructor's time.
+_new, _to_int = tuple.__new__, int.from_bytes
 # Result format of `transfer_kernel`. Bytes 0 to 31 are the signed digest, and 32 to 96 the signature.
 _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
@@ -201,8 +201,9 @@ def decode_authored(
     is_list, body, end = header_at(raw, start, size)
     if not is_list or end != size:
         raise DecodeError("rlp-trailing", f"{size - end} spare bytes" if is_list else "a string, not a list")
-    fields, unsigned_end = _split(raw, body, end, kind)
+    fields, unsigned_end = _split_fields(raw, body, end, kind)
     detail, signature, suffix = _interpret(fields, kind, chain_id, allow_unprotected, s_max)
+    # Rebuild what the sender signed: the list without its signature, plus EIP-155's suffix if there is one.
     unsigned = rlp.list_prefix(unsigned_end - body + len(suffix)) + raw[body:unsigned_end] + suffix
     digest = keccak256(raw[:1] + unsigned if kind else unsigned)
     return Authored(keccak256(raw), recover_compact(digest, signature), detail)
@@ -210,17 +211,18 @@ def decode_authored(
 
 def _interpret_transfer(raw: bytes, transfer: bytes, sender: bytes | None, chain_id: int, s_max: bytes) -> Authored:
     """Validate the output of `transfer_kernel` as `_interpret` does, and recover the sender if it is None."""
-    # `name` is the transaction hash, and raw[start:end] its data.
-    digest, r, s, parity, name, chain, nonce, gas, tip, fee, value, to, start, end = _TRANSFER.unpack(transfer)
+    # `digest` is what the sender signed, and raw[start:end] is the transaction's data.
+    digest, r, s, parity, hash_, chain, nonce, gas, tip, fee, value, to, start, end = _TRANSFER.unpack(transfer)
     _require_chain(chain, chain_id)
     _check_signature(r, s, parity, s_max)
     _check_nonce(nonce)
     # In the order of `EthereumTransaction`. A transfer has no access list, authorizations, blobs or blob fee.
     fields = (
-        DYNAMIC_FEE, chain_id, nonce, _number(tip), _number(fee), gas, to, _number(value), raw[start:end], (),
-        parity, _number(r), _number(s), (), (), 0,
+        DYNAMIC_FEE, chain_id, nonce, _to_int(tip), _to_int(fee), gas, to, _to_int(value), raw[start:end], (),
+        parity, _to_int(r), _to_int(s), (), (), 0,
     )  # fmt: skip
-    return _new(Authored, (name, sender or recover_compact(digest, transfer[32:97]), _new(EthereumTransaction, fields)))
+    sender = sender or recover_compact(digest, transfer[32:97])
+    return _new(Authored, (hash_, sender, _new(EthereumTransaction, fields)))
 
 
 def _check_signature(r: bytes, s: bytes, parity: int, s_max: bytes) -> None:
@@ -233,9 +235,9 @@ def _check_nonce(nonce: int) -> None:
         raise Refused("nonce-max", "nonce has max value")
 
 
-def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], int]:
+def _split_fields(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], int]:
     """Return the fields (lists decoded) and the offset of the signature."""
-    count, lists = _SHAPES[kind]
+    count, list_readers = _SHAPES[kind]
     fields: list[Any] = []
     unsigned_end = position
     while position < end:
@@ -245,7 +247,7 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
         prefix = raw[position]
         # Fast path for short RLP strings. A byte below 0x80 encodes itself, and must not have the prefix 0x81. Other
         # strings of up to 55 bytes have the prefix 0x80 + length.
-        if index not in lists:
+        if index not in list_readers:
             if prefix < 0x80:
                 fields.append(raw[position : position + 1])
                 position += 1
@@ -256,9 +258,9 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
                 position = stop
                 continue
         is_list, body, position = header_at(raw, position, end)
-        if is_list != (index in lists):
+        if is_list != (index in list_readers):
             raise DecodeError("rlp-type", f"field {index} is a {'list' if is_list else 'string'}")
-        fields.append(lists[index](raw, body, position) if is_list else raw[body:position])
+        fields.append(list_readers[index](raw, body, position) if is_list else raw[body:position])
     if len(fields) != count:
         raise DecodeError("rlp-count", f"{len(fields)} fields, expected {count}")
     return fields, unsigned_end
@@ -273,32 +275,32 @@ def _interpret(
     extra_fields = _take_extra_fields(fields, kind) if kind > DYNAMIC_FEE else None
     if kind == LEGACY:
         nonce, tip, gas, to, value, data, v, r, s = fields
-        signed_for, parity = _read_v(_integer(v, 8), chain_id, allow_unprotected)
+        signed_for, parity = _read_v(_decode_integer(v, 8), chain_id, allow_unprotected)
         suffix = b"" if signed_for is None else _chain_suffix(chain_id)
-        priority_fee = fee_cap = _integer(tip, 32)
+        priority_fee = fee_cap = _decode_integer(tip, 32)
     elif kind == ACCESS_LIST:
         chain, nonce, tip, gas, to, value, data, access_list, v, r, s = fields
-        priority_fee = fee_cap = _integer(tip, 32)
+        priority_fee = fee_cap = _decode_integer(tip, 32)
     else:
         chain, nonce, tip, max_fee, gas, to, value, data, access_list, v, r, s = fields
-        priority_fee, fee_cap = _integer(tip, 32), _integer(max_fee, 32)
+        priority_fee, fee_cap = _decode_integer(tip, 32), _decode_integer(max_fee, 32)
     if kind != LEGACY:
-        _require_chain(_integer(chain, 32), chain_id)
-        parity = _integer(v, 1)
+        _require_chain(_decode_integer(chain, 32), chain_id)
+        parity = _decode_integer(v, 1)
     if len(to) not in (0, ADDRESS_BYTES):
         raise DecodeError("rlp-size", f"a receiver of {len(to)} bytes; expected 20 (or 0 to create a contract)")
-    r_value, s_value = _integer(r, 32), _integer(s, 32)
+    r_value, s_value = _decode_integer(r, 32), _decode_integer(s, 32)
     r, s = r.rjust(32, b"\x00"), s.rjust(32, b"\x00")
     _check_signature(r, s, parity, s_max)
     detail = EthereumTransaction(
         kind,
         signed_for,
-        _integer(nonce, 8),
+        _decode_integer(nonce, 8),
         priority_fee,
         fee_cap,
-        _integer(gas, 8),
+        _decode_integer(gas, 8),
         to or None,
-        _integer(value, 32),
+        _decode_integer(value, 32),
         data,
         access_list,
         parity,
@@ -313,11 +315,11 @@ def _interpret(
 
 def _take_extra_fields(fields: list[Any], kind: int) -> dict[str, Any]:
     """Remove and return the fields that `DYNAMIC_FEE` does not have."""
-    others = fields[9:-3]
+    others = fields[9:-3]  # between the access list and the signature
     del fields[9:-3]
     if kind == SET_CODE:
         return {"authorizations": others[0]}
-    return {"max_blob_fee": _integer(others[0], 32), "blobs": others[1]}
+    return {"max_blob_fee": _decode_integer(others[0], 32), "blobs": others[1]}
 
 
 def _read_v(v: int, chain_id: int, allow_unprotected: bool) -> tuple[int | None, int]:
@@ -343,7 +345,7 @@ def _chain_suffix(chain_id: int) -> bytes:
     return rlp.encode_bytes(int_to_bytes(chain_id)) + b"\x80\x80"
 
 
-def _integer(data: bytes, size_max: int) -> int:
+def _decode_integer(data: bytes, size_max: int) -> int:
     """Decode a canonical integer like `rlp.bytes_to_int`, without the type check."""
     if len(data) > size_max:
         raise DecodeError("rlp-integer", f"{len(data)} bytes, at most {size_max}")

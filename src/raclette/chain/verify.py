@@ -15,15 +15,7 @@ from raclette.chain.history import changes_by_block, history_row
 from raclette.chain.limits import RETENTION, Retention
 from raclette.chain.rewards import Reward
 from raclette.chain.state import Changes
-from raclette.chain.storage_keys import (
-    HAS_STORAGE,
-    code_key,
-    has_placeholder_root,
-    is_account,
-    is_code,
-    is_slot,
-    root_in,
-)
+from raclette.chain.storage_keys import HAS_STORAGE, code_key, has_stub_root, is_account, is_code, is_slot, root_in
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
 from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, problem
 from raclette.primitives.errors import StoreDamaged
@@ -31,11 +23,11 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes
 from raclette.store.contract import Table
 
-_NO_CODE = keccak256(b"")
+_EMPTY_CODE_HASH = keccak256(b"")
 # The end of the record of an account without code and storage.
-_PLAIN_ACCOUNT_END = EMPTY_ROOT + encode_bytes(_NO_CODE)
+_PLAIN_ACCOUNT_END = EMPTY_ROOT + encode_bytes(_EMPTY_CODE_HASH)
 # The (block number, changes) that stands for an exhausted history.
-_NO_MORE = (-1, Changes())
+_HISTORY_END = (-1, Changes())
 
 
 def verify_chain(
@@ -91,19 +83,19 @@ def _verify_base(
 def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
     """Yield the problems of a flat state that its root does not reveal: those of code, slots and empty values.
 
-    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root.
+    In a flat state, an account with storage must have the placeholder `HAS_STORAGE` as its root (a *stub* root).
     """
     for key, value in state.items():
         if not value:
             yield problem(Table.STATE, key, "an empty value, which no state has")
         elif is_code(key) and code_key(keccak256(value)) != key:
             yield problem(Table.STATE, key, "not the code of that hash")
-        elif is_slot(key) and not has_placeholder_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
+        elif is_slot(key) and not has_stub_root(state.get(key[1 : 1 + ADDRESS_BYTES], b"")):
             yield problem(Table.STATE, key, "a storage slot that its account's record does not cover")
         elif len(key) == ADDRESS_BYTES and not value.endswith(_PLAIN_ACCOUNT_END) and is_account(value):
             if root_in(value) not in (EMPTY_ROOT, HAS_STORAGE):
                 yield problem(Table.STATE, key, "the record has a storage root in place of the placeholder")
-            if value[-HASH_BYTES:] != _NO_CODE and code_key(value[-HASH_BYTES:]) not in state:
+            if value[-HASH_BYTES:] != _EMPTY_CODE_HASH and code_key(value[-HASH_BYTES:]) not in state:
                 yield problem(Table.STATE, key, f"the account's code {value[-HASH_BYTES:].hex()} is missing")
 
 
@@ -115,18 +107,18 @@ def _verify_past(
     # Both are walked from the base downwards; the history skips blocks that changed nothing.
     header, trie, history_from = base.header, base.trie, base.history.first
     history = iter(()) if history_from is None else changes_by_block(archive.store, history_from)
-    number, changes = next(history, _NO_MORE)
-    while number > base.number:
-        for key in changes:
-            yield problem(Table.UNDO, history_row(key, number), f"behind the last state, of block {base.number}")
-        number, changes = next(history, _NO_MORE)
+    rows_number, next_rows = next(history, _HISTORY_END)
+    while rows_number > base.number:
+        for key in next_rows:
+            yield problem(Table.UNDO, history_row(key, rows_number), f"behind the last state, of block {base.number}")
+        rows_number, next_rows = next(history, _HISTORY_END)
     oldest = max(base.undo_from if history_from is None else min(base.undo_from, history_from), genesis.number + 1)
     while header.number >= oldest:
         plan.progress("older states", base.number - header.number, base.number + 1 - oldest)
         rows = Changes()
-        if number == header.number:
-            rows = changes
-            number, changes = next(history, _NO_MORE)
+        if rows_number == header.number:
+            rows = next_rows
+            rows_number, next_rows = next(history, _HISTORY_END)
         try:
             if header.number >= base.undo_from:
                 reward, overwritten = base.need_undo(header)
@@ -134,7 +126,7 @@ def _verify_past(
                     expected = reward_of(header)
                     yield problem(Table.UNDO, header.hash, f"reward {reward}, the protocol pays {expected}")
                 if history_from is not None and header.number >= history_from:
-                    yield from _compare(header, overwritten, rows)
+                    yield from _compare_history(header, overwritten, rows)
             else:
                 overwritten = rows
             parent = archive.need_header(header.parent_hash)
@@ -155,7 +147,7 @@ def _verify_past(
         header = parent
 
 
-def _compare(header: Header, undo: Changes, rows: Changes) -> Iterator[str]:
+def _compare_history(header: Header, undo: Changes, rows: Changes) -> Iterator[str]:
     """Compare a block's history rows with its undo record."""
     for key in {**undo, **rows}:
         if key not in undo or key not in rows or (undo[key] or None) != rows[key]:

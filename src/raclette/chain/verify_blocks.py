@@ -25,7 +25,7 @@ from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Table
 
-# About 80 ms of work if the blocks are empty.
+# The number of blocks in a range: about 80 ms of work if they are empty.
 RANGE_BLOCKS = 256
 _TABLES = (Table.HEADERS, Table.BODIES, Table.RECEIPTS)
 
@@ -86,11 +86,12 @@ class BlockCheck:
         self._archive, self._store, self._plan = archive, archive.store, plan
         self._genesis, self._head, self._base = genesis, head, base
         self._kept = read_kept(archive.store)
+        # The number of the lowest block that the ranges cover.
         self._lowest = min(head.number, max(genesis.number, self._kept.header))
 
     def verify(self) -> Generator[str, None, bool]:
         """Yield the problems of all blocks. Return False if the head's branch breaks off, which ends the check."""
-        head, plan, rows = self._head, self._plan, Counter[Table]()
+        head, plan, row_counts = self._head, self._plan, Counter[Table]()
         for key, _ in self._store.scan(Table.CANONICAL, number_key(head.number + 1)):
             yield problem(Table.CANONICAL, key, f"above the head, block {head.number}")
         yield from self._verify_canonical(head.number, head.hash)
@@ -99,23 +100,23 @@ class BlockCheck:
                 yield from report.problems
                 if not report.is_linked:
                     return False
-                rows += report.rows
-                plan.progress("blocks", rows[Table.HEADERS], head.number + 1 - self._lowest)
+                row_counts += report.rows
+                plan.progress("blocks", row_counts[Table.HEADERS], head.number + 1 - self._lowest)
         plan.progress("the index", 0, None)
         if self._kept.header:  # headers are pruned, so the ranges covered neither block 0 nor the anchors
-            yield from self._verify_blocks([self._genesis], rows)
-            yield from self._verify_anchors(rows)
-        if not self._is_of_branch(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
+            yield from self._verify_blocks([self._genesis], row_counts)
+            yield from self._verify_anchors(row_counts)
+        if not self._is_kept_canonical(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
             yield problem(Table.META, FINALIZED_KEY, "the final block is not on the head's branch")
-        yield from self._verify_side_rows(rows)
-        yield from self._verify_transaction_index(rows[Table.INDEX])
+        yield from self._verify_side_rows(row_counts)
+        yield from self._verify_transaction_index(row_counts[Table.INDEX])
         return True
 
     def verify_range(self, numbers: range) -> RangeReport:
         """Check the canonical blocks with these descending numbers."""
         report, headers = RangeReport(), list[Header]()
         try:
-            for header in self._headers(numbers):
+            for header in self._walk_headers(numbers):
                 headers.append(header)
                 if header.number > self._lowest:
                     report.problems += self._verify_canonical(header.number - 1, header.parent_hash)
@@ -128,7 +129,7 @@ class BlockCheck:
         report.problems += self._verify_blocks(headers, report.rows)
         return report
 
-    def _headers(self, numbers: range) -> Iterator[Header]:
+    def _walk_headers(self, numbers: range) -> Iterator[Header]:
         """Yield the header of the first number, then its ancestors. Raises StoreDamaged."""
         block_hash = self._head.hash
         if numbers.start != self._head.number:
@@ -144,33 +145,33 @@ class BlockCheck:
         if self._store.get(Table.CANONICAL, number_key(number)) != block_hash:
             yield problem(Table.CANONICAL, number_key(number), "not the head's branch")
 
-    def _verify_blocks(self, headers: list[Header], rows: Counter[Table]) -> Iterator[str]:
+    def _verify_blocks(self, headers: list[Header], row_counts: Counter[Table]) -> Iterator[str]:
         """Check what is kept of canonical blocks, and count their readable rows.
 
         All bodies are checked first, then all headers: that takes a seventh less time than alternating between them.
         """
-        rows[Table.HEADERS] += len(headers)
+        row_counts[Table.HEADERS] += len(headers)
         for header in headers:
             if not self._is_pruned(header):
-                yield from self._verify_body(header, rows)
+                yield from self._verify_body(header, row_counts)
         yield from self._plan.inspect_headers(headers)
 
-    def _verify_body(self, header: Header, rows: Counter[Table]) -> Iterator[str]:
-        """Check a block's body, index rows, receipts and undo record, and add its rows to the counts in `rows`."""
+    def _verify_body(self, header: Header, row_counts: Counter[Table]) -> Iterator[str]:
+        """Check a block's body, index rows, receipts and undo record, and add its rows to `row_counts`."""
         archive, base = self._archive, self._base
         transactions: tuple[bytes, ...] = ()
         receipts = None
         try:
             transactions = archive.block(header).transactions
-            rows[Table.BODIES] += 1
-            rows[Table.INDEX] += len(transactions)
+            row_counts[Table.BODIES] += 1
+            row_counts[Table.INDEX] += len(transactions)
             if ordered_root(transactions) != header.transactions_root:
                 yield problem(Table.BODIES, header.hash, "not the body that the header names")
             for index, raw in enumerate(transactions):
                 if archive.place(keccak256(raw)) != (header.hash, index):
                     yield problem(Table.INDEX, keccak256(raw), f"not at {index} of block {header.number}")
             receipts = archive.receipts(header.hash)
-            rows[Table.RECEIPTS] += receipts is not None
+            row_counts[Table.RECEIPTS] += receipts is not None
             if receipts is None:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
             elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:
@@ -183,7 +184,7 @@ class BlockCheck:
         if transactions and receipts:
             yield from self._plan.inspect_body(header.number, zip(transactions, receipts, strict=False))
 
-    def _verify_anchors(self, rows: Counter[Table]) -> Iterator[str]:
+    def _verify_anchors(self, row_counts: Counter[Table]) -> Iterator[str]:
         """Check and count the single headers that are kept among the pruned ones."""
         if self._store.get(Table.CANONICAL, number_key(0)) != self._genesis.hash:
             yield problem(Table.CANONICAL, number_key(0), "not the genesis block")
@@ -196,21 +197,21 @@ class BlockCheck:
             if number_key(header.number) != key:
                 yield problem(Table.CANONICAL, key, "names a header of another number")
             else:
-                yield from self._verify_blocks([header], rows)
+                yield from self._verify_blocks([header], row_counts)
 
-    def _verify_side_rows(self, rows: Counter[Table]) -> Iterator[str]:
-        """Inspect the side blocks, and report rows of no known block. `rows` counts those of the head's branch."""
+    def _verify_side_rows(self, row_counts: Counter[Table]) -> Iterator[str]:
+        """Inspect the side blocks, and report rows that belong to no block. `row_counts` covers the head's branch."""
         tree = {header.hash: header for header, _ in self._archive.tree()}
-        sides = [block_hash for block_hash in tree if not self._is_of_branch(Table.HEADERS, block_hash)]
+        sides = [block_hash for block_hash in tree if not self._is_kept_canonical(Table.HEADERS, block_hash)]
         yield from self._plan.inspect_headers([tree[block_hash] for block_hash in sides])
         for table in _TABLES:
-            expected = rows[table] + sum(self._store.get(table, block_hash) is not None for block_hash in sides)
+            expected = row_counts[table] + sum(self._store.get(table, block_hash) is not None for block_hash in sides)
             stored = self._plan.rows_max.get(table) or sum(1 for _ in self._store.scan(table))
             if stored == expected:
                 continue
             for done, (key, _) in enumerate(self._store.scan(table)):
                 self._plan.progress(f"table {table.value}", done, stored)
-                if key not in tree and not self._is_of_branch(table, key):
+                if key not in tree and not self._is_kept_canonical(table, key):
                     yield problem(table, key, "of no block of the head's branch or the tree")
 
     def _verify_transaction_index(self, count: int) -> Iterator[str]:
@@ -229,10 +230,10 @@ class BlockCheck:
                 is_there = keccak256(block.transactions[int.from_bytes(value[HASH_BYTES:])]) == key
             except (StoreDamaged, IndexError):
                 is_there = False
-            if not is_there or not self._is_of_branch(Table.BODIES, value[:HASH_BYTES]):
+            if not is_there or not self._is_kept_canonical(Table.BODIES, value[:HASH_BYTES]):
                 yield problem(Table.INDEX, key, "no such transaction")
 
-    def _is_of_branch(self, table: Table, block_hash: bytes) -> bool:
+    def _is_kept_canonical(self, table: Table, block_hash: bytes) -> bool:
         """Return whether the hash is of a canonical block whose row in `table` is kept."""
         try:
             header = self._archive.need_header(block_hash)

@@ -19,7 +19,7 @@ from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT, Header
 from raclette.chain.limits import RETENTION, Retention
 from raclette.chain.receipt import Receipt
 from raclette.chain.roots import ordered_root
-from raclette.chain.storage_keys import code_key, has_placeholder_root, is_account, is_code, is_slot, with_root
+from raclette.chain.storage_keys import code_key, has_stub_root, is_account, is_code, is_slot, with_root
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
 from raclette.chain.verify import verify_beyond_root
 from raclette.node.host import FRAME_BYTES_MAX
@@ -63,9 +63,7 @@ class Snapshot(NamedTuple):
     @property
     def kept(self) -> FirstKept:
         """The numbers of the lowest whole block and the lowest header. 1 becomes 0, since every node has block 0."""
-        return FirstKept(
-            *(lowest.number if lowest.number > 1 else 0 for lowest in (self.blocks[-1][0], self.headers[-1]))
-        )
+        return FirstKept(*(first.number if first.number > 1 else 0 for first in (self.blocks[-1][0], self.headers[-1])))
 
 
 def check_manifest(manifest: dict[str, Any], genesis_hash: bytes) -> None:
@@ -213,7 +211,7 @@ def _drop_unproven(state: dict[bytes, bytes]) -> None:
     unused = set(filter(is_code, state))
     for key, value in state.items():
         if len(key) == ADDRESS_BYTES:
-            if has_placeholder_root(value) and key not in owners:
+            if has_stub_root(value) and key not in owners:
                 state[key] = with_root(value, EMPTY_ROOT)
             if unused and (code := code_key(value[-HASH_BYTES:])) in unused and is_account(value):
                 unused.remove(code)

@@ -15,7 +15,7 @@ from itertools import chain, pairwise, starmap, tee
 from operator import xor
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
-from raclette.chain.storage_keys import has_placeholder_root, is_code, is_slot, with_root
+from raclette.chain.storage_keys import has_stub_root, is_code, is_slot, with_root
 from raclette.chain.trie.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, Extension, path_of, ref_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import STRING_PREFIXES, encode_bytes, list_prefix
@@ -28,7 +28,7 @@ _EVEN, _ODD = b"\x20", 0x30
 _NO_REFS = [EMPTY_REF] * WIDTH
 # Stands for the differing bits between the last key and its missing successor. It gives -1 shared nibbles, which closes
 # every open branch.
-_LAST = (KEY_BITS + 4,)
+_FINAL_BITS = (KEY_BITS + 4,)
 
 
 def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
@@ -41,12 +41,12 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
     buckets: list[list[bytes]] = [[] for _ in range(256)]
     # By address: the rows of the account's storage trie, and the records whose storage root is still a placeholder.
     slot_rows: dict[bytes, list[bytes]] = {}
-    rootless: dict[bytes, bytes] = {}
+    awaiting_root: dict[bytes, bytes] = {}
     for key, value in state.items():
         if not value or (len(key) != ADDRESS_BYTES and is_code(key)):
             continue
-        if len(key) == ADDRESS_BYTES and has_placeholder_root(value):
-            rootless[key] = value
+        if len(key) == ADDRESS_BYTES and has_stub_root(value):
+            awaiting_root[key] = value
         elif len(key) != ADDRESS_BYTES and is_slot(key):
             # A slot's key is one prefix byte, the account's address and the slot's number.
             slot = keccak256(key[1 + ADDRESS_BYTES :])
@@ -55,7 +55,7 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
             hashed = keccak256(key)
             buckets[hashed[0]].append(hashed + encode_bytes(value))
     storage_nodes: list[tuple[bytes, bytes]] = []
-    for address, record in sorted(rootless.items()):
+    for address, record in sorted(awaiting_root.items()):
         hashed = keccak256(address)
         nodes = nodes_of_rows(sorted(slot_rows.get(address, ())))
         storage_nodes += [(path_of(hashed) + path, encoded) for path, encoded in nodes]
@@ -83,8 +83,9 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
     # For each pair of neighbouring keys: the number of bits from their first difference to the end.
     differing_bits = map(int.bit_length, starmap(xor, pairwise(numbers)))
     shared_prev = -1
-    for row, bits in zip(rows, chain(differing_bits, _LAST), strict=False):
+    for row, bits in zip(rows, chain(differing_bits, _FINAL_BITS), strict=False):
         shared = (KEY_BITS - bits) >> 2  # nibbles that this key shares with the next; -1 after the last
+        # If the next key parts from this one below all open branches, open a new branch at that depth.
         if shared > shared_prev:
             branches.append((shared, path_of(row[: (shared + 1) >> 1])[:shared], _NO_REFS.copy(), []))
         if not branches:
@@ -92,16 +93,17 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
         # Attach this row's leaf to the innermost open branch.
         depth, path, refs, nodes = branches[-1]
         fork_byte = depth >> 1
-        slot, step, head = _leaf_head(depth, row[fork_byte], len(row))
-        encoded = head + row[fork_byte + 1 :]
+        slot, slot_path, leaf_prefix = _leaf_prefix(depth, row[fork_byte], len(row))
+        encoded = leaf_prefix + row[fork_byte + 1 :]
         if len(encoded) >= EMBED_BELOW:
             refs[slot] = b"\xa0" + keccak256(encoded)
-            nodes.append((path + step, encoded))
+            nodes.append((path + slot_path, encoded))
         else:
             refs[slot] = encoded
         # Close the branches that the next key does not pass through, and attach each to its parent.
         while branches and branches[-1][0] > shared:
             depth, path, refs, nodes = branches.pop()
+            # The parent may not exist yet, if the next key is the first to branch off at its depth.
             if shared >= 0 and (not branches or branches[-1][0] < shared):
                 branches.append((shared, path[:shared], _NO_REFS.copy(), []))
             # The depth just below the parent's slot; 0 at the root. An extension covers any gap from there to `depth`.
@@ -117,9 +119,9 @@ def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
                 if len(ref) == 33 or not start:
                     nodes.insert(0, (path[:start], extension.encode()))
             if start:
-                # Put the ref into the parent's slot, and pass the stored nodes on to the parent.
-                branches[-1][2][path[start - 1]] = ref
-                branches[-1][3].extend(nodes)
+                _, _, parent_refs, parent_nodes = branches[-1]
+                parent_refs[path[start - 1]] = ref
+                parent_nodes.extend(nodes)
         shared_prev = shared
     return nodes
 
@@ -131,7 +133,7 @@ def _only_leaf(row: bytes) -> bytes:
 
 
 @lru_cache(maxsize=1 << 14)
-def _leaf_head(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
+def _leaf_prefix(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
     """Return a leaf's slot, that slot as a path, and the bytes of its RLP that precede the rest of its row.
 
     `depth` is the branch's depth in nibbles, `byte` the key byte with the next nibble, `size` the row's length.

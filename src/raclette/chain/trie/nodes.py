@@ -92,12 +92,12 @@ def refs_in(branch: bytes) -> list[bytes]:
     return refs
 
 
-def item_end(branch: bytes, position: int) -> int:
+def item_end(encoded: bytes, position: int) -> int:
     """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
-    prefix = branch[position]
+    prefix = encoded[position]
     if prefix == 0xA0:
         return position + 33
-    return position + 1 if prefix == 0x80 else header_at(branch, position, len(branch))[2]
+    return position + 1 if prefix == 0x80 else header_at(encoded, position, len(encoded))[2]
 
 
 class Leaf:
@@ -180,9 +180,9 @@ def decode_node(data: bytes) -> Node:
         return _decode_branch(data, refs)
     if len(refs) != 2:
         raise DecodeError("trie-node", f"{len(refs)} items")
-    path = decode_path(_string(refs[0]))
+    path = decode_path(_string_payload(refs[0]))
     if path and path[-1] == TERMINATOR:
-        value = _string(refs[1])
+        value = _string_payload(refs[1])
         if not value:
             raise DecodeError("trie-node", "a leaf without value")
         return Leaf(path, value)
@@ -195,12 +195,12 @@ def decode_node(data: bytes) -> Node:
 
 
 def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
-    for kid_ref in refs[:TERMINATOR]:
-        if len(kid_ref) != 33 or kid_ref[0] != 0xA0:
-            _check_child(kid_ref)
+    for child_ref in refs[:TERMINATOR]:
+        if len(child_ref) != 33 or child_ref[0] != 0xA0:
+            _check_child(child_ref)
     children: list[Subtree | None] = [None] * WIDTH
     if refs[TERMINATOR] != EMPTY_REF:
-        children[TERMINATOR] = Leaf(b"", _string(refs[TERMINATOR]))
+        children[TERMINATOR] = Leaf(b"", _string_payload(refs[TERMINATOR]))
     return Branch(data, children)
 
 
@@ -212,7 +212,7 @@ def _check_child(ref: bytes) -> None:
         raise DecodeError("trie-node", "a child that is neither hash nor short node")
 
 
-def _string(item: bytes) -> bytes:
+def _string_payload(item: bytes) -> bytes:
     """Return the payload of an RLP string. Raises DecodeError."""
     is_list, start, end = header_at(item, 0, len(item))
     if is_list:

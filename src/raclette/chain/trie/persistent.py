@@ -125,12 +125,12 @@ class Trie:
 
 def branch_child(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Subtree | None:
     """Return a branch's child, loading it if needed. `path` is the child's path."""
-    kid = branch.children[slot]
-    if kid is None:
+    child = branch.children[slot]
+    if child is None:
         ref = subtrees.operations.ref_at(branch.encoded, path[-1:])
         if ref != EMPTY_REF:
-            kid = branch.children[slot] = _load(path, ref, source)
-    return kid
+            child = branch.children[slot] = _load(path, ref, source)
+    return child
 
 
 def extension_child(extension: Extension, path: bytes, source: NodeSource) -> Subtree:
@@ -161,9 +161,9 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
         end = low + 1
         while end < high and items[end][0][split] == slot:
             end += 1
-        kid = build(items, low, end, split + 1)
-        refs[slot] = ref_to(kid)
-        children[slot] = kid
+        child = build(items, low, end, split + 1)
+        refs[slot] = ref_to(child)
+        children[slot] = child
         low = end
     return _prepend(first[depth:split], try_pack(Branch(encode_branch(refs), children)))
 
@@ -177,7 +177,7 @@ def _update(
     `_update_*` functions below do the same for one kind of node each.
     """
     if isinstance(node, bytes):
-        return _update_subtree(node, changes, low, high, depth, source)
+        return _update_packed(node, changes, low, high, depth, source)
     if isinstance(node, Branch):
         return _update_branch(node, changes, low, high, depth, source)
     if isinstance(node, Extension):
@@ -188,7 +188,7 @@ def _update(
     return build(items, 0, len(items), depth) if items else None
 
 
-def _update_subtree(
+def _update_packed(
     subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Subtree | None:
     """Replace values in a packed subtree; unpack it if a change cannot be made in the packed form."""
@@ -218,24 +218,25 @@ def _update_branch(
     # The branch may collapse only if a child was removed. Packing is tried only if a child was loaded, added or
     # removed, or changed its type.
     removed = may_pack = False
+    # Each pass takes changes[low:end], which all fall into one slot, and applies them to that child.
     while low < high:
         path = changes[low][0]
         slot = path[depth]
         end = low + 1
         while end < high and changes[end][0][depth] == slot:
             end += 1
-        kid = children[slot]
-        if kid is None:
+        child = children[slot]
+        if child is None:
             may_pack = True
-            kid = children[slot] = branch_child(branch, slot, path[: depth + 1], source)
-        if type(kid) is bytes:
-            new = _update_subtree(kid, changes, low, end, depth + 1, source)
+            child = children[slot] = branch_child(branch, slot, path[: depth + 1], source)
+        if type(child) is bytes:
+            new = _update_packed(child, changes, low, end, depth + 1, source)
         else:
-            new = _update(kid, changes, low, end, depth + 1, source)
-        if new is not kid:
+            new = _update(child, changes, low, end, depth + 1, source)
+        if new is not child:
             children[slot] = new
             removed = removed or new is None
-            may_pack = may_pack or type(new) is not type(kid)
+            may_pack = may_pack or type(new) is not type(child)
             encoded = put_ref(encoded, path[depth : depth + 1], EMPTY_REF if new is None else ref_to(new))
         low = end
     if encoded is branch.encoded:
@@ -251,8 +252,8 @@ def _collapse(refs: list[bytes], children: list[Subtree | None], prefix: bytes, 
     for slot, ref in enumerate(refs):
         if ref != EMPTY_REF:
             step = bytes((slot,))
-            kid = children[slot]
-            return _prepend(step, _load(prefix + step, ref, source) if kid is None else kid)
+            child = children[slot]
+            return _prepend(step, _load(prefix + step, ref, source) if child is None else child)
     return None
 
 
@@ -299,7 +300,7 @@ def _update_extension(
     path = extension.path
     first, last = changes[low][0], changes[high - 1][0]
     # The changes are sorted, so all of them share at least the prefix that both the first and the last share.
-    common = min(_common(path, first, depth), _common(path, last, depth))
+    common = min(_common_nibbles(path, first, depth), _common_nibbles(path, last, depth))
     if common == len(path):
         child_depth = depth + common
         child = extension_child(extension, first[:child_depth], source)
@@ -322,7 +323,7 @@ def _update_extension(
     return None if new is None else _prepend(path[:common], new)
 
 
-def _common(path: bytes, other: bytes, depth: int) -> int:
+def _common_nibbles(path: bytes, other: bytes, depth: int) -> int:
     """Count the leading nibbles of `path` that match `other` from `depth` on."""
     for index, nibble in enumerate(path):
         if other[depth + index] != nibble:

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.state import Changes
-from raclette.chain.storage_keys import has_placeholder_root, is_code, is_slot, root_in, with_root
+from raclette.chain.storage_keys import has_stub_root, is_code, is_slot, root_in, with_root
 from raclette.chain.trie.nodes import Subtree, path_of
 from raclette.chain.trie.persistent import Change, NodeSource, NoSource, Trie
 from raclette.primitives.hashing import HASH_BYTES, keccak256
@@ -75,15 +75,15 @@ class PathCache:
     """A cache of the trie paths of state keys, which saves hashing."""
 
     def __init__(self) -> None:
-        self._known: dict[bytes, bytes] = {}
+        self._paths: dict[bytes, bytes] = {}
 
     def of(self, key: bytes) -> bytes:
         """Return the trie path of a state key."""
-        path = self._known.get(key)
+        path = self._paths.get(key)
         if path is None:
-            if len(self._known) > PATHS_REMEMBERED_MAX:
-                self._known.clear()
-            path = self._known[key] = path_of(keccak256(key))
+            if len(self._paths) > PATHS_REMEMBERED_MAX:
+                self._paths.clear()
+            path = self._paths[key] = path_of(keccak256(key))
         return path
 
 
@@ -93,13 +93,13 @@ def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
     # root must be filled in. Contract code is in no trie.
     writes: list[Change] = []
     slots: dict[bytes, list[Change]] = {}
-    rootless: list[tuple[bytes, bytes]] = []
+    awaiting_root: list[tuple[bytes, bytes]] = []
     for key, value in changes.items():
         if len(key) == ADDRESS_BYTES:
-            if value is None or not has_placeholder_root(value):
+            if value is None or not has_stub_root(value):
                 writes.append((paths.of(key), value))
             else:
-                rootless.append((paths.of(key), value))
+                awaiting_root.append((paths.of(key), value))
         elif is_slot(key):
             # A slot's key is one prefix byte, the account's address and the slot's number.
             owner, slot = key[1 : 1 + ADDRESS_BYTES], key[1 + ADDRESS_BYTES :]
@@ -109,7 +109,7 @@ def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
     storages = trie.storages
     if slots:
         storages = {**storages} | {path: trie.storage(path).update_paths(edits) for path, edits in slots.items()}
-    for path, record in rootless:
+    for path, record in awaiting_root:
         storage = storages.get(path) or trie.storage(path)
         writes.append((path, with_root(record, storage.root_hash)))
     trie = trie.update_paths(writes)

@@ -1,8 +1,8 @@
 """Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
 
-A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
-object, and compiled code updates it in one call (`compiled_functions`). `operations` holds the active implementation.
-The Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
+A block changes a few values in each of a thousand subtrees. For each, copying a packed subtree costs less than one
+cache miss on a node object, and compiled code updates it in one call (`compiled_functions`). `operations` holds the
+active implementation. The Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
 
 Terms from `nodes`: a *path* has one byte per nibble, and a *step* is a path of one nibble. A *ref* stands for a node in
 its parent: its hash as an RLP string, or its encoding if that is short. `Subtree` is a node object or a packed subtree.
@@ -65,36 +65,36 @@ def kid_at(subtree: bytes, step: bytes) -> bytes:
     start = item_end(subtree, 0)
     for ref in refs[: step[0]]:
         if ref != EMPTY_REF:
-            start = _end(subtree, start)
-    return subtree[start : _end(subtree, start)]
+            start = _subtree_end(subtree, start)
+    return subtree[start : _subtree_end(subtree, start)]
 
 
-def _end(subtree: bytes, start: int) -> int:
+def _subtree_end(subtree: bytes, start: int) -> int:
     """Return the end of the subtree that begins at `start`."""
     stop = item_end(subtree, start)
     node = decode_node(subtree[start:stop])
     refs = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
     for ref in refs:
         if ref != EMPTY_REF:
-            stop = _end(subtree, stop)
+            stop = _subtree_end(subtree, stop)
     return stop
 
 
-def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
+def put_value(subtree: bytes, path: bytes, value: bytes, defer_hashes: bytes) -> bytes:
     """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
 
-    If `more` (one byte) is 1, the hashes along the path may be deferred to `settle`.
+    If `defer_hashes` (one byte) is 1, the hashes along the path may be deferred to `settle`.
     """
-    head = encode_bytes(encode_path(path))
+    encoded_path = encode_bytes(encode_path(path))
     # Skip the RLP list prefix: one byte, followed by (first byte - 0xF7) length bytes if the list is long.
-    if not subtree.startswith(head, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
+    if not subtree.startswith(encoded_path, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
         return b""  # a leaf with another path, or a branch, which starts with a child's hash or an empty child
-    payload = head + encode_bytes(value)
+    payload = encoded_path + encode_bytes(value)
     return list_prefix(len(payload)) + payload
 
 
 def settle(subtree: bytes) -> bytes:
-    """Return the subtree unchanged: only the compiled `put_value` defers hashes."""
+    """Compute the hashes that `put_value` deferred. The Python version defers none, so nothing changes here."""
     return subtree
 
 
@@ -107,7 +107,10 @@ def differing(old: bytes, new: bytes) -> bytes:
 
 
 def renewed(old: bytes, new: bytes) -> bytes:
-    """Return empty bytes, so that the caller compares node by node. The compiled version lists the changed nodes."""
+    """List the nodes that differ between two subtrees, or return empty bytes to make the caller compare them itself.
+
+    Only the compiled version lists them.
+    """
     return b""
 
 
@@ -125,6 +128,7 @@ def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
 
 def _ref_offsets(branch: bytes, step: bytes) -> tuple[int, int, int]:
     """Return the offset of the first ref, and the start and end of the ref at `step`."""
+    # Skip the RLP list prefix, as `put_value` does.
     first = position = 1 if branch[0] < 0xF8 else branch[0] - 0xF6
     for _ in range(step[0]):
         position = item_end(branch, position)
@@ -154,17 +158,17 @@ class SubtreeOperations(NamedTuple):
 operations = SubtreeOperations()
 
 
-def install_operations(other: SubtreeOperations) -> None:
+def install_operations(implementation: SubtreeOperations) -> None:
     """Install an equivalent, faster implementation for this process."""
     global operations
-    operations = other
+    operations = implementation
 
 
-def ref_to(kept: Subtree) -> bytes:
+def ref_to(subtree: Subtree) -> bytes:
     """Return the reference of a node or packed subtree in its parent."""
-    if isinstance(kept, Leaf):
-        return kept.ref
-    return operations.ref_of(kept if isinstance(kept, bytes) else kept.encode())
+    if isinstance(subtree, Leaf):
+        return subtree.ref
+    return operations.ref_of(subtree if isinstance(subtree, bytes) else subtree.encode())
 
 
 def decode_stored(data: bytes) -> Subtree:
@@ -178,22 +182,22 @@ def decode_stored(data: bytes) -> Subtree:
     return decode_node(data)
 
 
-def unpack_top(kept: Subtree) -> Node:
+def unpack_top(subtree: Subtree) -> Node:
     """Unpack the top node of a subtree; its children stay packed."""
-    if not isinstance(kept, bytes):
-        return kept
-    first = operations.first_of(kept)
-    node = decode_node(first)
+    if not isinstance(subtree, bytes):
+        return subtree
+    top = operations.first_of(subtree)
+    node = decode_node(top)
     if isinstance(node, Extension):
-        node.child = kept[len(first) :]
+        node.child = subtree[len(top) :]
     elif isinstance(node, Branch):
-        node.children = [operations.kid_at(kept, step) or None for step in STEPS]
+        node.children = [operations.kid_at(subtree, step) or None for step in STEPS]
     return node
 
 
-def _size_max(children: int) -> int:
+def _size_max(child_count: int) -> int:
     """Return the largest size of a branch with so many children: 33 bytes each, 1 per empty slot, 3 of prefix."""
-    return 33 * children + WIDTH - children + 3
+    return 33 * child_count + WIDTH - child_count + 3
 
 
 def try_pack(node: Node) -> Subtree:
@@ -205,20 +209,20 @@ def try_pack(node: Node) -> Subtree:
         return node  # too long for its loaded children alone, so it has unloaded ones
     bytes_left = operations.most
     subtrees: list[bytes] = []
-    for kid in [node.child] if isinstance(node, Extension) else node.children:
-        if kid is not None:
-            if not isinstance(kid, bytes) or len(kid) > bytes_left:
+    for child in [node.child] if isinstance(node, Extension) else node.children:
+        if child is not None:
+            if not isinstance(child, bytes) or len(child) > bytes_left:
                 return node
-            bytes_left -= len(kid)
-            subtrees.append(kid)
+            bytes_left -= len(child)
+            subtrees.append(child)
     encoded = node.encode()
     if isinstance(node, Extension):
-        children = 1
+        child_count = 1
     elif 32 * len(subtrees) + 20 < len(encoded):
         return node  # longer than `_size_max(len(subtrees))`, so a child is not loaded
     else:
-        children = WIDTH - node.refs.count(EMPTY_REF)
-    return b"".join([encoded, *subtrees]) if len(subtrees) == children else node
+        child_count = WIDTH - node.refs.count(EMPTY_REF)
+    return b"".join([encoded, *subtrees]) if len(subtrees) == child_count else node
 
 
 __all__ = ["SUBTREE_BYTES_MAX", "SubtreeOperations", "install_operations", "ref_to", "try_pack", "unpack_top"]

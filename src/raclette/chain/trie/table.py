@@ -13,16 +13,7 @@ that work on such bytes.
 from collections.abc import Iterator
 
 from raclette.chain.trie import subtrees as subtrees
-from raclette.chain.trie.nodes import (
-    EMPTY_REF,
-    TERMINATOR,
-    Branch,
-    Extension,
-    Node,
-    Subtree,
-    decode_node,
-    is_hashed,
-)
+from raclette.chain.trie.nodes import EMPTY_REF, TERMINATOR, Branch, Extension, Node, Subtree, decode_node, is_hashed
 from raclette.chain.trie.persistent import NodeSource, Trie
 from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.trie.subtrees import decode_stored, ref_to, unpack_top
@@ -30,9 +21,9 @@ from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Reader, Table
 
-# Nodes of the base kept loaded, at about 300 bytes each; beyond it the lower levels are dropped and load again on use.
+# How many nodes of the base stay loaded, at about 300 bytes each. Beyond that, `trim` unloads the lower levels.
 LOADED_NODES_MAX = 300_000
-# Levels of branches below the root that stay loaded then; the lowest has at most 16^3 branches.
+# How many levels of branches below the root `trim` leaves loaded. The lowest has at most 16^3 branches.
 LEVELS_KEPT = 3
 
 
@@ -98,16 +89,16 @@ class TrieTable:
         """Add to `batch` what turns the stored `old` into `new`."""
         writes = difference(old, new)
         # `storages` has the contracts' storage tries that differ from the base's, by the path of their account.
-        for owner, storage in new.storages.items():
-            writes += [(owner + path, encoded) for path, encoded in difference(old.storage(owner), storage)]
+        for account, storage in new.storages.items():
+            writes += [(account + path, encoded) for path, encoded in difference(old.storage(account), storage)]
         for path, encoded in writes:
             if encoded is None:
                 batch.delete(Table.TRIE, path)
             else:
                 batch.put(Table.TRIE, path, encoded)
                 self.resident += 1
-        for owner, storage in new.storages.items():
-            self._cache_storage(owner, Trie(storage.root, _StorageSource(self, owner)))
+        for account, storage in new.storages.items():
+            self._cache_storage(account, Trie(storage.root, _StorageSource(self, account)))
 
     def trim(self, trie: Trie, loaded_max: int = LOADED_NODES_MAX) -> None:
         """Forget the lower levels of the stored `trie` if too much of it may be in memory."""
@@ -123,9 +114,9 @@ def _drop_below(node: Subtree | None, levels: int) -> None:
         _drop_below(node.child, levels)
     elif isinstance(node, Branch):
         for slot in range(TERMINATOR):
-            kid = node.children[slot]
-            if levels and isinstance(kid, (Branch, Extension)):
-                _drop_below(kid, levels - 1)
+            child = node.children[slot]
+            if levels and isinstance(child, (Branch, Extension)):
+                _drop_below(child, levels - 1)
             else:
                 node.children[slot] = None
 
@@ -141,51 +132,52 @@ class _Cursor:
     """The position that a path reaches in one version of a trie.
 
     `node` is None if it is absent or not yet loaded from `ref`. `stored` says whether the table has a row at this path.
-    `inside` is 0 at the start of a node. Within an extension it counts the nibbles already passed, and `ref` is empty.
+    `skipped` is 0 at the start of a node. Within an extension it counts the nibbles already passed, and `ref` is empty.
     """
 
-    __slots__ = ("inside", "node", "ref", "stored")
+    __slots__ = ("node", "ref", "skipped", "stored")
 
-    def __init__(self, node: Subtree | None, ref: bytes, stored: bool, inside: int = 0) -> None:
+    def __init__(self, node: Subtree | None, ref: bytes, stored: bool, skipped: int = 0) -> None:
         self.node = node
         self.ref = ref
         self.stored = stored
-        self.inside = inside
+        self.skipped = skipped
 
 
-_NOWHERE = _Cursor(None, EMPTY_REF, stored=False)
+_ABSENT = _Cursor(None, EMPTY_REF, stored=False)
 
 
 def _root_cursor(root: Subtree | None) -> _Cursor:
-    return _NOWHERE if root is None else _Cursor(root, ref_to(root), stored=True)
+    return _ABSENT if root is None else _Cursor(root, ref_to(root), stored=True)
 
 
 class _Difference:
     """A simultaneous walk of two versions that descends only where they differ."""
 
     def __init__(self, old: NodeSource, new: NodeSource, writes: list[tuple[bytes, bytes | None]]) -> None:
-        self._old = old
-        self._new = new
+        self._old_source = old
+        self._new_source = new
         self._writes = writes
 
     def compare(self, path: bytes, old: _Cursor, new: _Cursor) -> None:
         """Collect the differences at and below `path`."""
-        if old.ref == new.ref and old.inside == new.inside == 0:
+        if old.ref == new.ref and old.skipped == new.skipped == 0:
             return
-        before, after = _loaded(old, path, self._old), _loaded(new, path, self._new)
+        before, after = _node_at(old, path, self._old_source), _node_at(new, path, self._new_source)
         # Fast path: `renewed` lists the changed nodes of two packed subtrees of equal shape, or returns nothing.
         if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
             records = subtrees.operations.renewed(before, after)
             if records:
-                self._add(path, records)
+                self._add_records(path, records)
                 return
-        # Write the new version's row at this path. If only the old version has a row here, delete it.
-        if new.stored and after is not None and new.inside == 0:
-            self._writes.append(
-                (path, subtrees.operations.first_of(after) if isinstance(after, bytes) else after.encode())
-            )
-        elif old.stored and old.inside == 0:
+        # Write the new version's row at this path. If only the old version has a row here, delete it. `first_of`
+        # returns the encoded top node of a packed subtree.
+        if new.stored and after is not None and new.skipped == 0:
+            encoded = subtrees.operations.first_of(after) if isinstance(after, bytes) else after.encode()
+            self._writes.append((path, encoded))
+        elif old.stored and old.skipped == 0:
             self._writes.append((path, None))
+        # Two branches are compared child by child, and two leaves have nothing below them.
         if (
             isinstance(before, (bytes, Branch))
             and isinstance(after, (bytes, Branch))
@@ -193,11 +185,12 @@ class _Difference:
         ):
             return
         # General case: the shapes may differ, so advance both versions by one nibble at a time.
-        was, now = before if before is None else unpack_top(before), after if after is None else unpack_top(after)
-        for slot in sorted({*_steps(was, old.inside), *_steps(now, new.inside)}):
-            self.compare(path + bytes((slot,)), _step(was, old.inside, slot), _step(now, new.inside, slot))
+        was = before if before is None else unpack_top(before)
+        now = after if after is None else unpack_top(after)
+        for slot in sorted({*_child_slots(was, old.skipped), *_child_slots(now, new.skipped)}):
+            self.compare(path + bytes((slot,)), _descend(was, old.skipped, slot), _descend(now, new.skipped, slot))
 
-    def _add(self, path: bytes, records: bytes) -> None:
+    def _add_records(self, path: bytes, records: bytes) -> None:
         """Add the records that `renewed` returned for the subtrees at `path`.
 
         A record is: length of the relative path (1 byte), that path, size of the node (4 bytes), the encoded node.
@@ -225,40 +218,40 @@ def _encoding(node: bytes | Branch) -> bytes:
     return node if isinstance(node, bytes) else node.encoded
 
 
-def _child_cursor(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
+def _child_cursor(node: bytes | Branch, encoded: bytes, step: bytes) -> _Cursor:
     ref = subtrees.operations.ref_at(encoded, step)
-    kid = (subtrees.operations.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.children[step[0]]
-    return _Cursor(kid, ref, stored=len(ref) == 33)
+    child = (subtrees.operations.kid_at(node, step) or None) if isinstance(node, bytes) else node.children[step[0]]
+    return _Cursor(child, ref, stored=len(ref) == 33)
 
 
 def _is_leaf(node: bytes | Branch) -> bool:
     return isinstance(node, bytes) and subtrees.operations.kind_of(node) == subtrees.LEAF
 
 
-def _loaded(cursor: _Cursor, path: bytes, source: NodeSource) -> Subtree | None:
+def _node_at(cursor: _Cursor, path: bytes, source: NodeSource) -> Subtree | None:
     """Return the cursor's node, loading it if needed; None if the trie has nothing there."""
     if cursor.node is None and cursor.ref != EMPTY_REF:
         cursor.node = decode_node(cursor.ref) if cursor.ref[0] >= 0xC0 else source.load(path, cursor.ref)
     return cursor.node
 
 
-def _steps(node: Node | None, inside: int) -> list[int]:
+def _child_slots(node: Node | None, skipped: int) -> list[int]:
     """Return the nibbles that lead to child nodes."""
     if isinstance(node, Branch):
         return [slot for slot, ref in enumerate(node.refs[:TERMINATOR]) if ref != EMPTY_REF]
-    return [node.path[inside]] if isinstance(node, Extension) else []
+    return [node.path[skipped]] if isinstance(node, Extension) else []
 
 
-def _step(node: Node | None, inside: int, slot: int) -> _Cursor:
+def _descend(node: Node | None, skipped: int, slot: int) -> _Cursor:
     """Return the position one nibble (`slot`) further down. A leaf has nothing stored below it."""
     if isinstance(node, Branch):
         ref = node.refs[slot]
         return _Cursor(node.children[slot], ref, stored=len(ref) == 33)
-    if isinstance(node, Extension) and node.path[inside] == slot:
-        if inside + 1 < len(node.path):
-            return _Cursor(node, EMPTY_REF, stored=False, inside=inside + 1)
+    if isinstance(node, Extension) and node.path[skipped] == slot:
+        if skipped + 1 < len(node.path):
+            return _Cursor(node, EMPTY_REF, stored=False, skipped=skipped + 1)
         return _Cursor(node.child, node.child_ref, stored=len(node.child_ref) == 33)
-    return _NOWHERE
+    return _ABSENT
 
 
 def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
@@ -269,14 +262,14 @@ def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
         if path == b"" or is_hashed(node):
             yield path, node
         if isinstance(node, Extension):
-            below = path + node.path
-            stack.append((below, _peek(node.child, node.child_ref, below, trie.source)))
+            child_path = path + node.path
+            stack.append((child_path, _peek(node.child, node.child_ref, child_path, trie.source)))
         elif isinstance(node, Branch):
             refs = node.refs
             for slot in reversed(range(TERMINATOR)):
                 if refs[slot] != EMPTY_REF:
-                    below = path + bytes((slot,))
-                    stack.append((below, _peek(node.children[slot], refs[slot], below, trie.source)))
+                    child_path = path + bytes((slot,))
+                    stack.append((child_path, _peek(node.children[slot], refs[slot], child_path, trie.source)))
 
 
 def _peek(node: Subtree | None, ref: bytes, path: bytes, source: NodeSource) -> Node:
