@@ -149,9 +149,9 @@ def test_borders_require_decisions_only_within_tolerated_faults(install: Install
         seen: dict = {}  # noqa: RUF012  # replaced, never changed
 
     # Three replicas tolerate no fault, though two are a quorum.
-    committees._ask_decisions(Case(install(Unanimous), 1, 3), {}, [1, 1, 1], 1_000)
+    committees._check_progress(Case(install(Unanimous), 1, 3), {}, [1, 1, 1], 1_000)
     with pytest.raises(AssertionError, match=r"do \(0, 1, 2\) of seats .* decide"):
-        committees._ask_decisions(Case(install(Unanimous), 1, 4), {}, [1] * 4, 1_000)
+        committees._check_progress(Case(install(Unanimous), 1, 4), {}, [1] * 4, 1_000)
 
 
 @pytest.mark.parametrize("engine", [Metronome, Quiet])

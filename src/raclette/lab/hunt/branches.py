@@ -26,16 +26,16 @@ from raclette.store.sources import sources_of
 
 # Module globals through which marks record themselves.
 _MARK, _MARK_VALUE = "__mark_branch__", "__mark_value__"
-# Characters of a condition that its name shows.
+# A branch's name shows at most this many characters of its condition's source.
 WORDS_MAX = 70
 # Submodules of a protocol that are not instrumented.
-_LEFT_OUT = ("parameters", "codec", "lab")
-# Part of the names of limits. In a built-in protocol, a condition that contains it gets no mark.
-_LIMIT = "_MAX"
+_SKIPPED_SUBMODULES = ("parameters", "codec", "lab")
+# In a built-in protocol, a condition whose source contains this text tests a limit, and gets no mark.
+_LIMIT_NAME_PART = "_MAX"
 
 
 class Branch(NamedTuple):
-    """One outcome of a condition. `name` is its function, its text, and "yes" or "no"."""
+    """One outcome of a condition. `name` is "FUNCTION: CONDITION: yes" (or "no"), or "FUNCTION: CLAUSE"."""
 
     file: str
     line: int
@@ -68,7 +68,7 @@ class _Marker(ast.NodeTransformer):
         self._branches.append(Branch(self._file, line, f"{'.'.join(self._scope)}: {description}"))
         return len(self._branches) - 1
 
-    def _mark(self, number: int) -> ast.expr:
+    def _mark_call(self, number: int) -> ast.expr:
         return ast.Call(ast.Name(_MARK, ast.Load()), [ast.Constant(number)], [])
 
     def _add_outcomes(self, node: ast.expr) -> tuple[int, int]:
@@ -78,21 +78,21 @@ class _Marker(ast.NodeTransformer):
         return self._add_branch(f"{source}: yes", node.lineno), self._add_branch(f"{source}: no", node.lineno)
 
     def _mark_both_outcomes(self, node: ast.expr) -> ast.expr:
-        if self.skips_limits and _LIMIT in ast.unparse(node):
+        if self.skips_limits and _LIMIT_NAME_PART in ast.unparse(node):
             return node
         yes, no = self._add_outcomes(node)
-        is_none = ast.Compare(self._mark(yes), [ast.Is()], [ast.Constant(None)])
-        is_some = ast.Compare(self._mark(no), [ast.IsNot()], [ast.Constant(None)])
+        mark_and_true = ast.Compare(self._mark_call(yes), [ast.Is()], [ast.Constant(None)])
+        mark_and_false = ast.Compare(self._mark_call(no), [ast.IsNot()], [ast.Constant(None)])
         inner: Any = self.generic_visit(node) if isinstance(node, ast.Compare) else self.visit(node)
-        return ast.copy_location(ast.IfExp(inner, is_none, is_some), node)
+        return ast.copy_location(ast.IfExp(inner, mark_and_true, mark_and_false), node)
 
-    def _condition(self, node: ast.expr) -> ast.expr:
+    def _mark_condition(self, node: ast.expr) -> ast.expr:
         """Mark an expression of which only the truth value is used."""
         if isinstance(node, ast.BoolOp):
-            node.values = [self._condition(value) for value in node.values]
+            node.values = [self._mark_condition(value) for value in node.values]
             return node
         if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
-            node.operand = self._condition(node.operand)
+            node.operand = self._mark_condition(node.operand)
             return node
         return node if isinstance(node, ast.Constant) else self._mark_both_outcomes(node)
 
@@ -100,24 +100,24 @@ class _Marker(ast.NodeTransformer):
         return self._mark_both_outcomes(node)
 
     def visit_If(self, node: ast.If) -> ast.AST:
-        node.test = self._condition(node.test)
-        node.body = [self.visit(step) for step in node.body]
-        node.orelse = [self.visit(step) for step in node.orelse]
+        node.test = self._mark_condition(node.test)
+        node.body = [self.visit(child) for child in node.body]
+        node.orelse = [self.visit(child) for child in node.orelse]
         return node
 
     def visit_While(self, node: ast.While) -> ast.AST:
-        node.test = self._condition(node.test)
-        node.body = [self.visit(step) for step in node.body]
+        node.test = self._mark_condition(node.test)
+        node.body = [self.visit(child) for child in node.body]
         return node
 
     def visit_IfExp(self, node: ast.IfExp) -> ast.AST:
-        node.test = self._condition(node.test)
+        node.test = self._mark_condition(node.test)
         node.body, node.orelse = self.visit(node.body), self.visit(node.orelse)
         return node
 
     def visit_comprehension(self, node: ast.comprehension) -> ast.AST:
         node.iter = self.visit(node.iter)
-        node.ifs = [self._condition(test) for test in node.ifs]
+        node.ifs = [self._mark_condition(test) for test in node.ifs]
         return node
 
     def visit_match_case(self, node: ast.match_case) -> Any:
@@ -130,7 +130,7 @@ class _Marker(ast.NodeTransformer):
 
     def _mark_entry(self, node: Any, description: str) -> Any:
         number = self._add_branch(description, node.body[0].lineno)
-        node.body.insert(0, ast.copy_location(ast.Expr(self._mark(number)), node.body[0]))
+        node.body.insert(0, ast.copy_location(ast.Expr(self._mark_call(number)), node.body[0]))
         return node
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:
@@ -141,12 +141,12 @@ class _Marker(ast.NodeTransformer):
 
     def _visit_scope(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
         self._scope.append(node.name)
-        node.body = [self.visit(step) for step in node.body]
+        node.body = [self.visit(child) for child in node.body]
         self._scope.pop()
         return node
 
 
-class _OwnMarker(_Marker):
+class _CustomMarker(_Marker):
     """Marker of a custom protocol, which also marks conditions on limits and the calls inside `and` and `or`."""
 
     skips_limits = False
@@ -161,11 +161,11 @@ class _OwnMarker(_Marker):
 
     def visit_Module(self, node: ast.Module) -> ast.AST:
         """Leave out the conditions of the top level, which ran at the import."""
-        node.body = [self.visit(step) if any(map(_is_function, ast.walk(step))) else step for step in node.body]
+        node.body = [self.visit(child) if any(map(_is_function, ast.walk(child))) else child for child in node.body]
         return node
 
-    def _is_default(self, call: ast.Call) -> bool:
-        """Return whether the call creates an object that is always true, as in `kept(Lock) or Lock()`."""
+    def _creates_truthy_object(self, call: ast.Call) -> bool:
+        """Return whether the call creates an object that is always true, as in `stored_lock or Lock()`."""
         first, *rest = ast.unparse(call.func).split(".")
         called = self._globals.get(first)
         for name in rest:
@@ -173,12 +173,16 @@ class _OwnMarker(_Marker):
         return isinstance(called, type) and not hasattr(called, "__bool__") and not hasattr(called, "__len__")
 
     def visit_UnaryOp(self, node: ast.UnaryOp) -> ast.AST:
-        return self._condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
+        return self._mark_condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
         """Mark the calls of an `and` or `or` whose value is used, and keep that value."""
         for index, value in enumerate(node.values):
-            outcomes = self._add_outcomes(value) if isinstance(value, ast.Call) and not self._is_default(value) else ()
+            outcomes = (
+                self._add_outcomes(value)
+                if isinstance(value, ast.Call) and not self._creates_truthy_object(value)
+                else ()
+            )
             node.values[index] = self.visit(value)
             if outcomes:
                 arguments = [node.values[index], *map(ast.Constant, outcomes)]
@@ -192,7 +196,7 @@ class Branches:
     """Instrumented code of the modules in `files`. `all` describes each mark; `seen` holds the marks passed."""
 
     def __init__(self, modules: list[ModuleType], *, is_own: bool = False) -> None:
-        self._marker = _OwnMarker if is_own else _Marker
+        self._marker_class = _CustomMarker if is_own else _Marker
         self.all: list[Branch] = []
         self.seen: set[int] = set()
         # (function, original code, instrumented code)
@@ -212,9 +216,9 @@ class Branches:
     def _compile(self, module: ModuleType, tree: ast.Module) -> None:
         """Compile the instrumented module, and pair each of its loaded functions with the new code."""
         first_branch, path = len(self.all), Path(module.__file__ or module.__name__)
-        marked = ast.fix_missing_locations(self._marker(module, path.name, self.all).visit(tree))
+        marked = ast.fix_missing_locations(self._marker_class(module, path.name, self.all).visit(tree))
         code = compile(marked, path, "exec", dont_inherit=True)
-        codes = {(inner.co_qualname, inner.co_firstlineno): inner for inner in _codes_in(code)}
+        codes = {(inner.co_qualname, inner.co_firstlineno): inner for inner in _nested_code_objects(code)}
         matched = [function for function in _functions_of(module) if _code_key(function.__code__) in codes]
         if not matched:
             del self.all[first_branch:]
@@ -238,8 +242,8 @@ class Branches:
         try:
             yield
         finally:
-            for function, plain, _ in self._functions:
-                function.__code__ = plain
+            for function, original, _ in self._functions:
+                function.__code__ = original
 
     @property
     def passed(self) -> frozenset[str]:
@@ -255,11 +259,11 @@ def _code_key(code: CodeType) -> tuple[str, int]:
     return code.co_qualname, code.co_firstlineno
 
 
-def _codes_in(code: CodeType) -> Iterator[CodeType]:
+def _nested_code_objects(code: CodeType) -> Iterator[CodeType]:
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             yield constant
-            yield from _codes_in(constant)
+            yield from _nested_code_objects(constant)
 
 
 def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
@@ -283,28 +287,28 @@ def branches_of(protocol: str) -> Branches:
 
 @lru_cache
 def _instrument(protocol: ModuleType, *, is_own: bool) -> Branches:
-    # By file, since an import of a custom protocol by its name loads a second copy.
+    # The key is the file, since importing a custom protocol by its name loads a second copy of the same module.
     modules = {module.__file__: module for module in _modules_of(protocol)}
-    for module in _used_by(protocol) if is_own else ():
+    for module in _modules_used_by(protocol) if is_own else ():
         modules.setdefault(module.__file__, module)
     return Branches(list(modules.values()), is_own=is_own)
 
 
-def _used_by(protocol: ModuleType) -> Iterator[ModuleType]:
+def _modules_used_by(protocol: ModuleType) -> Iterator[ModuleType]:
     """Yield the user's modules that a protocol has imported, and the protocols whose replica's class it extends."""
     for source in sources_of(protocol):
         parts = source.name.removesuffix(".py").removesuffix("/__init__").split("/")
-        if set(parts[1:]).isdisjoint(_LEFT_OUT) and (module := sys.modules.get(".".join(parts))):
+        if set(parts[1:]).isdisjoint(_SKIPPED_SUBMODULES) and (module := sys.modules.get(".".join(parts))):
             yield module
-    maker = getattr(protocol, "make_engine", None)
-    for base in inspect.getmro(maker) if inspect.isclass(maker) else ():
+    engine_factory = getattr(protocol, "make_engine", None)
+    for base in inspect.getmro(engine_factory) if inspect.isclass(engine_factory) else ():
         if (base_module := inspect.getmodule(base)) and hasattr(base_module, "make_engine"):
             yield base_module
 
 
 def _modules_of(package: ModuleType) -> Iterator[ModuleType]:
-    """Import and yield a package and all modules below it, except those named in `_LEFT_OUT`."""
+    """Import and yield a package and all modules below it, except those named in `_SKIPPED_SUBMODULES`."""
     yield package
     for submodule in iter_modules(getattr(package, "__path__", [])):
-        if submodule.name not in _LEFT_OUT:
+        if submodule.name not in _SKIPPED_SUBMODULES:
             yield from _modules_of(import_module(f"{package.__name__}.{submodule.name}"))

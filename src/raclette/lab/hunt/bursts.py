@@ -1,12 +1,12 @@
 """Tactic `bursts`: performance tests in which simulated nodes get many transactions and no fault is injected.
 
-A *tactic* draws a *schedule*, the input of one run, from a seed and plays it. Most seeds of this one draw a run of the
-package `healthy`. This module has the others, in which validators with slow uplinks get large transactions at once.
+A *tactic* draws a *schedule*, the input of one run, from a seed and plays it. For most seeds, this tactic delegates to
+the package `healthy`. This module implements the rest, where validators with slow uplinks get many large transactions.
 
 A node's *share* is the bytes needed to send its clients' transactions to every other node. The links *need* the time
 that the largest share takes on one uplink. The invariant `efficiency` requires that:
 
-- all transactions are final at every node within `TIME_FACTOR` times that time, or within `LEAST_S` seconds;
+- all transactions are final at every node within `TIME_FACTOR` times that time, or `DEADLINE_MIN_S` if that is longer;
 - no node sends more than `BYTES_FACTOR` times the largest share.
 """
 
@@ -34,16 +34,16 @@ from raclette.sim.upkeep import running_nodes
 
 _STREAM = 253
 _STREAM_KIND = 258
-TIME_FACTOR, LEAST_S, BYTES_FACTOR = 3, 15, 2
+TIME_FACTOR, DEADLINE_MIN_S, BYTES_FACTOR = 3, 15, 2
 # Bytes of data in one transaction, up to about the most that a mempool takes. The data is zeros, which cost least gas.
-SIZES = (3_000, 12_000, 48_000, 120_000)
+DATA_SIZES = (3_000, 12_000, 48_000, 120_000)
 KBIT_PER_S = (1_000, 2_000, 4_000, 10_000)
 # Range of a burst's total size.
 BURST_BYTES = (1_500_000, 3_000_000)
 COUNT_MAX = 200
 RECEIVER = bytes(19) + b"\xff"
 # (minimum, maximum) of each field of a schedule that is read from a file.
-_LIMITS = {
+_FIELD_RANGES = {
     "nodes": (4, 16),
     "count": (1, 10_000),
     "size": (0, 128_000),
@@ -54,7 +54,7 @@ _LIMITS = {
 
 @dataclass(frozen=True)
 class BurstSchedule(Schedule):
-    """`count` transactions of `size` bytes reach `nodes` validators in turn; with `at_one`, only the first."""
+    """`count` transactions of `size` bytes go to `nodes` validators in turn; with `at_one`, all go to the first."""
 
     protocol: str
     seed: int
@@ -83,13 +83,13 @@ class BurstSchedule(Schedule):
         ]
 
     def check(self, path: str) -> None:
-        for key, (minimum, maximum) in _LIMITS.items():
+        for key, (minimum, maximum) in _FIELD_RANGES.items():
             if not minimum <= getattr(self, key) <= maximum:
                 raise ConfigError(f"{path}.{key}: {getattr(self, key)}; accepted are {minimum:,} to {maximum:,}")
 
 
 def has_bursts(protocol: str) -> bool:
-    """Return whether this is a built-in protocol with certificates."""
+    """Return whether this is a built-in protocol with finality certificates, the only kind run on slow uplinks."""
     return protocol in PROTOCOLS and has_terms(PROTOCOLS[protocol])
 
 
@@ -115,7 +115,7 @@ def play(schedule: BurstSchedule | HealthySchedule, tactic: str, sink: Sink | No
 def draw_burst(protocol: str, seed: int) -> BurstSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
-    size = random.choice(SIZES)
+    size = random.choice(DATA_SIZES)
     return BurstSchedule(
         protocol,
         seed,
@@ -129,8 +129,9 @@ def draw_burst(protocol: str, seed: int) -> BurstSchedule:
 
 
 def config_of(schedule: BurstSchedule) -> SimConfig:
-    """Return the run. Clients serve the nodes in turn, so with `at_one` the other nodes get empty transactions."""
+    """Return the simulator's settings for this schedule."""
     nodes, data = schedule.nodes, bytes(schedule.size)
+    # Simulated clients always submit to the nodes in turn, so with `at_one` the other nodes get empty transactions.
     count = schedule.count * (nodes if schedule.at_one else 1)
     calls = (Call(n % nodes, RECEIVER, b"" if schedule.at_one and n % nodes else data) for n in range(count))
     bits_per_s = 1_000 * schedule.kbit_per_s
@@ -155,24 +156,25 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
     largest_share = max(sum(relay_bytes[node :: config.nodes]) for node in range(config.nodes))
     needed_ns = largest_share * 8 * SECOND // (1_000 * schedule.kbit_per_s)
     start = config.workload.start
-    end = start + max(TIME_FACTOR * needed_ns, LEAST_S * SECOND)
+    end = start + max(TIME_FACTOR * needed_ns, DEADLINE_MIN_S * SECOND)
 
-    def unfinished() -> int:
+    def count_unfinished() -> int:
         """Count the pairs of a running node and a transaction that is not final there."""
         locations = (
             (node.chain, node.chain.locate(tx.hash)) for _, node in running_nodes(world) for tx in transactions
         )
+        # `location[0]` is the header of the block that contains the transaction.
         return sum(location is None or location[0].number > chain.finalized.number for chain, location in locations)
 
     bytes_sent: Counter[int] = Counter()
     world.network.on_sent = lambda frame: bytes_sent.update({frame.sender: len(frame.payload)})
     world.run_until(start)
-    while world.kernel.now < end and (simulation.clients.waiting or unfinished()):
+    while world.kernel.now < end and (simulation.clients.waiting or count_unfinished()):
         world.run_until(min(end, world.kernel.now + SECOND // 2))
     report, problems = simulation.report(), []
     elapsed_ns, max_bytes_sent = world.kernel.now - start, max(bytes_sent.values())
-    if left := unfinished():
-        subject = f"{left} of {len(transactions) * config.nodes} copies of the transactions"
+    if unfinished_count := count_unfinished():
+        subject = f"{unfinished_count} of {len(transactions) * config.nodes} copies of the transactions"
         problems.append(
             f"{subject} are not final after {elapsed_ns / SECOND:.1f} s; the links need {needed_ns / SECOND:.1f} s"
         )

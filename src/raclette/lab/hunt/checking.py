@@ -30,7 +30,7 @@ def check_schedule(schedule: Schedule, path: str) -> Schedule:
     parameters = getattr(getattr(schedule, "config", schedule), "parameters", {})
     if isinstance(schedule, EngineSchedule):
         adapter = find_adapter(schedule.protocol)
-        parameters = _completed(adapter, schedule, path)
+        parameters = _complete_parameters(adapter, schedule, path)
         _check_steps(adapter, schedule, path)
     model = find_protocol(schedule.protocol).parameters
     unknown = [name for name in parameters if name not in model.model_fields]
@@ -53,7 +53,7 @@ def _with_validators(parameters: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**parameters, "validators": [f"0x{replica_id(number).hex()}" for number in range(count)]}
 
 
-def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping[str, Any]:
+def _complete_parameters(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping[str, Any]:
     """Return the parameters, completed with those derived from the committee."""
     ids = [replica_id(number) for number in range(schedule.nodes)]
     try:
@@ -70,7 +70,9 @@ def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping
 
 def _check_steps(adapter: Adapter, schedule: EngineSchedule, path: str) -> None:
     """Raise ConfigError if a step names a message kind or a lie that the protocol does not have."""
-    kinds = dict.fromkeys([*adapter.kinds, *adapter.phases, *(kind for own in adapter.lies.values() for kind in own)])
+    kinds = dict.fromkeys(
+        [*adapter.kinds, *adapter.phases, *(kind for lie_kinds in adapter.lies.values() for kind in lie_kinds)]
+    )
     kinds |= dict.fromkeys(KINDS if isinstance(schedule, TermSchedule) else ())
     lies = dict.fromkeys([*adapter.lies, *adapter.retorts])
     for number, step in enumerate(schedule.steps):

@@ -21,15 +21,15 @@ FAMILY = "family"
 
 def write(value: Any, kind: str = "") -> dict[str, Any]:
     """Convert a dataclass to a JSON object."""
-    out: dict[str, Any] = {"kind": kind} if kind else {}
+    json_object: dict[str, Any] = {"kind": kind} if kind else {}
     for field in fields(value):
         field_value = getattr(value, field.name)
         if FAMILY in field.metadata:
             kinds = {cls: name for name, cls in field.metadata[FAMILY].items()}
-            out[field.name] = [write(item, kinds[type(item)]) for item in field_value]
+            json_object[field.name] = [write(item, kinds[type(item)]) for item in field_value]
         elif field_value != field.default or _item_class(field) is not None or is_dataclass(field.type):
-            out[field.name] = _to_json_value(field_value)
-    return out
+            json_object[field.name] = _to_json_value(field_value)
+    return json_object
 
 
 def _item_class(field: Field[Any]) -> Any:
@@ -52,15 +52,15 @@ def read(cls: type[T], values: Any, path: str) -> T:
     """Invert `write`, ignoring "kind". Raises ConfigError for a non-object or an unknown, missing or mistyped key."""
     if not isinstance(values, Mapping):
         raise ConfigError(f"{path}: accepted is a JSON object")
-    known = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
+    fields_by_name = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
     given = {key: value for key, value in values.items() if key != "kind"}
     for key in given:
-        if key not in known:
-            raise ConfigError(f"{path}.{key}: unknown; accepted are {', '.join(known)}")
-    for name, field in known.items():
+        if key not in fields_by_name:
+            raise ConfigError(f"{path}.{key}: unknown; accepted are {', '.join(fields_by_name)}")
+    for name, field in fields_by_name.items():
         if name not in given and field.default is MISSING and field.default_factory is MISSING:
             raise ConfigError(f"{path}.{name}: missing")
-    return cls(**{key: _read_field(known[key], value, f"{path}.{key}") for key, value in given.items()})
+    return cls(**{key: _read_field(fields_by_name[key], value, f"{path}.{key}") for key, value in given.items()})
 
 
 def _read_field(field: Field[Any], value: Any, path: str) -> Any:
@@ -68,7 +68,7 @@ def _read_field(field: Field[Any], value: Any, path: str) -> Any:
         return read(field.type, value, path)
     family, item_class = field.metadata.get(FAMILY), _item_class(field)
     if family is None and item_class is None:
-        return _typed(field.type, value, path)
+        return _read_plain_value(field.type, value, path)
     if not isinstance(value, list | tuple):
         raise ConfigError(f"{path}: accepted is a list")
     reader = partial(read_one_of, family) if family else partial(read, item_class)
@@ -83,22 +83,25 @@ def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
     return read(family[kind], values, path)
 
 
-def _typed(annotation: Any, value: Any, path: str) -> Any:
+def _read_plain_value(annotation: Any, value: Any, path: str) -> Any:
     """Convert lists to tuples, and check plain values, also inside lists and objects, against the annotation."""
     name = annotation if isinstance(annotation, str) else getattr(annotation, "__name__", str(annotation))
     arguments = get_args(annotation)
     if name.startswith("tuple"):
         if not isinstance(value, list | tuple):
             raise ConfigError(f"{path}: {value!r}; accepted is a list")
+        # One type for each item: `tuple[X, ...]` repeats X, `tuple[X, Y]` lists them, and a bare `tuple` allows any.
         item_types = arguments[:1] * len(value) if ... in arguments else arguments or (Any,) * len(value)
         if len(item_types) != len(value):
             raise ConfigError(f"{path}: {value!r}; accepted is a list of {len(item_types)}")
-        return _tupled([_typed(item_types[index], item, f"{path}.{index}") for index, item in enumerate(value)])
+        return _lists_to_tuples(
+            [_read_plain_value(item_types[index], item, f"{path}.{index}") for index, item in enumerate(value)]
+        )
     if name in ("Mapping", "dict"):
         if not isinstance(value, Mapping):
             raise ConfigError(f"{path}: {value!r}; accepted is a JSON object")
         for key, item in value.items() if arguments else ():
-            _typed(arguments[1], item, f"{path}.{key}")
+            _read_plain_value(arguments[1], item, f"{path}.{key}")
     expected_type = {"int": int, "str": str, "bool": bool}.get(name)
     if expected_type is not None and (
         not isinstance(value, expected_type) or (expected_type is int and isinstance(value, bool))
@@ -107,5 +110,5 @@ def _typed(annotation: Any, value: Any, path: str) -> Any:
     return value
 
 
-def _tupled(value: Any) -> Any:
-    return tuple(_tupled(item) for item in value) if isinstance(value, list | tuple) else value
+def _lists_to_tuples(value: Any) -> Any:
+    return tuple(_lists_to_tuples(item) for item in value) if isinstance(value, list | tuple) else value

@@ -78,7 +78,7 @@ class Coverage:
 
     @property
     def missing(self) -> list[str]:
-        """Expected events that never occurred; empty for a hunt below `GLANCE_SEEDS`, or of chosen tactics."""
+        """Required events that never occurred; empty if the hunt ran too few seeds, or only some of the tactics."""
         if self.seeds < GLANCE_SEEDS or not self._has_all_tactics:
             return []
         required = (*_REQUIRED_EVENTS, *find_adapter(self.protocol).expected)

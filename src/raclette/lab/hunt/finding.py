@@ -142,6 +142,7 @@ def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> s
     if not entries or schedule.places > NODES_MAX:
         return ""
     timed = [breach for breach in outcome.breaches if breach.time >= 0]
+    # The diagram shows the time around the earliest violation, or else the end of the run.
     first = min(timed, key=lambda breach: breach.time, default=None)
     start, end = around(entries, entries[-1].time if first is None else first.time)
     headline = outcome.checkers[0] if outcome.breaches else "nothing broke"

@@ -59,7 +59,7 @@ class HuntConfig:
     without: tuple[str, ...] = ()
     ledger: str = ""
 
-    def aimed(self) -> "HuntConfig":
+    def with_ledger_seeds(self) -> "HuntConfig":
         """Return the settings with `first` among the seeds of their ledger, if they have one. Raises ConfigError.
 
         Each built-in ledger has a range of seeds whose runs all use it (`ledger_seeds`).
@@ -181,7 +181,7 @@ def replay_command(
 def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | None = None) -> HuntReport:
     """Run a hunt, calling `progress` after each seed. Raises ConfigError."""
     config.validate()
-    config = config.aimed()
+    config = config.with_ledger_seeds()
     jobs = config.jobs or usable_cores()
     coverage = Coverage(config.protocol, has_all_tactics=not (config.tactics or ledger_of_seed(config.first)))
     failures: list[Outcome] = []
@@ -201,7 +201,7 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
     findings = [_finding_of(config, outcome) for outcome in failures[:LISTED_MAX]]
     try:
         if config.dissect and not interrupted:
-            _dissect_findings(config, findings)
+            _shrink_and_save_findings(config, findings)
     except KeyboardInterrupt:
         interrupted = True  # the remaining findings are reported without shrinking
     return HuntReport(config, coverage, findings, len(failures), seconds, interrupted)
@@ -228,7 +228,7 @@ def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:
     return Finding(outcome.seed, outcome.tactic, outcome.breaches[0], command)
 
 
-def _dissect_findings(config: HuntConfig, findings: list[Finding]) -> None:
+def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> None:
     """Shrink and write the first finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
     checkers: list[str] = []
     for finding in findings:
@@ -237,7 +237,9 @@ def _dissect_findings(config: HuntConfig, findings: list[Finding]) -> None:
             checkers.append(checker)
             if checker not in (TIMEOUT, DIED):
                 dissect(finding, config.folder(finding.seed, len(checkers) - 1), config)
-    narrated = next((one for one in findings if one.breach.checker == EXCEPTION and one.tactic in NARRATED), None)
+    narrated = next(
+        (other for other in findings if other.breach.checker == EXCEPTION and other.tactic in NARRATED), None
+    )
     if narrated is not None and not narrated.shrunk:
         dissect(narrated, config.folder(narrated.seed, len(checkers)), config)
 
@@ -253,7 +255,11 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
 
     def same_breach(candidate: Schedule) -> Breach | None:
         # An exception in another line is another bug, whose story would not fit the summary.
-        same = (one for one in run(candidate).breaches if (one.checker, one.where) == (checker, finding.breach.where))
+        same = (
+            other
+            for other in run(candidate).breaches
+            if (other.checker, other.where) == (checker, finding.breach.where)
+        )
         return next(same, None)
 
     def fails(candidate: Schedule) -> bool:
@@ -267,6 +273,7 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
         shrunk = shrinker.shrink(explicit)
     finding.shrink_timed_out = not shrunk.finished
     if finding.shrink_timed_out and tactic.name in NARRATED:
+        # Shrinking did not finish, so at least remove the steps that did not take effect.
         shrunk.schedule = drop_unplayed(shrunk.schedule, run(shrunk.schedule).played, fails)
     finding.tries, finding.shrunk = shrunk.tries, shrunk.schedule.describe()
     finding.shrunk_breach = same_breach(shrunk.schedule)

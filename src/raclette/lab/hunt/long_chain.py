@@ -8,10 +8,10 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
   that it may have to give up;
 - `work-of-return`: all events until the nodes agree cost at most `BLOCK_CALLS` calls for each block that they exchange,
   and the node with the heavier branch fetches no block of the other;
-- `catching-up`: they have the same head within `LEVEL_S` virtual seconds.
+- `catching-up`: they have the same head within `CATCH_UP_S` virtual seconds.
 
 If the adapter has a `shared_chain`, the second node then sends cheap messages about old blocks, each of which may cost
-`OLD_CALLS` calls (`work-of-event`).
+`OLD_MESSAGE_CALLS` calls (`work-of-event`).
 
 A *tactic* is one of the hunt's kinds of run, and the *adapter* describes a protocol to the hunt. A *world* is the
 simulated network, and a *place* is a node's index in it.
@@ -49,21 +49,22 @@ _STREAM, _STREAM_OLD = 153, 155
 # A page of headers costs 30,000 calls, and a block that is executed 500.
 EVENT_CALLS, UNDO_CALLS, BLOCK_CALLS = 60_000, 1_000, 3_000
 # Virtual time within which the nodes must agree, and the interval at which that is polled.
-LEVEL_S, LOOK_MS = 60, 200
+CATCH_UP_S, POLL_MS = 60, 200
 GROW_S_MAX = 4_000
 # Both directions of the link between the two nodes.
-WAYS = ((0, 1), (1, 0))
+BOTH_DIRECTIONS = ((0, 1), (1, 0))
 # Heights at which the second node's disk is copied: a newcomer that mines at once, one below and one above the number
 # of blocks that fork choice keeps in memory, and one just behind.
-HEIGHTS = (1, 300, 600, 650)
+COPY_HEIGHTS = (1, 300, 600, 650)
 # Default height of the first node: more blocks than fork choice keeps in memory.
-HEIGHT = 660
-# The first node holds so few headers that the other branch counts as too long to hold.
+DEFAULT_HEIGHT = 660
+# Limit on the headers that the first node's sync keeps in memory. It is low, so that the other branch exceeds it.
 HEADERS_HELD = 16
 # Parameters with which a protocol without settings for this tactic makes empty blocks quickly.
-IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
-# Old blocks are drawn below this height, whose states a node no longer keeps; reading one costs over 10,000 calls.
-OLD_BELOW, OLD_BLOCKS, OLD_CALLS = 200, 4, 3_000
+FAST_IDLE_PARAMETERS: Mapping[str, Any] = {"idle_interval_ms": 200}
+# `OLD_BLOCKS` blocks are drawn below `OLD_HEIGHT_LIMIT`. A node no longer keeps their states, and reading such a state
+# costs over 10,000 calls, far more than a message about the block may cost.
+OLD_HEIGHT_LIMIT, OLD_BLOCKS, OLD_MESSAGE_CALLS = 200, 4, 3_000
 
 
 class SharedChain(NamedTuple):
@@ -87,7 +88,7 @@ class LongSchedule(Schedule):
     places = 2
 
     def simpler(self) -> Iterator["LongSchedule"]:
-        for lower, higher in pairwise(HEIGHTS):
+        for lower, higher in pairwise(COPY_HEIGHTS):
             if self.behind == higher:
                 yield replace(self, behind=lower)
 
@@ -99,35 +100,39 @@ def has_long_chain(protocol: str) -> bool:
     """Return whether two nodes of this protocol make hundreds of blocks in a few CPU seconds."""
     entry = find_protocol(protocol)
     # Mining (`seals`), stake-weighted (`enrolls`) and custom (`own`) protocols need settings from their adapter.
-    return (_mined(protocol) or _shared(protocol)) is not None or not (entry.seals or entry.enrolls or entry.own)
+    return (_mined_chain_settings(protocol) or _shared_chain_settings(protocol)) is not None or not (
+        entry.seals or entry.enrolls or entry.own
+    )
 
 
 def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
     """Draw the schedule of this seed."""
-    mined = _mined(protocol)
-    return LongSchedule(protocol, seed, mined.height if mined else HEIGHT, Random(seed, _STREAM).choice(HEIGHTS))
+    mined = _mined_chain_settings(protocol)
+    return LongSchedule(
+        protocol, seed, mined.height if mined else DEFAULT_HEIGHT, Random(seed, _STREAM).choice(COPY_HEIGHTS)
+    )
 
 
-def _mined(protocol: str) -> MinedChain | None:
+def _mined_chain_settings(protocol: str) -> MinedChain | None:
     return find_adapter(protocol).mined_chain
 
 
-def _shared(protocol: str) -> SharedChain | None:
+def _shared_chain_settings(protocol: str) -> SharedChain | None:
     return getattr(find_adapter(protocol), "shared_chain", None)
 
 
 def _config(protocol: str) -> SimConfig:
-    chain_settings = _mined(protocol) or _shared(protocol)
-    parameters = of_new_genesis(protocol, chain_settings.parameters if chain_settings else IDLE)
+    chain_settings = _mined_chain_settings(protocol) or _shared_chain_settings(protocol)
+    parameters = of_new_genesis(protocol, chain_settings.parameters if chain_settings else FAST_IDLE_PARAMETERS)
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
-    # The calls of invariants around an engine would count as the node's work.
-    # A restart of the engine would swallow its errors, and the violation that `Work` raises inside it.
-    settings = (Setting("restarts_engine", 0), Setting("sync.headers_max", HEADERS_HELD, 0))
+    # Engine restarts are off, since they would swallow errors, including the violation that `Work` raises.
+    settings = (Setting("restarts_engine", 0), Setting("sync.headers_max", HEADERS_HELD, node=0))
+    # Only agreement is checked, since the calls of checkers that wrap an engine would count as the node's work.
     return replace(config, checkers=("agreement",), settings=settings)
 
 
 @dataclass(frozen=True)
-class Grown:
+class GrownDisks:
     """Disks after a chain has grown: the first node's, and the second one's by height. `now` is the virtual time."""
 
     first: MemoryStore
@@ -136,22 +141,22 @@ class Grown:
 
 
 @lru_cache(maxsize=2)
-def grown(protocol: str, height: int) -> Grown:
-    """Grow the chain of both nodes, apart if the protocol lets a part of the network go on."""
+def grown(protocol: str, height: int) -> GrownDisks:
+    """Run both nodes until the first reaches `height`. Nodes that can mine alone are disconnected meanwhile."""
     world = Simulation(_config(protocol)).world
     world.observers.clear()  # this run has no verdict
-    if _mined(protocol):
-        world.block(WAYS)
+    if _mined_chain_settings(protocol):
+        world.block(BOTH_DIRECTIONS)
     copies: dict[int, MemoryStore] = {}
     while view_of(world.hosts[0]).head.number < height and world.kernel.now < GROW_S_MAX * SECOND:
         world.run_until(world.kernel.now + SECOND)
-        for wanted in HEIGHTS:
+        for wanted in COPY_HEIGHTS:
             if wanted not in copies and view_of(world.hosts[1]).head.number >= wanted:
-                copies[wanted] = _copy(world, 1)
-    return Grown(_copy(world, 0), copies, world.kernel.now)
+                copies[wanted] = _copy_disk(world, 1)
+    return GrownDisks(_copy_disk(world, 0), copies, world.kernel.now)
 
 
-def _copy(world: World, place: int) -> MemoryStore:
+def _copy_disk(world: World, place: int) -> MemoryStore:
     """Copy a node's disk and restart the node."""
     world.crash(place, "clean")
     snapshot = world.hosts[place].store
@@ -176,7 +181,7 @@ class Work:
         node: Any = world.hosts[place].node
         handle = node.handle
 
-        def counted(event: Any) -> Any:
+        def handle_and_count(event: Any) -> Any:
             calls, limit = 0, self.limits[place]
 
             def count_call(frame: FrameType, trace_event: str, argument: Any) -> None:
@@ -187,19 +192,21 @@ class Work:
                     raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
 
             # A trace function is cheaper, since it sees no returns, but it would suspend a debugger's.
-            install: Any
-            install, before = (sys.settrace, None) if sys.gettrace() is None else (sys.setprofile, sys.getprofile())
-            install(count_call)
+            install_hook: Any
+            install_hook, previous_hook = (
+                (sys.settrace, None) if sys.gettrace() is None else (sys.setprofile, sys.getprofile())
+            )
+            install_hook(count_call)
             try:
                 return handle(event)
             finally:
-                install(before)
+                install_hook(previous_hook)
                 self.calls, self.longest = self.calls + calls, max(self.longest, calls)
                 if self.calls > self._calls_max:
                     detail = f"the nodes make more than {self._calls_max:,} calls and have not agreed yet"
                     raise Violation("work-of-return", detail, place)
 
-        node.handle = counted
+        node.handle = handle_and_count
 
 
 def _announce_head(world: World, mined: MinedChain) -> None:
@@ -207,6 +214,7 @@ def _announce_head(world: World, mined: MinedChain) -> None:
     world.run_until(world.kernel.now + CONNECT_NS)
     second: Any = world.hosts[1].node
     block = second.chain.block(second.chain.head.hash)
+    # `out` collects a node's effects during an event. No event is running here, so this code passes them to the host.
     second.out.begin(world.kernel.now)
     second.blocks.publish(mined.announce(block))
     world.hosts[1].carry_out(second.out.take())
@@ -219,10 +227,11 @@ def _send_about_old_blocks(simulation: Simulation, shared: SharedChain, random: 
     first: Any = receiver.node
     second: Any = sender.node
     signer, parameters = make_signatures(seed).signer(sender.node_id), simulation.genesis.protocol_parameters
-    for number in random.sample(range(1, OLD_BELOW), OLD_BLOCKS):
+    for number in random.sample(range(1, OLD_HEIGHT_LIMIT), OLD_BLOCKS):
         for message in shared.about_old(
             second.chain, parameters, signer, make_seal(seed), second.chain.canonical(number)
         ):
+            # The receiver's `gate` decodes and verifies the frame, as if it had come over the network.
             parcel = first.gate.open(second.blocks.frame(message, public=random.chance(1, 2)), world.verifier)
             receiver.handle((Delivered, (sender.node_id, parcel)))
 
@@ -235,10 +244,10 @@ def _agree(world: World, height: int) -> bool:
 
 def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Start the nodes from their disks, link them, and judge their work until they agree."""
-    disks, mined = grown(schedule.protocol, schedule.height), _mined(schedule.protocol)
+    disks, mined = grown(schedule.protocol, schedule.height), _mined_chain_settings(schedule.protocol)
     simulation = Simulation(_config(schedule.protocol), sink)
     world = simulation.world
-    world.block(WAYS)
+    world.block(BOTH_DIRECTIONS)
     for place in range(2):
         world.crash(place, "clean")
     world.run_until(disks.now)
@@ -254,21 +263,21 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
         # With mining, the second node has the lighter branch, and shares only genesis with the first.
         blocks_to_undo = view_of(world.hosts[1]).head.number if mined else 0
         lighter_root = view_of(world.hosts[1]).canonical(1) if mined else None
-        work.watch(world, 0, EVENT_CALLS)
-        work.watch(world, 1, EVENT_CALLS + UNDO_CALLS * blocks_to_undo)
-        world.unblock(WAYS)
-        end = world.kernel.now + LEVEL_S * SECOND
+        work.watch(world, place=0, limit=EVENT_CALLS)
+        work.watch(world, place=1, limit=EVENT_CALLS + UNDO_CALLS * blocks_to_undo)
+        world.unblock(BOTH_DIRECTIONS)
+        end = world.kernel.now + CATCH_UP_S * SECOND
         if mined:
             _announce_head(world, mined)
         while not _agree(world, height):
             if world.kernel.now > end:
                 heights = " and ".join(str(view_of(host).head.number) for host in world.hosts)
-                raise Violation("catching-up", f"{LEVEL_S} s after they were linked, the nodes are at {heights}")
-            world.run_until(world.kernel.now + LOOK_MS * MILLISECOND)
+                raise Violation("catching-up", f"{CATCH_UP_S} s after they were linked, the nodes are at {heights}")
+            world.run_until(world.kernel.now + POLL_MS * MILLISECOND)
         if lighter_root is not None and view_of(world.hosts[0]).header(lighter_root.hash) is not None:
             raise Violation("work-of-return", f"it has fetched blocks of a lighter branch of {blocks_to_undo:,}", 0)
-        if shared := _shared(schedule.protocol):
-            work.limits[0] = OLD_CALLS
+        if shared := _shared_chain_settings(schedule.protocol):
+            work.limits[0] = OLD_MESSAGE_CALLS
             _send_about_old_blocks(simulation, shared, Random(schedule.seed, _STREAM_OLD))
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.kernel.now, violation.node),)

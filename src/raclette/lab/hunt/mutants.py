@@ -28,8 +28,8 @@ def hunt_all(
             raise ConfigError(f"--only {id}: no such mutant; {hint}accepted are {', '.join(known.values())}")
     for protocol in protocols:
         for mutant in mutants_of(protocol):
-            # Skip a mutant that was not chosen or, without a choice, one that no hunt can catch.
-            if mutant.id.lower() not in only if only else not mutant.is_hunted:
+            is_selected = mutant.id.lower() in only if only else mutant.is_hunted
+            if not is_selected:
                 continue
             config = HuntConfig(
                 protocol, seeds=seeds, seconds=seconds, first=first, mutant=mutant.id, jobs=jobs, dissect=False

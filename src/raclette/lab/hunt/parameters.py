@@ -20,8 +20,8 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.seats import faults_of
 
 _STREAM = 126
-# One schedule in `ONE_IN` is varied, in at most `CHANGES_MAX` parameters.
-ONE_IN, CHANGES_MAX = 3, 4
+# One schedule in `VARIED_ONE_IN` is varied, in at most `CHANGES_MAX` parameters.
+VARIED_ONE_IN, CHANGES_MAX = 3, 4
 # Attempts to draw a valid combination.
 TRIES = 20
 # Odd values for every protocol whose committee is in genesis.
@@ -32,7 +32,7 @@ COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
     "clock_drift_s": (10, 11, 7_200),
     "idle_interval_ms": (0, 1_000),
 }
-# Varied only without Byzantine nodes: among few seats, a single one may own too many.
+# These parameters vary only in runs without Byzantine nodes: if there are few seats, one such node may own too many.
 _ONLY_WITHOUT_LIARS = ("seats", "malicious", "faults", "quorum")
 
 
@@ -75,23 +75,25 @@ def varied(
     without: Collection[str] = (),
 ) -> Mapping[str, Any]:
     """Return `given`, sometimes with a few valid `odd_values` of the adapter; names in `without` never change."""
-    random, values = Random(seed, _STREAM), find_adapter(protocol).odd_values
-    if not values or not random.chance(1, ONE_IN):
+    random, choices_by_name = Random(seed, _STREAM), find_adapter(protocol).odd_values
+    if not choices_by_name or not random.chance(1, VARIED_ONE_IN):
         return given
     model = find_protocol(protocol).parameters
     # Placeholder validators, without which the model cannot validate a draw.
     ids = {"validators": [f"0x{number:064x}" for number in range(voters)]} if "validators" in model.model_fields else {}
-    names = [name for name in values if name not in without and not (liars and name in _ONLY_WITHOUT_LIARS)]
+    names = [name for name in choices_by_name if name not in without and not (liars and name in _ONLY_WITHOUT_LIARS)]
     for _ in range(TRIES):
         drawn = dict(given)
         for name in random.sample(names, random.between(1, min(CHANGES_MAX, len(names)))):
-            drawn[name] = random.choice(values[name]) if values[name] else _weights(random, voters, liars)
+            drawn[name] = (
+                random.choice(choices_by_name[name]) if choices_by_name[name] else _draw_weights(random, voters, liars)
+            )
         if accepts(model, {**ids, **{name: value for name, value in drawn.items() if name in model.model_fields}}):
             return drawn
     return given
 
 
-def _weights(random: Random, voters: int, liars: Collection[int]) -> list[int]:
+def _draw_weights(random: Random, voters: int, liars: Collection[int]) -> list[int]:
     """Draw weights that keep Byzantine seats within the tolerated number; equal weights if no draw does."""
     for _ in range(TRIES):
         weights = [random.choice((1, 1, 2, 3, 5)) for _ in range(voters)]

@@ -15,7 +15,9 @@ FRAMES_KEPT = 30
 
 def breach_of(error: Exception, node: int = -1) -> Breach:
     """Return the breach of a run that ended in this exception."""
-    return Breach(EXCEPTION, f"{type(error).__name__}: {error}", -1, node, traceback_of(error), users_line(error))
+    return Breach(
+        EXCEPTION, f"{type(error).__name__}: {error}", node=node, traceback=traceback_of(error), where=users_line(error)
+    )
 
 
 def traceback_of(error: BaseException) -> str:

@@ -53,18 +53,18 @@ SHARES: Mapping[str, Share] = {
     "bursts": Share(12_000, built_in=0),
     "probes": Share(6_000, built_in=0),
 }
-# Events after which the turns repeat.
+# The total work of one cycle, in events.
 CYCLE_EVENTS = 800_000
 # Cost of a run of the tactic `ledger` that tests one ledger instead of all.
 _ONE_LEDGER_EVENTS = 3_500
 # Tactics with runs up to this size have so many turns that they can spare some.
-_SHORT_EVENTS = 1_000
-# Early seeds that `probes` may also take. The first seeds include the long runs of all tactics, so `probes` needs more
-# turns for half of their work. Some come before most of the long runs, which a brief hunt does not get past.
-_OPENING_PROBES = (3, 4, 5, 14, 17, 23)
+_SHORT_RUN_EVENTS = 1_000
+# Extra seeds for the tactic `probes`. A cycle opens with one run of every tactic, including the long ones, so `probes`
+# needs extra turns there to get half of the work. Some are very early, since a brief hunt ends during the long runs.
+_EARLY_PROBE_SEEDS = (3, 4, 5, 14, 17, 23)
 
 
-def _turns(kind: str) -> tuple[str, ...]:
+def _build_cycle(kind: str) -> tuple[str, ...]:
     """Return the tactics of one cycle of seeds, each spread evenly over it; `kind` is a percentage field of `Share`."""
     # (position in the cycle from 0 to 1, tactic)
     turns = []
@@ -75,17 +75,17 @@ def _turns(kind: str) -> tuple[str, ...]:
     return tuple(name for _, name in sorted(turns, key=lambda turn: turn[0]))
 
 
-TURNS, CUSTOM_TURNS, LEDGER_TURNS = _turns("built_in"), _turns("custom"), _turns("ledger")
+TURNS, CUSTOM_TURNS, LEDGER_TURNS = _build_cycle("built_in"), _build_cycle("custom"), _build_cycle("ledger")
 
 
 def yields_to_bursts(tactic: str, seed: int) -> bool:
-    """Return whether `bursts` takes this turn where it applies: about one in each cycle."""
+    """Return whether `tactic` gives this seed to `bursts`, if the protocol has it: about one seed in each cycle."""
     return tactic == "engines" and seed % 64 == 63
 
 
 def yields_to_probes(tactic: str, seed: int) -> bool:
-    """Return whether `probes` takes this turn where it applies, which gives it about half of the work."""
-    return (seed % 9 == 2 or seed in _OPENING_PROBES) and SHARES[tactic].events <= _SHORT_EVENTS
+    """Return whether `tactic` gives this seed to `probes`, if the protocol has it: about half of all work."""
+    return (seed % 9 == 2 or seed in _EARLY_PROBE_SEEDS) and SHARES[tactic].events <= _SHORT_RUN_EVENTS
 
 
 def turn_of(tactic: str, seed: int) -> int:

@@ -48,7 +48,7 @@ class Shrinker:
             return Shrunk(self.best, self.tries, finished=False)
         return Shrunk(self.best, self.tries, finished=True)
 
-    def _try(self, candidate: Schedule) -> bool:
+    def _keep_if_failing(self, candidate: Schedule) -> bool:
         """Run the candidate; if it still fails, make it the `best` and return True."""
         if not self._time_left():
             raise _OutOfTime
@@ -65,22 +65,22 @@ class Shrinker:
     def _drop_parts(self) -> bool:
         """Remove ever smaller groups of parts (ddmin); return whether any was removed."""
         before = len(self.best.parts)
-        groups = 2
+        group_count = 2
         while parts := list(self.best.parts):
-            groups = min(groups, len(parts))
-            if self._drop_one_group(parts, groups):
-                groups = max(2, groups - 1)
-            elif groups >= len(parts):
+            group_count = min(group_count, len(parts))
+            if self._drop_one_group(parts, group_count):
+                group_count = max(2, group_count - 1)
+            elif group_count >= len(parts):
                 break
             else:
-                groups *= 2
+                group_count *= 2
         return len(self.best.parts) < before
 
-    def _drop_one_group(self, parts: list[Any], groups: int) -> bool:
-        for group in range(groups):
-            start, end = group * len(parts) // groups, (group + 1) * len(parts) // groups
-            candidate = self.best.with_parts(_without(parts, start, end))
-            if len(candidate.parts) < len(parts) and self._try(candidate):
+    def _drop_one_group(self, parts: list[Any], group_count: int) -> bool:
+        for group in range(group_count):
+            start, end = group * len(parts) // group_count, (group + 1) * len(parts) // group_count
+            candidate = self.best.with_parts(_without_slice(parts, start, end))
+            if len(candidate.parts) < len(parts) and self._keep_if_failing(candidate):
                 return True
         return False
 
@@ -91,7 +91,7 @@ class Shrinker:
         while helped:
             helped = False
             for candidate in self.best.simpler():
-                if self._try(candidate):
+                if self._keep_if_failing(candidate):
                     helped = changed = True
                     break
         return changed
@@ -108,10 +108,12 @@ def drop_unplayed(schedule: Schedule, played: Sequence[bool], fails: Fails) -> S
     if fails(candidate := schedule.with_parts(list(compress(schedule.parts, played)))):
         return candidate
     for index in reversed(range(len(played))):
-        if not played[index] and fails(candidate := schedule.with_parts(_without(schedule.parts, index, index + 1))):
+        if not played[index] and fails(
+            candidate := schedule.with_parts(_without_slice(schedule.parts, index, index + 1))
+        ):
             schedule = candidate
     return schedule
 
 
-def _without(parts: Sequence[Any], start: int, end: int) -> list[Any]:
+def _without_slice(parts: Sequence[Any], start: int, end: int) -> list[Any]:
     return [*parts[:start], *parts[end:]]

@@ -10,12 +10,12 @@ from raclette.protocols.committee import BFT_MIN
 
 # Number of the seed's random sequence that this module uses.
 _STREAM = 7_502
-# At 3f + 3 replicas the usual formulas for a quorum differ most: two sets of 2f + 1 need not even meet.
+# At 3f + 3 replicas the usual formulas for a quorum differ most: two sets of 2f + 1 need not even intersect.
 _LOOSE_SIZE, _LOOSE_ONE_IN = 6, 5
 
 
 def fitted_size(protocol: str, nodes: int) -> int:
-    """Add to a size drawn for 3f + 1 the further replicas that the protocol needs to tolerate a fault."""
+    """Return `nodes`, plus the replicas beyond `BFT_MIN` that the protocol needs to tolerate one fault."""
     return nodes + find_protocol(protocol).fewest_nodes - BFT_MIN
 
 

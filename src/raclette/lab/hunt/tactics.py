@@ -63,27 +63,27 @@ from raclette.sim.harness.adapter import Adapter, find_adapter
 _Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]
 
 
-def _of_engines(name: str, draw: _Draw) -> Tactic:
+def _engine_fault_tactic(name: str, draw: _Draw) -> Tactic:
     """Make a tactic of engines with faults; the adapter may adjust each schedule, or replace it by a scripted one."""
 
-    def drawn(protocol: str, seed: int) -> Schedule:
+    def draw_fitted(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
         return fitted(adapter, draw(adapter, seed), partial(with_lasting_faults, adapter))
 
-    return Tactic(name, drawn, play_engines, EngineSchedule.from_json)
+    return Tactic(name, draw_fitted, play_engines, EngineSchedule.from_json)
 
 
-def _of_load(name: str, draw: _Draw, play: Callable[[EngineSchedule, str, Sink | None], Outcome]) -> Tactic:
+def _engine_load_tactic(name: str, draw: _Draw, play: Callable[[EngineSchedule, str, Sink | None], Outcome]) -> Tactic:
     """Make a tactic of engines under load; it takes the adapter's fitted parameters, but none of its added faults."""
 
-    def drawn(protocol: str, seed: int) -> Schedule:
+    def draw_fitted(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
         schedule = draw(adapter, seed)
         if not isinstance(adapter, Fitter):
             return schedule
         return replace(schedule, parameters=adapter.fit(schedule).parameters)
 
-    return Tactic(name, drawn, play, EngineSchedule.from_json)
+    return Tactic(name, draw_fitted, play, EngineSchedule.from_json)
 
 
 def _draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
@@ -120,7 +120,7 @@ def _is_built_in_with_terms(protocol: str) -> bool:
 _ALL = (
     # Whole nodes in the simulator: everything is real but time, wires and keys.
     Tactic("nodes", nodes.draw_config, nodes.play, nodes.NodeSchedule.from_json),
-    # Whole nodes, one of which returns repeatedly and gets a wrong answer each time.
+    # Whole nodes, one of which rejoins repeatedly and gets a faulty sync response each time.
     Tactic("catching-up", catching_up.draw_late, catching_up.play, catching_up.LateSchedule.from_json),
     # Sync alone, with scripted peers.
     Tactic("meetings", draw_meetings, catching_up.play, catching_up.LateSchedule.from_json),
@@ -137,32 +137,32 @@ _ALL = (
     # Whole nodes get transactions and meet no fault; their time is compared with what distances and links need.
     Tactic("bursts", bursts.draw_schedule, bursts.play, bursts.read_schedule, PROTOCOLS.__contains__),
     # Engines alone, message by message, with a random mix of faults.
-    _of_engines("engines", draw_swarm),
+    _engine_fault_tactic("engines", draw_swarm),
     # Engines of a custom protocol built on `protocols.kit`; one decides alone, and the others are led to another block.
     Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks, spell_out),
     # Copies of such engines get forged and late events, and the protocol's lemmas (proof steps) judge what they sign.
     Tactic(PROBES, draw_probes, play_probes, ProbeSchedule.from_json, has_probes),
     # Engines with twins (two instances with one key), and a partition for each round.
-    _of_engines("twins", draw_twins),
+    _engine_fault_tactic("twins", draw_twins),
     # Engines from which single phases of single rounds are withheld.
-    _of_engines("phases", draw_phases),
+    _engine_fault_tactic("phases", draw_phases),
     # Engines in a network that isolates a replica as soon as it alone holds a certificate.
-    _of_engines("rivals", _draw_rivals),
+    _engine_fault_tactic("rivals", _draw_rivals),
     # Steady load and an honest leader: the messages of Byzantine replicas must change nothing. Runs twice.
-    _of_load("calm", draw_calm, play_calm),
+    _engine_load_tactic("calm", draw_calm, play_calm),
     # Constant delay and members that are offline throughout; the latency of payments is checked.
-    _of_load("steady", draw_steady, play_steady),
+    _engine_load_tactic("steady", draw_steady, play_steady),
     # Engines whose validators change, with the faults of `engines` and faults at borders.
     Tactic("terms", draw_terms, play_terms, TermSchedule.from_json, _has_terms),
-    # One such engine without peers, at the limits of the rules of approvals and borders.
+    # One such engine without peers, at the boundary values of the rules for approving a change and ending a term.
     Tactic("term-rules", draw_rules, play_rules, RuleSchedule.from_json, _is_built_in_with_terms),
-    # The run of `nodes` with validator changes, so that the verification of frames and sync meet borders.
+    # The run of `nodes` with validator changes, which tests frame verification and sync across terms.
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),
     # Whole nodes with small limits, whose operators prune, reset and change validators and permissions.
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
-    # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes.
+    # Those actions of `operations` that need no peer, on one node. A custom protocol may need more nodes.
     Tactic("one-node", draw_one_node, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
-    # A few whole validators meet a sequence of restores and changes, power cuts or an election's deadline.
+    # A few whole validators go through a sequence of restores and changes, power cuts or an election's deadline.
     Tactic("routines", draw_routines, nodes.play, nodes.NodeSchedule.from_json, _is_built_in_with_terms),
     # One proposer and three followers, at which clients pay once. A custom protocol may need more voters.
     Tactic("payments", draw_payments, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
@@ -190,8 +190,8 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
         # As in an ordinary hunt, `bursts` takes about one turn in each cycle.
         if seed % SEEDS_PER_LEDGER % len(LEDGER_TURNS) == 63 and protocol in PROTOCOLS and can_pay_on(ledger):
             return TACTICS["bursts"]
-        fitting = [name for name in SHARES if TACTICS[name].applies(protocol) and _can_run(name, ledger)]
-        ledger_turns = [name for name in LEDGER_TURNS if name in fitting]
+        applicable = [name for name in SHARES if TACTICS[name].applies(protocol) and _supports_ledger(name, ledger)]
+        ledger_turns = [name for name in LEDGER_TURNS if name in applicable]
         return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]
     turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
@@ -202,8 +202,8 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
     return tactic if tactic.applies(protocol) else TACTICS["engines"]
 
 
-def _can_run(tactic: str, ledger: str) -> bool:
-    """Return whether a tactic with a ledger can use this one. Some are written for the default ledger's payments."""
+def _supports_ledger(tactic: str, ledger: str) -> bool:
+    """Return whether the tactic can run on this ledger. Some tactics need the default ledger's payments."""
     if tactic == "routines" and ELECTIONS in traits_of(ledger).capabilities:
         return True
     return ledger == DEFAULT_LEDGER or tactic not in ("payments", "meetings", "long-chain", "routines")

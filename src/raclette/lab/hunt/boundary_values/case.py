@@ -135,10 +135,10 @@ def fail(detail: str) -> NoReturn:
     raise Violation(RULES, detail)
 
 
-def expect(what: str, found: object, wanted: object) -> None:
+def expect(what: str, actual: object, expected: object) -> None:
     """Raise Violation unless the engine's value equals the rule's."""
-    if found != wanted:
-        fail(f"{what}: the engine says {found!r}, the rule {wanted!r}")
+    if actual != expected:
+        fail(f"{what}: the engine says {actual!r}, the rule {expected!r}")
 
 
 # Verdicts on a header: valid, not valid yet, invalid.

@@ -1,6 +1,6 @@
 """Boundary values of protocols whose committee is in genesis: seats, quorums, leaders, block times and progress.
 
-`ask` needs no knowledge of the protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
+`ask` works for any such protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
 
 To *ask* is to compare an engine's behaviour with the specification. A `Case` is one committee with its parameters,
 which `case.read` has in parsed form. A *seat* is a unit of voting weight, and `weights` are the seats of each member. A
@@ -29,17 +29,19 @@ from raclette.sim.harness.slots import slots_of
 from raclette.sim.harness.world import EngineWorld
 
 _STREAM = 121
-# All subsets are tested up to this committee size; for larger committees `SUBSETS` are drawn.
-ALL_SUBSETS_MAX, SUBSETS = 6, 60
-# A certificate may include headers above its block. Their limit is tested only if it is at most this.
+# All subsets are tested up to this committee size; for larger committees `SAMPLED_SUBSETS` are drawn.
+ALL_SUBSETS_MAX, SAMPLED_SUBSETS = 6, 60
+# A certificate may prove a block through the headers of its descendants. The protocol's limit on the number of these
+# headers is tested only if that limit is at most `SHORT_CHAIN`.
 SHORT_CHAIN = 9
 # Largest committee for the timeout test.
-FEW = 4
-# Most seats in the test of progress, where each offline seat may cost a timeout; and the timeout in such tests.
+TIMEOUT_TEST_NODES = 4
+# Progress is tested only up to `SEATS_MAX` seats, since each offline seat may cost a timeout of `TIMEOUT_MS`.
 SEATS_MAX, TIMEOUT_MS = 16, 100
 # Turn length assumed for an unknown protocol with default parameters.
-PLAIN_TIMEOUT_MS = 2_000
+DEFAULT_TURN_MS = 2_000
 _SEAT_PARAMETERS = ("weights", "alternate")
+# A placeholder for the signature of a message that a dialect makes.
 UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
 
 
@@ -83,7 +85,7 @@ class Dialect(ABC):
     ) -> dict[str, Header]:
         """Return variants of a valid header that only this protocol refuses, by description.
 
-        `good` is of `turn`, its parent of turn `begun`; `turns` has the leader of each turn of a rotation.
+        The valid header `good` was proposed in `turn`, and its parent in the turn `begun`.
         """
         return {}
 
@@ -112,22 +114,22 @@ def ask_in_dialect(dialect: Dialect, case: Case) -> None:
     random, parameters = Random(case.seed, _STREAM), case.read
     weights = list(parameters.weights) or [1] * case.nodes
     turns = turns_of(weights, alternate=parameters.alternate)
-    engine, _ = case.engine(random.below(case.nodes + 1))
-    _ask_numbers(case, engine, weights)
+    engine, _ = case.engine(random.below(case.nodes + 1))  # any member, or an observer
+    _check_committee_numbers(case, engine, weights)
     expect("rewards", [engine.reward(number) for number in (0, 1, 2, 1 << 40)], [0] * 4)
     expect("weight of a block", engine.weight(GENESIS), 1)
-    _ask_leaders(case, engine, dialect, turns, random)
-    _ask_certificates(case, engine, dialect, weights, random)
-    _ask_chains(case, engine, dialect, parameters)
-    _ask_headers(case, engine, dialect, turns, random)
-    _ask_timeout_joining(case, dialect, weights, random)
+    _check_leaders(case, engine, dialect, turns, random)
+    _check_certificates(case, engine, dialect, weights, random)
+    _check_certificate_headers(case, engine, dialect, parameters)
+    _check_headers(case, engine, dialect, turns, random)
+    _check_timeout_joining(case, dialect, weights, random)
     if sum(weights) <= SEATS_MAX and random.chance(1, 4):
-        _ask_decisions(case, dialect.timing, weights, TIMEOUT_MS)
-    if case.nodes <= FEW and random.chance(1, 3):
-        _ask_timeouts(case, dialect, weights)
+        _check_progress(case, dialect.timing, weights, TIMEOUT_MS)
+    if case.nodes <= TIMEOUT_TEST_NODES and random.chance(1, 3):
+        _check_timeout_recovery(case, dialect, weights)
 
 
-def _ask_timeouts(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
+def _check_timeout_recovery(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
     """Check that timeouts shrink again after leaders were lost for long enough to reach the cap."""
     if max(weights) >= quorum_of(sum(weights)):
         return  # a replica that is a quorum alone never times out
@@ -151,16 +153,16 @@ def ask(case: Case) -> None:
     """Check the quorum rules of any protocol with a committee in genesis. Raises Violation."""
     random, weights = Random(case.seed, _STREAM), list(case.read.weights) or [1] * case.nodes
     engine, _ = case.engine(random.below(case.nodes + 1))
-    _ask_numbers(case, engine, weights)
+    _check_committee_numbers(case, engine, weights)
     if sum(weights) <= SEATS_MAX // 2 and random.chance(1, 5):
-        plain = replace(
+        default_case = replace(
             case, parameters={name: case.parameters[name] for name in _SEAT_PARAMETERS if name in case.parameters}
         )
         slots = slots_of(case.protocol)
-        _ask_decisions(plain, {}, weights, max(PLAIN_TIMEOUT_MS, slots.unit_ms if slots else 0))
+        _check_progress(default_case, {}, weights, max(DEFAULT_TURN_MS, slots.unit_ms if slots else 0))
 
 
-def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
+def _check_committee_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
     """Check the engine's validators, seats, tolerated faults and quorum, and that genesis has no reward."""
     seats, status, model = sum(weights), engine.status(), type(case.read)
     expect("validators", list(engine.validators()), case.ids)
@@ -171,17 +173,17 @@ def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
     expect("what genesis earns", engine.reward(0), 0)
 
 
-def _ask_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
+def _check_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
     """Check the leaders of three rotations, and of one much later turn."""
-    later = random.below(1 << 40)
+    distant_turn = random.below(1 << 40)
     header = _child(GENESIS, EPOCH_S)
-    for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), later):
+    for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), distant_turn):
         proposal = dialect.proposal(dialect.header(header, case.ids[0], turn), turn)
         author = engine.decode(engine.encode(proposal)).claims()[0].author
         expect(f"who leads turn {turn}", case.ids.index(author), turns[turn % len(turns)])
 
 
-def _ask_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
+def _check_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
     """Check that exactly a quorum of seats suffices, one seat less does not, and non-members are refused."""
     header = dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)
     quorum = quorum_of(sum(weights))
@@ -192,15 +194,17 @@ def _ask_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequen
             _signers(case, engine, header, dialect.certificate(engine, _votes(signers), ())),
             [case.ids[number] for number in signers] if enough else None,
         )
-    stranger = _votes((*range(case.nodes), case.nodes))
-    expect("a stranger's signature", _signers(case, engine, header, dialect.certificate(engine, stranger, ())), None)
+    with_non_member = _votes((*range(case.nodes), case.nodes))
+    expect(
+        "a stranger's signature", _signers(case, engine, header, dialect.certificate(engine, with_non_member, ())), None
+    )
 
 
 def _subsets(weights: Sequence[int], random: Random) -> list[tuple[int, ...]]:
     members = range(len(weights))
     if len(weights) <= ALL_SUBSETS_MAX:
         return [chosen for count in range(len(weights) + 1) for chosen in combinations(members, count)]
-    return [tuple(sorted(random.sample(members, random.between(0, len(weights))))) for _ in range(SUBSETS)]
+    return [tuple(sorted(random.sample(members, random.between(0, len(weights))))) for _ in range(SAMPLED_SUBSETS)]
 
 
 def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
@@ -216,7 +220,7 @@ def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> lis
         return None
 
 
-def _ask_chains(case: Case, engine: Any, dialect: Dialect, parameters: Any) -> None:
+def _check_certificate_headers(case: Case, engine: Any, dialect: Dialect, parameters: Any) -> None:
     """Check that the headers between a certificate and its block are linked, and not too many."""
     longest = dialect.longest(parameters)
     if longest > SHORT_CHAIN:
@@ -227,19 +231,23 @@ def _ask_chains(case: Case, engine: Any, dialect: Dialect, parameters: Any) -> N
     all_votes = _votes(range(case.nodes))
     for above, is_valid in ((longest, True), (longest + 1, False)):
         certificate = dialect.certificate(engine, all_votes, headers[1 : above + 1])
-        proves = _signers(case, engine, headers[0], certificate) is not None
-        expect(f"a certificate {above} headers above its block, at most {longest}", proves, is_valid)
+        is_accepted = _signers(case, engine, headers[0], certificate) is not None
+        expect(f"a certificate {above} headers above its block, at most {longest}", is_accepted, is_valid)
     other = dialect.header(_child(GENESIS, EPOCH_S + 1), case.ids[0], 1)
-    proves = _signers(case, engine, other, dialect.certificate(engine, all_votes, headers[1:2])) is not None
-    expect("a certificate for the child of another block", proves, False)
+    is_accepted = _signers(case, engine, other, dialect.certificate(engine, all_votes, headers[1:2])) is not None
+    expect("a certificate for the child of another block", is_accepted, False)
 
 
 def _child(parent: Header, timestamp: int) -> Header:
     return Header(parent_hash=parent.hash, number=parent.number + 1, timestamp=timestamp)
 
 
-def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
-    """Check timestamps: not before the parent, nor beyond `clock_drift_s` unless the parent is."""
+def _check_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
+    """Check the verdicts on headers with boundary timestamps, and on headers with an invalid field.
+
+    A timestamp before the parent's is refused. One that is over `clock_drift_s` ahead of the clock is too early, unless
+    it equals the parent's.
+    """
     drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
     parent_time = now + random.choice((-5, 0, drift, drift + 7))
     parent_turn = random.between(1, 5)
@@ -248,13 +256,15 @@ def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int]
     leader = case.ids[turns[turn % len(turns)]]
     clock_ns = now * SECOND + random.below(SECOND)
 
-    def answer(header: Header) -> str:
+    def verdict_on(header: Header) -> str:
         return verdict(engine, header, parent, lambda block_hash: None, clock_ns)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + drift, now + drift + 1}:
-        expected = REFUSED if time < parent_time else TAKEN if time in (parent_time, min(time, now + drift)) else EARLY
+        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + drift else EARLY
         header = dialect.header(_child(parent, time), leader, turn)
-        expect(f"a block {time - parent_time} s after its parent, {time - now} s from now", answer(header), expected)
+        expect(
+            f"a block {time - parent_time} s after its parent, {time - now} s from now", verdict_on(header), expected
+        )
     good = dialect.header(_child(parent, parent_time), leader, turn)
     invalid = {
         "of difficulty 2": replace(good, difficulty=2),
@@ -265,10 +275,10 @@ def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int]
     }
     invalid |= dialect.invalid_headers(good, turn, parent_turn, case, turns)
     for what, header in invalid.items():
-        expect(f"a block {what}", answer(header), REFUSED)
+        expect(f"a block {what}", verdict_on(header), REFUSED)
 
 
-def _ask_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
+def _check_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
     """Check that a replica joins a timeout exactly when more than f seats have reported one."""
     receiver, timed_out_seats, now = random.below(case.nodes), 0, EPOCH_S * SECOND
     engine, _ = case.engine(receiver)
@@ -281,7 +291,7 @@ def _ask_timeout_joining(case: Case, dialect: Dialect, weights: Sequence[int], r
             expect(what, dialect.follows(engine.status()), timed_out_seats > faults_of(sum(weights)))
 
 
-def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
+def _check_progress(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
     """Check that enough seats decide without the others, and that less than a quorum never does.
 
     In a built-in protocol a quorum is enough. Another protocol may need several live leaders in a row, so it must
@@ -292,6 +302,7 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     quorum = quorum_under(type(case.read), sum(weights))
     tolerated = faults_under(type(case.read), sum(weights))
     needed = sum(weights) - tolerated if find_adapter(case.protocol).may_be_clocked else quorum
+    # Test both sides of the boundary: the fewest seats that must decide, and the most seats that must not.
     enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
     too_few = max(
         (chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=()

@@ -24,7 +24,7 @@ _STREAM = 120
 # Cases of one seed: together they take about as long as a run of whole nodes.
 CASES = 8
 # Mostly small committees, where rounding matters most.
-SIZES = (1, 2, 3, 4, 5, 6, 7, 2, 3, 5, 6, 8, 10)
+COMMITTEE_SIZES = (1, 2, 3, 4, 5, 6, 7, 2, 3, 5, 6, 8, 10)
 # Parameters of a case that differ from their defaults, at most.
 CHANGES_MAX = 6
 
@@ -43,12 +43,12 @@ def _rules_of(protocol: str) -> ModuleType:
 def draw_borders(protocol: str, seed: int) -> BorderSchedule:
     """Draw the cases of this seed."""
     random = Random(seed, _STREAM)
-    return BorderSchedule(protocol, seed, tuple(_draw(protocol, random) for _ in range(CASES)))
+    return BorderSchedule(protocol, seed, tuple(_draw_case(protocol, random) for _ in range(CASES)))
 
 
-def _draw(protocol: str, random: Random) -> Case:
+def _draw_case(protocol: str, random: Random) -> Case:
     """Draw one case, with stakes if the protocol weights votes by stake (`enrolls`)."""
-    nodes = random.choice(SIZES)
+    nodes = random.choice(COMMITTEE_SIZES)
     case = Case(protocol, random.below(1 << 40), nodes)
     base = dict(case.complete)
     draw_special = getattr(_rules_of(protocol), "draw_parameters", None)
@@ -62,11 +62,14 @@ def _draw(protocol: str, random: Random) -> Case:
     if not find_protocol(protocol).enrolls:
         return Case(protocol, case.seed, nodes, drawn)
     # Stakes change after some blocks.
-    stakes, moved = _stakes(random, nodes), [_stakes(random, nodes) for _ in range(random.choice((0, 1, 3)))]
-    return Case(protocol, case.seed, nodes, drawn, stakes, tuple(moved))
+    stakes, later_stakes = (
+        _draw_stakes(random, nodes),
+        [_draw_stakes(random, nodes) for _ in range(random.choice((0, 1, 3)))],
+    )
+    return Case(protocol, case.seed, nodes, drawn, stakes, tuple(later_stakes))
 
 
-def _stakes(random: Random, nodes: int) -> tuple[int, ...]:
+def _draw_stakes(random: Random, nodes: int) -> tuple[int, ...]:
     """Draw stakes: equal, all with one node, or mixed with 0 and 1."""
     kind = random.below(4)
     if kind == 0:

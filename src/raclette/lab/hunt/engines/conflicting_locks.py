@@ -18,10 +18,10 @@ from raclette.sim.harness.adapter import Adapter
 
 _STREAM = 106
 # Choices for the numbers of replicas and of isolations; a repeated value is drawn more often.
-SIZES = (4, 4, 4, 4, 4, 4, 5, 7)
-ISOLATIONS = (1, 2, 2, 2, 3)
-# Fault-free heights before the first isolation.
-UNTROUBLED = (0, 0, 0, 1, 2)
+COMMITTEE_SIZES = (4, 4, 4, 4, 4, 4, 5, 7)
+ISOLATION_COUNTS = (1, 2, 2, 2, 3)
+# Choices for the number of heights before the first isolation.
+FAULT_FREE_HEIGHTS = (0, 0, 0, 1, 2)
 SUBMITS_MIN, SUBMITS_MAX = 2, 5
 # Different kinds of forged messages in one schedule.
 SAYINGS_MAX = 4
@@ -33,10 +33,10 @@ class _Builder:
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM)
-        self.nodes = varied_size(adapter.protocol, seed, random.choice(SIZES))
+        self.nodes = varied_size(adapter.protocol, seed, random.choice(COMMITTEE_SIZES))
         self.parameters = adapter.draw_parameters(random)
         self.unit_ms = adapter.unit_ms(self.parameters)
-        self.fault_free_heights = random.choice(UNTROUBLED)
+        self.fault_free_heights = random.choice(FAULT_FREE_HEIGHTS)
         # Mostly the same phase is withheld each time, since only certificates of one kind conflict.
         self.phase = self._draw_phase()
         # Mostly all isolated replicas return together at the end, before anything is final.
@@ -48,7 +48,7 @@ class _Builder:
 
     def draw(self, seed: int) -> EngineSchedule:
         random = self.random
-        victims = [self._isolate() for _ in range(random.choice(ISOLATIONS))]
+        victims = [self._add_isolation() for _ in range(random.choice(ISOLATION_COUNTS))]
         duration = self.unit_ms * random.choice((6, 9, 12))
         liars = self._draw_liars(victims)
         if random.chance(1, 3):
@@ -63,36 +63,37 @@ class _Builder:
             duration=duration,
             parameters=self.parameters,
             liars=liars,
-            silent_end=random.chance(7, 8),
+            silent_end=random.chance(7, 8),  # whether the Byzantine replicas stop when the faults end
             steps=tuple(self.steps),
         )
 
-    def _isolate(self) -> int:
+    def _add_isolation(self) -> int:
         """Add an isolation and return the place of its isolated replica."""
         random, adapter = self.random, self.adapter
         past_victims = [step.alone for step in self.steps if isinstance(step, Isolation)]
         victim = random.choice([place for place in range(self.nodes) if place not in past_victims[-1:]])
-        # Earlier victims are still isolated; the first isolation cuts off an additional replica.
+        # Only the first isolation also cuts off a second replica; later ones find earlier victims still isolated.
+        # A `cut_off` that equals `victim` means that no second replica is cut off.
         cut_off = victim if past_victims else random.below(self.nodes)
         phase = self.phase if random.chance(3, 4) else self._draw_phase()
         other_kinds = [kind for kind in adapter.kinds if kind != phase]
         extra_kinds = random.sample(other_kinds, 1) if other_kinds and random.chance(1, 4) else []
         timeout = self.unit_ms * random.choice((2, 4, 6))
-        lasting = 0 if self.reunites else timeout
+        lasting = 0 if self.reunites else timeout  # 0: until all faults end
         # A proposal that only one replica receives yields no certificate, so proposals are delayed instead of lost.
         is_delayed = phase == adapter.phases[0] or random.chance(1, 4)
         delay = self.unit_ms * random.between(1, 8) // 4 if is_delayed else 0
         self.steps.append(
             Isolation(
-                (phase, *extra_kinds),
-                victim,
-                cut_off,
-                lasting,
-                timeout,
-                self.fault_free_heights,
-                self.suppresses_block,
-                self.who_crashes,
-                delay,
+                kinds=(phase, *extra_kinds),
+                alone=victim,
+                late=cut_off,
+                lasting=lasting,
+                patience=timeout,
+                above=self.fault_free_heights,
+                shun=self.suppresses_block,
+                down=self.who_crashes,
+                delay=delay,
             )
         )
         return victim
@@ -124,7 +125,9 @@ class _Builder:
         lie_names = [*adapter.lies, *adapter.retorts]
         if liars and lie_names and random.chance(1, 2):
             for name in random.sample(lie_names, random.between(1, SAYINGS_MAX)):
-                self.steps.append(Lie(0, 0, random.choice(liars), name, tuple(range(self.nodes))))
+                self.steps.append(
+                    Lie(at=0, lasting=0, place=random.choice(liars), lie=name, fooled=tuple(range(self.nodes)))
+                )
 
 
 def draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:

@@ -34,7 +34,7 @@ _STREAM_SMALL = 7_501
 PLANS_ONE_IN, UNSOLICITED_COUNT = 4, 8
 # A value of `Crash.kept` with which all unsynced writes survive.
 ALL_WRITES = 1_000
-SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
+COMMITTEE_SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
 # One schedule in `FEW_ONE_IN` has a committee too small to tolerate a Byzantine replica.
 FEW_ONE_IN, FEW_MAX = 12, 3
 PHASES_MAX = 5
@@ -64,7 +64,7 @@ FEATURES = (
 
 
 def _mostly_small(adapter: Adapter, seed: int, size: int) -> int:
-    """Return four in place of most larger sizes, if that tolerates a liar: it finds most bugs for less work."""
+    """Return `size`, or mostly 4 if such a committee tolerates a liar. Small committees find most bugs sooner."""
     tolerates_liar = adapter.liars_max(fitted_size(adapter.protocol, 4))
     return 4 if tolerates_liar and Random(seed, _STREAM_SMALL).chance(2, 3) else size
 
@@ -76,23 +76,25 @@ class SwarmBuilder:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM_SWARM)
         self.features = [name for name in FEATURES if random.chance(3 if name == "lies" else 2, 4)]
-        self.nodes = fitted_size(adapter.protocol, _mostly_small(adapter, seed, random.choice(SIZES)))
+        self.nodes = fitted_size(adapter.protocol, _mostly_small(adapter, seed, random.choice(COMMITTEE_SIZES)))
         size_random = Random(seed, _STREAM_FEW)
         if size_random.chance(1, FEW_ONE_IN):
             self.nodes = size_random.between(1, FEW_MAX)
         self.parameters = adapter.draw_parameters(random)
         # The protocol's natural time (ms), such as its view timeout.
         self.unit = adapter.unit_ms(self.parameters)
-        lying = random.chance(3, 4) and any(name in self.features for name in ("twins", "lies", "retorts", "amnesia"))
+        has_liars = random.chance(3, 4) and any(
+            name in self.features for name in ("twins", "lies", "retorts", "amnesia")
+        )
         liars_max = adapter.liars_max(self.nodes)
         self.liars = (
-            sorted(random.sample(range(self.nodes), random.between(1, liars_max))) if lying and liars_max else []
+            sorted(random.sample(range(self.nodes), random.between(1, liars_max))) if has_liars and liars_max else []
         )
         if self.liars and random.chance(1, 2):
             # Prefer the leader of the second round, the most useful replica for an attacker.
             self.liars = sorted({1, *self.liars[1:]})
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(3, 4)]
-        # Lies are swarmed too: a few repeated ones find more than one of each.
+        # A schedule also uses only a subset of the lies. Repeating a few finds more bugs than using each lie once.
         lie_names = [*adapter.lies, *adapter.retorts]
         self.lies = random.sample(lie_names, random.between(1, LIES_MAX)) if lie_names else []
         self.observers = 1 if "observers" in self.features and random.chance(1, 2) else 0
@@ -143,17 +145,17 @@ class SwarmBuilder:
             liars=tuple(self.liars),
             twins=tuple(self.twins),
             observers=self.observers,
-            wire=random.chance(1, 8),
-            silent_end=random.chance(1, 2),
+            wire=random.chance(1, 8),  # whether honest messages are encoded and decoded
+            silent_end=random.chance(1, 2),  # whether the liars stop when the faults end
             steps=tuple(self.steps),
         )
 
     def add_faults(self, length: int) -> None:
         """Draw the faults of the phase that begins `now`."""
         for feature in self.features:
-            make = _MAKERS.get(feature)
-            if make is not None and self.random.chance(2, 3):
-                self.steps += make(self, length)
+            draw_steps = _DRAW_BY_FEATURE.get(feature)
+            if draw_steps is not None and self.random.chance(2, 3):
+                self.steps += draw_steps(self, length)
 
     def add_load(self, length: int) -> None:
         """Draw the transactions of the phase that begins `now`."""
@@ -176,11 +178,11 @@ class SwarmBuilder:
                 return self.now, length
 
 
-def _cut(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_cut(builder: SwarmBuilder, length: int) -> list[Step]:
     return [Cut(*builder.window(length), builder.groups())]
 
 
-def _kind_loss(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_kind_losses(builder: SwarmBuilder, length: int) -> list[Step]:
     random, kinds = builder.random, builder.adapter.kinds
     steps: list[Step] = []
     for _ in range(random.between(1, 2)):
@@ -191,64 +193,66 @@ def _kind_loss(builder: SwarmBuilder, length: int) -> list[Step]:
     return steps
 
 
-def _link_faults(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_link_faults(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
+    # The range of delays is in ms; loss and duplication are in percent.
     low, high = random.choice(((1, 10), (1, 80), (50, 300), (0, 1), (builder.unit // 4, builder.unit)))
     loss, duplicates = random.choice((0, 0, 5, 20, 40)), random.choice((0, 0, 10, 50))
     return [LinkFaults(*builder.window(length), loss, duplicates, low, max(low, high))]
 
 
-def _crash(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_crashes(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
     steps: list[Step] = []
     for place in random.sample(range(builder.places), random.between(1, min(2, builder.places))):
         at, lasting = builder.now + random.below(length), 1 + random.below(2 * length)
+        # The crash comes after `within` more effects of the engine (0: at once), and `kept` unsynced writes survive.
         within = random.between(1, 12) if "crash-within" in builder.features and random.chance(2, 3) else 0
         steps.append(Crash(at, lasting, place, within, kept=random.below(3)))
     return steps
 
 
-def _crash_all(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_crash_of_all(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
     if not random.chance(1, 4):
         return []
     at = builder.now + random.below(length)
-    return [Crash(at, 1 + random.below(length), place, 0, kept=random.below(3)) for place in range(builder.places)]
+    return [Crash(at, 1 + random.below(length), place, kept=random.below(3)) for place in range(builder.places)]
 
 
-def _skew(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_skew(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
     ms = random.between(-SKEW_MS_MAX, SKEW_MS_MAX)
     return [Skew(*builder.window(length), random.below(builder.places), ms)]
 
 
-def _lies(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_lies(builder: SwarmBuilder, length: int) -> list[Step]:
     if not builder.liars:
         return []
     random = builder.random
     return [
-        Lie(*builder.window(length), random.choice(builder.lying_places()), name, _fooled(builder))
+        Lie(*builder.window(length), random.choice(builder.lying_places()), name, _draw_lie_receivers(builder))
         for name in builder.lies
         if random.chance(2, 3)
     ]
 
 
-def _retorts(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_retort(builder: SwarmBuilder, length: int) -> list[Step]:
     if not builder.liars or not builder.adapter.retorts:
         return []
     random = builder.random
     place, name = random.choice(builder.lying_places()), random.choice(builder.adapter.retorts)
     at, lasting = builder.window(length)
-    # An answer may have to wait for what it answers: half of these liars go on until the end.
-    return [Lie(at, lasting if random.chance(1, 2) else 0, place, name, _fooled(builder))]
+    # The message that a retort answers may come late, so half of these steps last until the end (duration 0).
+    return [Lie(at, lasting if random.chance(1, 2) else 0, place, name, _draw_lie_receivers(builder))]
 
 
-def _fooled(builder: SwarmBuilder) -> tuple[int, ...]:
+def _draw_lie_receivers(builder: SwarmBuilder) -> tuple[int, ...]:
     """Draw the receivers of a lie: all places, or a non-empty subset."""
     return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.some() or (0,)
 
 
-def _amnesia(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_disk_wipe(builder: SwarmBuilder, length: int) -> list[Step]:
     if not builder.liars:
         return []
     random = builder.random
@@ -256,7 +260,7 @@ def _amnesia(builder: SwarmBuilder, length: int) -> list[Step]:
     return [Crash(at, lasting, random.choice(builder.lying_places()), wipe=True)]
 
 
-def _single(builder: SwarmBuilder, length: int) -> list[Step]:
+def _draw_message_faults(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
     steps: list[Step] = []
     for _ in range(random.between(1, 6) if builder.places > 1 else 0):
@@ -271,17 +275,17 @@ def _single(builder: SwarmBuilder, length: int) -> list[Step]:
 
 
 # By feature, the function that draws its steps for a phase of `length` ms. Other features have no steps of their own.
-_MAKERS: Mapping[str, Callable[[SwarmBuilder, int], list[Step]]] = {
-    "cut": _cut,
-    "hush": _kind_loss,
-    "rough": _link_faults,
-    "crash": _crash,
-    "crash-all": _crash_all,
-    "skew": _skew,
-    "lies": _lies,
-    "retorts": _retorts,
-    "amnesia": _amnesia,
-    "single": _single,
+_DRAW_BY_FEATURE: Mapping[str, Callable[[SwarmBuilder, int], list[Step]]] = {
+    "cut": _draw_cut,
+    "hush": _draw_kind_losses,
+    "rough": _draw_link_faults,
+    "crash": _draw_crashes,
+    "crash-all": _draw_crash_of_all,
+    "skew": _draw_skew,
+    "lies": _draw_lies,
+    "retorts": _draw_retort,
+    "amnesia": _draw_disk_wipe,
+    "single": _draw_message_faults,
 }
 
 
@@ -302,7 +306,7 @@ def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
     places, steps = tuple(range(schedule.places)), list(schedule.steps)
     for liar in schedule.liars:
         if random.chance(2, 3):
-            steps.append(Plan(0, 0, liar, random.choice(list(plans_of(adapter)))))
+            steps.append(Plan(at=0, lasting=0, place=liar, plan=random.choice(list(plans_of(adapter)))))
         else:
             times = [random.below(schedule.duration) for _ in range(UNSOLICITED_COUNT)]
             steps += [Unsolicited(at, liar, random.choice(TRICKS), places) for at in times]

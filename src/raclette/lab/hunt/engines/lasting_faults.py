@@ -49,15 +49,17 @@ def is_tolerated(adapter: Adapter, schedule: EngineSchedule) -> bool:
 
 
 def with_lasting_faults(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
-    """Add lasting faults to some schedules, from a separate stream."""
+    """Add lasting faults to some schedules, using a random sequence that leaves the other draws unchanged."""
     random = Random(schedule.seed, _STREAM)
     keeps_lying, has_leavers = random.chance(1, LYING_ONE_IN), random.chance(1, LEAVING_ONE_IN)
     members, withholds = random.sample(range(schedule.nodes), schedule.nodes), random.chance(1, 2)
-    if schedule.liars and not schedule.silent_end:
+    if schedule.liars and not schedule.silent_end:  # the liars still run after healing
         if keeps_lying:
             schedule = replace(schedule, keeps_lying=True)
         elif withholds and not adapter.seals:  # `seals`: blocks are mined
-            plans = (Plan(schedule.duration, 0, liar, WITHHELD_CERTIFICATE) for liar in schedule.liars)
+            plans = (
+                Plan(at=schedule.duration, lasting=0, place=liar, plan=WITHHELD_CERTIFICATE) for liar in schedule.liars
+            )
             schedule = replace(schedule, steps=(*schedule.steps, *plans))
     if not has_leavers:
         return schedule

@@ -29,8 +29,8 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.checker import Checker
 from raclette.sim.harness.replica import Replica
 
-# Time between two payments, in hops, if nothing else is asked for: most protocols commit a block in fewer.
-HOPS_BETWEEN = 10
+# Hops in the default interval between two payments. Most protocols commit a block in fewer hops.
+HOPS_BETWEEN_PAYMENTS = 10
 # Hops that the latency limit allows for the turns of working leaders.
 HOPS_OF_TURN = 20
 
@@ -39,7 +39,7 @@ HOPS_OF_TURN = 20
 class Conditions:
     """A network and its load. `offline` are the numbers of members that never start.
 
-    A payment is sent to all members every `interval_ms` (0: every `HOPS_BETWEEN` hops plus one protocol timeout).
+    A payment is sent to all members every `interval_ms` (0: `HOPS_BETWEEN_PAYMENTS` hops plus one protocol timeout).
     """
 
     nodes: int = 4
@@ -52,7 +52,7 @@ class Conditions:
     def schedule(self, adapter: Adapter, seed: int) -> EngineSchedule:
         """Convert the conditions to a schedule that the hunt can run, shrink and save."""
         parameters = of_new_genesis(adapter.protocol, self.parameters)
-        interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN * self.hop_ms
+        interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN_PAYMENTS * self.hop_ms
         places = tuple(range(self.nodes))
         steps: list[Step] = [LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=self.hop_ms, high=self.hop_ms)]
         steps += [Crash(at=0, lasting=0, place=place) for place in self.offline]
@@ -115,9 +115,9 @@ class Waits(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if any(isinstance(effect, Adopt) for effect in effects):
-            self.look(replica)
+            self._record_executed(replica)
 
-    def look(self, replica: Replica) -> None:
+    def _record_executed(self, replica: Replica) -> None:
         """Record the payments that are executed everywhere after this replica's head changed."""
         world, included = replica.world, replica.chain.included
         elapsed_ns = world.now - world.start_time
@@ -160,16 +160,16 @@ class PaymentRun:
     def run(self, limit_ms: int) -> None:
         """Run until all payments are executed, or the oldest open one has waited for `limit_ms`. Raises Violation."""
         world = self.world
-        # The delay holds from the first message on.
+        # Apply the steps of time 0 before any engine starts, so that the first messages already have the chosen delay.
         world.run_for(0)
-        drops = world.drops
+        original_filter = world.drops
         for instance in world.instances:
-            # An offline member has an engine that checkers can look at, and nothing that it says is delivered.
-            world.drops = _drop_all if instance.place in self.offline else drops
+            # An offline member starts too, so that checkers find an engine. Its messages are dropped, and it crashes.
+            world.drops = _drop_all if instance.place in self.offline else original_filter
             instance.start()
             if instance.place in self.offline:
-                instance.crash(0, wipe=True)
-        world.drops = drops
+                instance.crash(kept=0, wipe=True)
+        world.drops = original_filter
         # Engines that mine do not retransmit their blocks, so sync is emulated for them.
         if self.adapter.seals:
             greet(world, self.adapter)

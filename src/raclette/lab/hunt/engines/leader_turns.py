@@ -38,7 +38,7 @@ class LeaderTurns(Adapter):
             world.excuse("pace: the timeout's return to its base is not asked while members are absent")
             return
         self._run_blocks(world, range(CALM_BLOCKS))
-        if extra_blocks := self._slow_blocks(world):
+        if extra_blocks := self._extra_blocks_needed(world):
             self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + extra_blocks))
         for replica in world.alive:
             status, base = replica.engine.status(), world.parameters[self.timeout]
@@ -46,17 +46,17 @@ class LeaderTurns(Adapter):
                 detail = f"{self.timeout} of {replica.name} is still {status[self.timeout]}; expected the base, {base}"
                 raise Violation("bounded-views", detail, replica.number)
 
-    def _slow_blocks(self, world: EngineWorld) -> int:
-        """Return how many more blocks the timeouts need, if only replicas ahead of the others' view have raised ones.
+    def _extra_blocks_needed(self, world: EngineWorld) -> int:
+        """Return how many more blocks the raised timeouts need to return to their base.
 
-        A replica that left a view alone has no timer running, so each block counts as slow and `SLOW_MAX` of them undo
-        one doubling.
+        Extra blocks are allowed only if every replica with a raised timeout is ahead of the lowest view. A replica that
+        left a view alone has no timer running, so each block counts as slow, and `SLOW_MAX` of them undo one doubling.
         """
         lowest_view = min((replica.engine.status()["view"] for replica in world.alive), default=0)
-        raised = [replica.engine.status() for replica in world.alive if self.is_backed_off(replica)]
-        if not raised or any(status["view"] == lowest_view for status in raised):
+        backed_off_statuses = [replica.engine.status() for replica in world.alive if self.is_backed_off(replica)]
+        if not backed_off_statuses or any(status["view"] == lowest_view for status in backed_off_statuses):
             return 0
-        ratio: int = max(status[self.timeout] for status in raised) // world.parameters[self.timeout]
+        ratio: int = max(status[self.timeout] for status in backed_off_statuses) // world.parameters[self.timeout]
         return SLOW_MAX * ratio.bit_length()
 
     def _run_blocks(self, world: EngineWorld, numbers: range) -> None:
@@ -64,5 +64,6 @@ class LeaderTurns(Adapter):
         for number in numbers:
             world.submit(b"calm %d" % number)
             world.run_for(CALM_STEP_MS)
+        # `unsettled` describes what the replicas have not finished yet, and is empty when they are done.
         if not world.run_until(lambda: not self.unsettled(world), self.patience_ms(world)):
             raise Violation("liveness", f"without faults: {self.unsettled(world)}")

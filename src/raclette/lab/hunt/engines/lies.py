@@ -24,7 +24,7 @@ from raclette.sim.harness.adversary import Adversary
 from raclette.sim.harness.world import EngineWorld, Replica
 
 _STREAM_TRICKS, _STREAM_PLANS = 1 << 50, 1 << 49
-# Messages that one lie answers: liars may answer each other's answers, and that must end.
+# The most messages that one `Lie` step answers. Without a limit, liars could answer each other's retorts forever.
 RETORTS_MAX = 20
 
 
@@ -70,7 +70,7 @@ class Liars:
         """Return each receiver's replacements for a message (see `world.Twist`). Plans override single lies."""
         for plan in self.plans:
             if plan.place == sender.place:
-                return self._follow(plan, sender, message)
+                return self._apply_plan(plan, sender, message)
         replacements: dict[int, list[Message]] = {}
         for lie in self.lies:
             if lie.dutiful and (carries_block(message) or message.kind in self._adapter.duties):
@@ -82,15 +82,15 @@ class Liars:
                     replacements.setdefault(place, forged)
         return replacements or None
 
-    def _follow(self, plan: Plan, sender: Replica, message: Message) -> Mapping[int, list[Message]]:
+    def _apply_plan(self, plan: Plan, sender: Replica, message: Message) -> Mapping[int, list[Message]]:
         """Apply a plan to a message: schedule the delayed messages, and return the immediate ones by receiver."""
         key = plan.at, plan.place, plan.plan
         strategy = self._strategies.get(key)
         if strategy is None:
             random = Random(self._world.seed, _STREAM_PLANS + sender.place)
-            withheld = partial(WithheldCertificate, duties=self._adapter.duties)
-            make = withheld if plan.plan == WITHHELD_CERTIFICATE else plans_of(self._adapter)[plan.plan]
-            strategy = self._strategies[key] = make(sender, random)
+            make_withholder = partial(WithheldCertificate, duties=self._adapter.duties)
+            make_strategy = make_withholder if plan.plan == WITHHELD_CERTIFICATE else plans_of(self._adapter)[plan.plan]
+            strategy = self._strategies[key] = make_strategy(sender, random)
         self._tally[f"plan:{plan.plan}"] += 1
         receivers = [instance.place for instance in self._world.instances if instance is not sender]
         replacements: dict[int, list[Message]] = {}
@@ -98,8 +98,8 @@ class Liars:
             replacements[place] = [item.message for item in planned if not item.delay_ms]
             for delayed in planned:
                 if delayed.delay_ms:
-                    tell = partial(self._world.tell, sender, self._world[place], delayed.message)
-                    self._world.at(delayed.delay_ms * MILLISECOND, tell)
+                    send = partial(self._world.tell, sender, self._world[place], delayed.message)
+                    self._world.at(delayed.delay_ms * MILLISECOND, send)
         return replacements
 
     def overhear(self, replica: Replica, message: Message) -> None:

@@ -24,12 +24,12 @@ from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 
 _STREAM, _STREAM_LIES = 104, 105
-SIZES = (4, 4, 4, 4, 4, 5, 7)
-# Rounds with faults, and fault-free heights before them.
-ROUNDS = (2, 2, 3, 4)
+COMMITTEE_SIZES = (4, 4, 4, 4, 4, 5, 7)
+FAULTY_ROUND_COUNTS = (2, 2, 3, 4)
+# The most fault-free heights before the faulty rounds.
 UNTROUBLED_MAX = 2
 # Rounds for which the last fault may continue.
-LINGERING = 4
+EXTRA_FAULTY_ROUNDS = 4
 # Number of victims.
 CAST = 2
 # Different lies of one Byzantine replica.
@@ -43,10 +43,10 @@ class _Builder:
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM)
-        self.nodes = varied_size(adapter.protocol, seed, random.choice(SIZES))
+        self.nodes = varied_size(adapter.protocol, seed, random.choice(COMMITTEE_SIZES))
         self.parameters = adapter.draw_parameters(random)
         self.unit_ms = adapter.unit_ms(self.parameters)
-        self.rounds = random.choice(ROUNDS)
+        self.rounds = random.choice(FAULTY_ROUND_COUNTS)
         # With doubling timeouts, n failed rounds take 2^n - 1 units. The network heals before or after their end.
         self.duration = self.unit_ms * ((1 << self.rounds) - 1) * random.choice((50, 75, 100, 150)) // 100
         self.victims = random.sample(range(self.nodes), CAST)
@@ -69,12 +69,14 @@ class _Builder:
         random = self.random
         steps: list[Step] = []
         for number in range(self.rounds):
-            steps += self._round(number)
+            steps += self._draw_round(number)
         if isinstance(last := steps[-1], PhaseCut) and random.chance(1, 2):
             # Withhold the same phase in the following rounds too, so that the network heals with a block undecided.
-            steps += [replace(last, round=number) for number in range(last.round + 1, self.rounds + LINGERING)]
-        steps += self._lies()
-        steps += self._submits()
+            steps += [
+                replace(last, round=number) for number in range(last.round + 1, self.rounds + EXTRA_FAULTY_ROUNDS)
+            ]
+        steps += self._draw_lies()
+        steps += self._draw_submits()
         return EngineSchedule(
             protocol=self.adapter.protocol,
             seed=seed,
@@ -86,12 +88,13 @@ class _Builder:
             steps=tuple(steps),
         )
 
-    def _round(self, number: int) -> list[Step]:
+    def _draw_round(self, number: int) -> list[Step]:
         """Draw the absent replica and the withheld phases of a round."""
         random, phases = self.random, self.adapter.phases
         steps: list[Step] = []
-        absent = self._absent(number)
+        absent = self._draw_absent(number)
         if absent is not None:
+            # Partition this round: the absent replica is in group 1, and all others are in group 0.
             steps.append(RoundCut(number, tuple(int(place == absent) for place in range(self.nodes))))
         self.ahead = None
         if not number or random.chance(3, 4):
@@ -100,10 +103,10 @@ class _Builder:
             steps.append(PhaseCut(number, kinds, self._draw_receivers(), above))
         return steps
 
-    def _absent(self, number: int) -> int | None:
+    def _draw_absent(self, number: int) -> int | None:
         """Draw the absent replica, preferably the one that alone completed a phase of the last round.
 
-        With a Byzantine next leader it mostly stays, since that leader controls what the others learn.
+        If a leader forges messages, that replica mostly stays present, since the leader controls what the others learn.
         """
         random = self.random
         if self.ahead is not None and random.chance(3, 4):
@@ -122,15 +125,18 @@ class _Builder:
                 self.ahead = victim
                 return tuple(place for place in range(self.nodes) if place != victim)
 
-    def _lies(self) -> list[Step]:
-        """Draw the lies of Byzantine replicas, and crashes of some before the network heals."""
+    def _draw_lies(self) -> list[Step]:
+        """Draw the lies of Byzantine replicas, and crashes of some before the network heals (`lasting=0`: no end)."""
         random = self.random
         steps: list[Step] = []
         for liar in self.liars:
             if self.forges:
-                steps += [Lie(0, 0, liar, name, self._draw_receivers()) for name in self._draw_lie_names()]
+                steps += [
+                    Lie(at=0, lasting=0, place=liar, lie=name, fooled=self._draw_receivers())
+                    for name in self._draw_lie_names()
+                ]
             if random.chance(1, 4):
-                steps.append(Crash(random.below(self.duration), 0, liar))
+                steps.append(Crash(at=random.below(self.duration), lasting=0, place=liar))
         return steps
 
     def _draw_lie_names(self) -> list[str]:
@@ -140,7 +146,7 @@ class _Builder:
             return [*random.sample(lies, 1), *retorts]
         return random.sample([*lies, *retorts], random.between(1, SAYINGS_MAX))
 
-    def _submits(self) -> list[Step]:
+    def _draw_submits(self) -> list[Step]:
         """Draw transactions for all replicas, half of them early so that several blocks are in flight."""
         random = self.random
         times = [

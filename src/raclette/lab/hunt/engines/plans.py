@@ -82,7 +82,7 @@ class SlowAnswers:
         return {place: (PlannedMessage(message, self._delay_ms),) for place in receivers}
 
 
-class HalfHeard:
+class WithholdFromHalf:
     """Plan that withholds each message from a random half of the receivers."""
 
     def __init__(self, replica: "Replica", random: Random) -> None:
@@ -95,7 +95,7 @@ class HalfHeard:
 PLANS: Mapping[str, MakePlan] = {
     "hidden-base": HiddenBase,
     "slow-answers": SlowAnswers,
-    "half-heard": HalfHeard,
+    "half-heard": WithholdFromHalf,
 }
 
 

@@ -15,15 +15,23 @@ from raclette.lab.hunt.engines.steps import height_of
 from raclette.sim.harness.world import Checker, Replica
 
 TWO_BLOCKS = "for two blocks at one height"
-TWO_AT_ONCE = "for two blocks in one round"
+TWO_BLOCKS_IN_ROUND = "for two blocks in one round"
 ALONE = "by one replica alone, and others go on in a later round"
-ALONE_OTHER = "by one replica alone, and others go on with another block"
+ALONE_THEN_OTHER_BLOCK = "by one replica alone, and others go on with another block"
 CHANGED = "for another block than before, by the same replica"
-AGAIN = "once more, after a restart"
-CHANGED_AGAIN = "for another block than before, after a restart"
-PATTERNS = (TWO_BLOCKS, TWO_AT_ONCE, ALONE, ALONE_OTHER, CHANGED, AGAIN, CHANGED_AGAIN)
+REPEATED_AFTER_RESTART = "once more, after a restart"
+CHANGED_AFTER_RESTART = "for another block than before, after a restart"
+PATTERNS = (
+    TWO_BLOCKS,
+    TWO_BLOCKS_IN_ROUND,
+    ALONE,
+    ALONE_THEN_OTHER_BLOCK,
+    CHANGED,
+    REPEATED_AFTER_RESTART,
+    CHANGED_AFTER_RESTART,
+)
 # What protocols call a round.
-_ROUNDS = ("round", "view", "iteration")
+_ROUND_FIELDS = ("round", "view", "iteration")
 
 
 def situations_of(kinds: Iterable[str]) -> list[str]:
@@ -53,7 +61,7 @@ class ReachedSituations(Checker):
         if height is None:
             header = replica.chain.header(block_hash)
             height = header.number if header is not None else -1
-        vote = _Vote(next((getattr(message, name) for name in _ROUNDS if hasattr(message, name)), 0), block_hash)
+        vote = _Vote(next((getattr(message, name) for name in _ROUND_FIELDS if hasattr(message, name)), 0), block_hash)
         earlier = self._votes.setdefault((message.kind, height), {})
         senders = earlier.get(vote, {})
         if senders.get(replica.number) == replica.boots:
@@ -68,12 +76,12 @@ def _patterns(replica: Replica, vote: _Vote, earlier: dict[_Vote, dict[int, int]
     for other, senders in earlier.items():
         if other == vote:
             if number in senders:
-                yield AGAIN
+                yield REPEATED_AFTER_RESTART
             continue
         is_other_block = other.block_hash != vote.block_hash
         if is_other_block:
-            yield TWO_BLOCKS if other.round != vote.round else TWO_AT_ONCE
+            yield TWO_BLOCKS if other.round != vote.round else TWO_BLOCKS_IN_ROUND
             if number in senders:
-                yield CHANGED if senders[number] == boots else CHANGED_AGAIN
+                yield CHANGED if senders[number] == boots else CHANGED_AFTER_RESTART
         if other.round < vote.round and len(senders) == 1 and number not in senders:
-            yield ALONE_OTHER if is_other_block else ALONE
+            yield ALONE_THEN_OTHER_BLOCK if is_other_block else ALONE

@@ -89,6 +89,7 @@ def await_progress(world: EngineWorld, adapter: Adapter) -> None:
     """Check liveness: after healing, all replicas execute all submitted transactions in bounded time."""
     world.submit(LAST)
     waited_ms = 0
+    # `unsettled` describes what the replicas have not finished yet, and `patience_ms` is the time allowed for it.
     while adapter.unsettled(world):
         if waited_ms >= adapter.patience_ms(world):
             raise Violation("liveness", f"{waited_ms:,} ms after everything healed: {adapter.unsettled(world)}")

@@ -29,7 +29,7 @@ from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_removed
 from raclette.primitives.errors import ConfigError
 from raclette.sim.harness.replica import replica_name
 
-# Above this a world of engines is no longer small.
+# The most replicas, and the most observers, that a replay file may ask for.
 NODES_MAX = 40
 
 
@@ -98,8 +98,8 @@ class EngineSchedule(Schedule):
             yield replace(self, observers=0)
         if self.wire:
             yield replace(self, wire=False)
-        unused = [liar for liar in self.liars if liar not in self.twins and not self._misbehaves(liar)]
-        for liar in unused:
+        idle_liars = [liar for liar in self.liars if liar not in self.twins and not self._misbehaves(liar)]
+        for liar in idle_liars:
             yield replace(self, liars=tuple(other for other in self.liars if other != liar))
         if not self.silent_end and self.liars:
             yield replace(self, silent_end=True, keeps_lying=False)
@@ -127,7 +127,7 @@ class EngineSchedule(Schedule):
         """Yield a copy without the last place, unless a step names it individually."""
         removed = nodes
         if removed not in self.liars and not any(removed in _single_places(step) for step in self.steps):
-            yield replace(self, nodes=nodes, steps=tuple(_without(step, removed) for step in self.steps))
+            yield replace(self, nodes=nodes, steps=tuple(_without_place(step, removed) for step in self.steps))
 
     def name_of(self, place: int) -> str:
         return replica_name(place, dict(enumerate(self.twins, self.nodes)).get(place))
@@ -181,7 +181,7 @@ def _single_places(step: Step) -> list[int]:
     return [getattr(step, name) for name in _PLACE_FIELDS if hasattr(step, name)]
 
 
-def _without(step: Step, removed: int) -> Step:
+def _without_place(step: Step, removed: int) -> Step:
     """Return the step without the last place, `removed`."""
     changes: dict[str, Any] = {
         name: tuple(place for place in getattr(step, name, ()) if place != removed) for name in _PLACE_LIST_FIELDS
@@ -237,9 +237,11 @@ class Planner(Protocol):
 def fitted(
     adapter: object, schedule: EngineSchedule, extend: Callable[[EngineSchedule], EngineSchedule]
 ) -> EngineSchedule:
-    """Apply the adapter's limits to a schedule, then plan another one, or vary its parameters and `extend` it.
+    """Return the schedule to run in place of a randomly drawn one.
 
-    A planned schedule is kept as it is: its steps stay within the protocol's guarantees only with its parameters.
+    The adapter first limits the schedule to what its protocol tolerates. It may then replace it by a scripted one,
+    which is returned unchanged, since its steps stay within the protocol's guarantees only with its own parameters.
+    Any other schedule may get unusual parameters, and is then passed through `extend`.
     """
     limited = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
     if isinstance(adapter, Planner) and (planned := adapter.plan(limited)) != limited:

@@ -13,7 +13,7 @@ latency of every payment is judged:
 A *hop* is the delay of one message, and a *unit* is the protocol's natural time, such as its view timeout; both are in
 virtual ms. A timeout backs off from its *base* to its *cap*. A *liar* is a Byzantine member, which forges messages
 (*lies*) or delays and withholds them (*plans*). The *adapter* describes the protocol. `slots_of` is None unless the
-protocol's rounds follow the clock. A step whose first two arguments are 0 lasts for the whole run.
+protocol's rounds follow the clock. A *step* is a fault or a payment; a fault with `lasting=0` never ends.
 """
 
 from collections.abc import Iterable, Mapping
@@ -41,27 +41,27 @@ from raclette.sim.harness.invariants import Innocence
 from raclette.sim.harness.slots import slots_of
 
 _STREAM, _STREAM_VARIANTS = 151, 172
-SIZES = (4, 4, 4, 5, 7)
+COMMITTEE_SIZES = (4, 4, 4, 5, 7)
 # Sizes at which a quorum needs every honest replica.
 TIGHT_SIZES = (4, 4, 7)
-# Payments of a run, and of one in which liars need several turns to do harm.
-PAYMENTS, LASTING_PAYMENTS = 6, 16
-# Choices for a hop, in percent of the unit. Committees of up to `SMALL` members also draw from `HOPS_OF_SMALL`: with
+# The number of payments in an ordinary run, and in a run whose liars need several turns as leader to do harm.
+PAYMENTS, LONG_RUN_PAYMENTS = 6, 16
+# Choices for a hop, in percent of the unit. Only small committees also draw from `LONG_HOPS_PERCENT`: with
 # such long hops replicas retransmit until their timeouts have grown, which costs CPU time.
-HOPS_PERCENT, SMALL, HOPS_OF_SMALL = (2, 10, 25, 50), 5, (100, 100, 200)
+HOPS_PERCENT, SMALL_COMMITTEE, LONG_HOPS_PERCENT = (2, 10, 25, 50), 5, (100, 100, 200)
 # A timeout's cap is the larger of `CAP_BASES` times its base and `CAP_HOPS` hops; a round takes fewer hops.
 CAP_BASES, CAP_HOPS = 16, 16
-# A short cap in multiples of its base, and a hop in percent of that cap.
+# Choices for `_with_short_caps`: a timeout's cap in multiples of its base, and the hop in percent of that cap.
 SHORT_CAP_BASES, HOPS_PERCENT_OF_CAP = (1, 2), (60, 125, 125, 200)
 # Different lies of one liar.
 LIES_MAX = 3
-# The liveness limit is the sum of both: several times what a payment has ever taken where the protocol makes progress.
+# A payment may take this many hops plus this many units: several times the longest latency seen in a working protocol.
 HOPS_MAX, UNITS_MAX = 100, 60
 
 
 # Choices for the length of an outage of one message kind, in units, and the number of payments not postponed by it.
-OUTAGE_UNITS, PAYMENTS_BEFORE = (20, 100, 300), 2
-# The absence of members that return, in units after those payments.
+OUTAGE_UNITS, EARLY_PAYMENTS = (20, 100, 300), 2
+# Choices for the time at which absent members return, in units after the early payments.
 ABSENCE_UNITS = (1, 5, 20)
 
 
@@ -77,7 +77,7 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw this seed's schedule. Without outage or liars, it may get one of `_VARIANTS` or withheld certificates."""
     schedule = _draw_plain(adapter, seed)
     random = Random(seed, _STREAM_VARIANTS)
-    if outage_of(schedule) or schedule.liars:
+    if last_outage_end_ms(schedule) or schedule.liars:
         return schedule
     if random.chance(1, 2):
         return _with_withheld_certificates(adapter, random, schedule) if random.chance(1, 3) else schedule
@@ -87,23 +87,29 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
 def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the delay and the offline members; sometimes make those Byzantine instead, or add an outage."""
     random = Random(seed, _STREAM)
-    nodes = fitted_size(adapter.protocol, random.choice(SIZES))
+    nodes = fitted_size(adapter.protocol, random.choice(COMMITTEE_SIZES))
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
     unit = adapter.unit_ms(parameters)
-    hop = max(1, unit * random.choice(HOPS_PERCENT + HOPS_OF_SMALL * (nodes <= SMALL)) // 100)
+    hop_ms = max(1, unit * random.choice(HOPS_PERCENT + LONG_HOPS_PERCENT * (nodes <= SMALL_COMMITTEE)) // 100)
     if slots := slots_of(adapter.protocol):
-        hop = min(hop, slots.hop_ms_max)
-    parameters |= {name: max(CAP_BASES * base, CAP_HOPS * hop) for name, base in _bases_of_caps(parameters).items()}
+        hop_ms = min(hop_ms, slots.hop_ms_max)
+    parameters |= {name: max(CAP_BASES * base, CAP_HOPS * hop_ms) for name, base in _bases_of_caps(parameters).items()}
     offline = random.sample(range(nodes), random.between(0, adapter.liars_max(nodes)))
     conditions = Conditions(
-        nodes, hop, tuple(sorted(offline)), PAYMENTS, interval_ms=(unit + 10 * hop) // 2, parameters=parameters
+        nodes,
+        hop_ms,
+        tuple(sorted(offline)),
+        PAYMENTS,
+        interval_ms=(unit + 10 * hop_ms) // 2,
+        parameters=parameters,
     )
     if isinstance(adapter, Bounded):
+        # This protocol promises progress only within limits of its own, so the conditions are adjusted to them.
         conditions = adapter.promised(conditions, random)
     schedule = replace(conditions.schedule(adapter, seed), wire=random.chance(1, 2))
     if conditions.offline and not isinstance(adapter, Bounded) and random.chance(1, 2):
         schedule = _with_liars(adapter, random, schedule)
-    if nodes <= SMALL and hop < unit and random.chance(1, 4):
+    if nodes <= SMALL_COMMITTEE and hop_ms < unit and random.chance(1, 4):
         schedule = _with_outage(adapter, random, schedule)
     return schedule
 
@@ -117,7 +123,7 @@ def _bases_of_caps(parameters: Mapping[str, Any]) -> dict[str, int]:
 def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Replace the offline members by Byzantine ones that follow a plan for the whole run."""
     liars = sorted(offline_of(schedule.steps))
-    plans = [Plan(0, 0, liar, random.choice(list(plans_of(adapter)))) for liar in liars]
+    plans = [Plan(at=0, lasting=0, place=liar, plan=random.choice(list(plans_of(adapter)))) for liar in liars]
     steps = (*(step for step in schedule.steps if not isinstance(step, Crash)), *plans)
     return replace(schedule, liars=tuple(liars), steps=steps)
 
@@ -125,14 +131,14 @@ def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> E
 def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Add an outage of one message kind for `OUTAGE_UNITS` timeouts, and move most payments after it."""
     lasting = random.choice(OUTAGE_UNITS) * adapter.unit_ms(schedule.parameters)
-    loss = KindLoss(1, lasting, (random.choice(adapter.kinds),), tuple(range(schedule.places)))
+    loss = KindLoss(at=1, lasting=lasting, kinds=(random.choice(adapter.kinds),), deaf=tuple(range(schedule.places)))
     return _with_later_payments(schedule, lasting, (loss,))
 
 
 def _with_later_payments(schedule: EngineSchedule, lasting: int, faults: Iterable[Step]) -> EngineSchedule:
     """Add faults that last for `lasting` ms, and delay most payments by that time."""
     steps = [
-        replace(step, at=step.at + lasting) if isinstance(step, Submit) and step.number >= PAYMENTS_BEFORE else step
+        replace(step, at=step.at + lasting) if isinstance(step, Submit) and step.number >= EARLY_PAYMENTS else step
         for step in schedule.steps
     ]
     return replace(schedule, duration=schedule.duration + lasting, steps=(*steps, *faults))
@@ -141,16 +147,18 @@ def _with_later_payments(schedule: EngineSchedule, lasting: int, faults: Iterabl
 def _with_short_caps(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Lower the caps of timeouts, and make a hop about as long as the longest turn that they allow, or longer."""
     bases, factor = _bases_of_caps(schedule.parameters), random.choice(SHORT_CAP_BASES)
-    if not bases or schedule.nodes > SMALL or slots_of(adapter.protocol):
+    if not bases or schedule.nodes > SMALL_COMMITTEE or slots_of(adapter.protocol):
         return schedule
-    hop = factor * adapter.unit_ms(schedule.parameters) * random.choice(HOPS_PERCENT_OF_CAP) // 100
-    steps = tuple(replace(step, low=hop, high=hop) if isinstance(step, LinkFaults) else step for step in schedule.steps)
+    hop_ms = factor * adapter.unit_ms(schedule.parameters) * random.choice(HOPS_PERCENT_OF_CAP) // 100
+    steps = tuple(
+        replace(step, low=hop_ms, high=hop_ms) if isinstance(step, LinkFaults) else step for step in schedule.steps
+    )
     parameters = {**schedule.parameters, **{name: factor * base for name, base in bases.items()}}
     harder = replace(schedule, parameters=parameters, steps=steps)
     return harder if is_tolerated(adapter, harder) else schedule
 
 
-def _with_return(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
+def _with_returning_members(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Let the faulty members take part while as many others are absent; when those return, the faulty ones stop."""
     faulty = conditions_of(schedule).offline
     others = [member for member in range(schedule.nodes) if member not in faulty]
@@ -158,9 +166,9 @@ def _with_return(adapter: Adapter, random: Random, schedule: EngineSchedule) -> 
         return schedule
     submits = sorted(step.at for step in schedule.steps if isinstance(step, Submit))
     lasting = random.choice(ABSENCE_UNITS) * adapter.unit_ms(schedule.parameters)
-    end = submits[PAYMENTS_BEFORE - 1] + lasting
-    crashes = [Crash(1, end, member) for member in random.sample(others, len(faulty))]
-    crashes += [Crash(end, 0, member) for member in faulty]
+    end = submits[EARLY_PAYMENTS - 1] + lasting
+    crashes = [Crash(at=1, lasting=end, place=member) for member in random.sample(others, len(faulty))]
+    crashes += [Crash(at=end, lasting=0, place=member) for member in faulty]
     present = replace(schedule, steps=tuple(step for step in schedule.steps if not isinstance(step, Crash)))
     return _with_later_payments(present, lasting, crashes)
 
@@ -172,32 +180,34 @@ def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> En
     for liar in liars:
         for name in random.sample(names, min(len(names), random.between(1, LIES_MAX))):
             fooled = random.sample(range(schedule.nodes), random.between(1, schedule.nodes))
-            steps.append(Lie(0, 0, liar, name, tuple(sorted(fooled))))
+            steps.append(Lie(at=0, lasting=0, place=liar, lie=name, fooled=tuple(sorted(fooled))))
     harder = replace(schedule, liars=liars, steps=tuple(steps))
     if not is_tolerated(adapter, harder):
         return schedule
-    return _with_return(adapter, random, harder) if random.chance(1, 3) else harder
+    return _with_returning_members(adapter, random, harder) if random.chance(1, 3) else harder
 
 
 def _with_withheld_certificates(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Let as many members as tolerated withhold certificates, on a fast network and for several rotations."""
     nodes = fitted_size(adapter.protocol, random.choice(TIGHT_SIZES))
     liars = tuple(sorted(random.sample(range(nodes), adapter.liars_max(nodes))))
-    if not liars or adapter.seals:
+    if not liars or adapter.seals:  # `seals`: blocks are mined
         return schedule
     unit = adapter.unit_ms(schedule.parameters)
-    hop = min(conditions_of(schedule).hop_ms, max(1, unit * random.choice(HOPS_PERCENT[:2]) // 100))
-    load = Conditions(nodes, hop, (), LASTING_PAYMENTS, unit * len(liars), schedule.parameters)
+    hop_ms = min(conditions_of(schedule).hop_ms, max(1, unit * random.choice(HOPS_PERCENT[:2]) // 100))
+    load = Conditions(
+        nodes, hop_ms, payments=LONG_RUN_PAYMENTS, interval_ms=unit * len(liars), parameters=schedule.parameters
+    )
     plain = load.schedule(adapter, schedule.seed)
-    plans = (Plan(0, 0, liar, WITHHELD_CERTIFICATE) for liar in liars)
+    plans = (Plan(at=0, lasting=0, place=liar, plan=WITHHELD_CERTIFICATE) for liar in liars)
     harder = replace(plain, liars=liars, wire=schedule.wire, steps=(*plain.steps, *plans))
     return harder if is_tolerated(adapter, harder) else schedule
 
 
-_VARIANTS = (_with_short_caps, _with_return, _with_lies)
+_VARIANTS = (_with_short_caps, _with_returning_members, _with_lies)
 
 
-def outage_of(schedule: EngineSchedule) -> int:
+def last_outage_end_ms(schedule: EngineSchedule) -> int:
     """Return the end of the schedule's last outage of messages or members (ms)."""
     outages = (step for step in schedule.steps if isinstance(step, KindLoss | Crash))
     return max((step.at + step.lasting for step in outages), default=0)
@@ -208,9 +218,10 @@ def conditions_of(schedule: EngineSchedule) -> Conditions:
 
     Byzantine members count as `offline`, since they must do no more harm than offline ones.
     """
-    hop = max((step.high for step in schedule.steps if isinstance(step, LinkFaults)), default=10)
+    # Without a `LinkFaults` step, the simulated network delays a message by at most 10 ms.
+    hop_ms = max((step.high for step in schedule.steps if isinstance(step, LinkFaults)), default=10)
     faulty = {step.place for step in schedule.steps if isinstance(step, Crash) and not step.lasting} | {*schedule.liars}
-    return Conditions(schedule.nodes, hop, tuple(sorted(faulty)), parameters=schedule.parameters)
+    return Conditions(schedule.nodes, hop_ms, tuple(sorted(faulty)), parameters=schedule.parameters)
 
 
 def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
@@ -225,10 +236,11 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
         world.excuse(f"liveness: slots of {slots.slot_ms:,} ms, so steady delays are at most {slots.hop_ms_max:,} ms")
     try:
         limit_ms = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
+        # Some protocols get extra time to recover, as a multiple of the outage's length.
         limit_ms += adapter.recovery_outages * sum(
             step.lasting for step in schedule.steps if isinstance(step, KindLoss)
         )
-        outage_end_ms = outage_of(schedule)
+        outage_end_ms = last_outage_end_ms(schedule)
         run.run(limit_ms + outage_end_ms)
         _judge_liveness(run, conditions, outage_end_ms, limit_ms)
         if outage_end_ms:
@@ -249,7 +261,7 @@ def _has_short_cap(conditions: Conditions) -> bool:
 
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:
-    """Judge all payments, those sent before the end of an outage from its end on. Raises Violation."""
+    """Raise Violation if a payment took over `limit_ms`. Time before the outage's end, `outage_ms`, does not count."""
     waits = run.waits
     began = {payment: max(sent // MILLISECOND, outage_ms) for payment, sent in waits.sent.items()}
     ended = {payment: waits.sent[payment] // MILLISECOND + latency for payment, latency in waits.latency.items()}

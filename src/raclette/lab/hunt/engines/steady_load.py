@@ -41,46 +41,49 @@ from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import EPOCH_S
 
 _STREAM = 107
-SIZES = (4, 4, 5, 7, 7)
+COMMITTEE_SIZES = (4, 4, 5, 7, 7)
 # Length of a run in units of time (`_unit_ms`), and transactions per unit.
-UNITS, SUBMITS = 3, 3
+RUN_UNITS, SUBMITS_PER_UNIT = 3, 3
 # Units allowed for replacing a crashed leader; such a crash extends the run by as many.
-FALL_UNITS = 4
+LEADER_CHANGE_UNITS = 4
 LIES_MAX = 5
 # Unsolicited messages per Byzantine replica and unit: enough to keep resetting a timer that wrongly reacts to them.
 UNSOLICITED_COUNT = 3
-# Units after a liar's lost turn within which everything is as before.
+# For this many units after a liar's turn as leader, delays and new message kinds are not violations.
 EXCUSED_UNITS = 3
-# The first `LEADERS` replicas are honest, so that the first leader is, whether rounds count from 0 or from 1.
-LEADERS = 2
+# Replicas 0 and 1 are never liars, so the first leader is honest whether rounds count from 0 or from 1.
+HONEST_LEADERS = 2
 
 
 def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
-    nodes = fitted_size(adapter.protocol, random.choice(SIZES))
+    nodes = fitted_size(adapter.protocol, random.choice(COMMITTEE_SIZES))
     parameters = adapter.draw_parameters(random)
     while not adapter.suits_calm(parameters):
         parameters = adapter.draw_parameters(random)
     unit = _unit_ms(adapter, parameters)
     liars_max = adapter.liars_max(nodes)
     leader_crashes = liars_max > 1 and random.chance(2, 3)
-    units = UNITS + FALL_UNITS * leader_crashes
+    units = RUN_UNITS + LEADER_CHANGE_UNITS * leader_crashes
     liars = (
-        tuple(sorted(random.sample(range(LEADERS, nodes), random.between(1, liars_max - leader_crashes))))
+        tuple(sorted(random.sample(range(HONEST_LEADERS, nodes), random.between(1, liars_max - leader_crashes))))
         if liars_max
         else ()
     )
     twins = tuple(liar for liar in liars if random.chance(1, 2))
     places = tuple(range(nodes + len(twins)))
-    steps: list[Step] = [Submit(unit * number // SUBMITS, number, places) for number in range(SUBMITS * units)]
+    steps: list[Step] = [
+        Submit(unit * number // SUBMITS_PER_UNIT, number, places) for number in range(SUBMITS_PER_UNIT * units)
+    ]
     if twins:
-        steps.append(KindLoss(0, 0, tuple(adapter.kinds), places[nodes:]))
+        # The liars' second instances (twins) receive nothing. `lasting=0` means for the whole schedule.
+        steps.append(KindLoss(at=0, lasting=0, kinds=tuple(adapter.kinds), deaf=places[nodes:]))
     if leader_crashes:
-        steps.append(Crash((UNITS - 1) * unit, lasting=0, place=0))
+        steps.append(Crash((RUN_UNITS - 1) * unit, lasting=0, place=0))
     for liar in liars:
         steps += _draw_lies(adapter, random, liar, places)
-        steps += _unsolicited(random, liar, units * unit, UNSOLICITED_COUNT * units, places)
+        steps += _draw_unsolicited(random, liar, units * unit, UNSOLICITED_COUNT * units, places)
     return EngineSchedule(
         protocol=adapter.protocol,
         seed=seed,
@@ -105,18 +108,18 @@ def _draw_lies(adapter: Adapter, random: Random, liar: int, places: tuple[int, .
     duties = set(adapter.duties)
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
     for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
-        yield Lie(0, 0, liar, name, places, dutiful=True)
+        yield Lie(at=0, lasting=0, place=liar, lie=name, fooled=places, dutiful=True)
     for name in adapter.retorts:
         if random.chance(1, 2):
-            yield Lie(0, 0, liar, name, places, dutiful=True)
+            yield Lie(at=0, lasting=0, place=liar, lie=name, fooled=places, dutiful=True)
 
 
-def _unsolicited(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
+def _draw_unsolicited(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
     """Yield `count` steps of unsolicited messages at roughly equal intervals."""
     for number in range(count):
         to = places if random.chance(1, 2) else tuple(random.sample(places, 1))
         at = (duration * number + random.below(duration)) // count
-        yield Unsolicited(at, liar, random.choice(TRICKS), to, random.choice((1, 1, 2, 9)))
+        yield Unsolicited(at, liar, random.choice(TRICKS), to, times=random.choice((1, 1, 2, 9)))
 
 
 class ControlRecorder(Checker):
@@ -143,11 +146,11 @@ class ControlRecorder(Checker):
 class HarmlessLies(Checker):
     """Invariant: lies cause no new kinds of honest messages and no significant delay."""
 
-    def __init__(self, schedule: EngineSchedule, honest: ControlRecorder, unit_ms: int) -> None:
+    def __init__(self, schedule: EngineSchedule, control: ControlRecorder, unit_ms: int) -> None:
         self._end_ms = schedule.duration
         self._unit_ns = unit_ms * MILLISECOND
         self._leader_crashes = any(isinstance(step, Crash) for step in schedule.steps)
-        self._control_kinds = honest.kinds
+        self._control_kinds = control.kinds
         # Delays are excused until this time, after a Byzantine leader's turn.
         self._excused_until = 0
         start = EPOCH_S * SECOND
@@ -157,12 +160,12 @@ class HarmlessLies(Checker):
             if isinstance(step, Submit)
         }
         # (when it must be executed everywhere, transaction), the last one first.
-        self._due = [(self._deadline(at, honest.executed.get(tx)), tx) for tx, at in sent.items()]
-        self._due.sort(reverse=True)
+        self._deadlines = [(self._deadline(at, control.executed.get(tx)), tx) for tx, at in sent.items()]
+        self._deadlines.sort(reverse=True)
 
     def _deadline(self, sent: int, executed: int | None) -> int:
-        """Allow twice the control run's latency, at most the time needed to replace a crashed leader."""
-        latest = sent + FALL_UNITS * self._unit_ns
+        """Allow twice the control run's latency plus half a unit, but at most the time for a leader change."""
+        latest = sent + LEADER_CHANGE_UNITS * self._unit_ns
         return latest if executed is None else min(latest, 2 * executed - sent + self._unit_ns // 2)
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -170,21 +173,25 @@ class HarmlessLies(Checker):
         if message.kind in self._control_kinds or author_of(message) is None or world.elapsed_ms > self._end_ms:
             return
         if _follows_liar(replica):
-            self._excuse(replica)
+            self._allow_delays(replica)
         elif not self._leader_crashes and world.now > self._excused_until:
             detail = f"{replica.name} sends {message.kind}, which no replica sends in the control run"
             raise Violation("calm", detail, replica.number)
 
-    def _excuse(self, replica: Replica) -> None:
+    def _allow_delays(self, replica: Replica) -> None:
         replica.world.excuse("calm: a liar leads, or the engine names no leader")
         self._excused_until = replica.world.now + EXCUSED_UNITS * self._unit_ns
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         world = replica.world
-        if self._due and _follows_liar(replica):
-            self._excuse(replica)
-        while self._due and max(self._due[-1][0], self._excused_until) < world.now and world.elapsed_ms <= self._end_ms:
-            _, transaction = self._due.pop()
+        if self._deadlines and _follows_liar(replica):
+            self._allow_delays(replica)
+        while (
+            self._deadlines
+            and max(self._deadlines[-1][0], self._excused_until) < world.now
+            and world.elapsed_ms <= self._end_ms
+        ):
+            _, transaction = self._deadlines.pop()
             late = [other for other in world.alive if transaction not in other.chain.included]
             if late:
                 detail = f"{quoted(transaction)} is late at {late[0].name}, compared with the control run without lies"
@@ -201,12 +208,12 @@ def _follows_liar(replica: Replica) -> bool:
 class Accountability(Checker):
     """Invariant: an equivocation at the current height, in one of `kinds`, causes an accusation at once."""
 
-    def __init__(self, adapter: Adapter, words: StatementReader, kinds: Sequence[str]) -> None:
+    def __init__(self, adapter: Adapter, reader: StatementReader, kinds: Sequence[str]) -> None:
         self._adapter = adapter
-        self._reader = words
+        self._reader = reader
         self._kinds = kinds
         # Each place's final height after its previous event.
-        self._heights: dict[int, int] = {}
+        self._final_heights: dict[int, int] = {}
         # (receiver's place, author, kind) -> (receiver's final height, {statement received at it: its block's hash}).
         self._received: dict[tuple[int, bytes, str], tuple[int, dict[SignedStatement, bytes]]] = {}
         # (place, author, height or round) of each accusation.
@@ -215,14 +222,14 @@ class Accountability(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        place, height = replica.place, self._heights.get(replica.place, 0)
-        self._heights[place] = replica.height
+        place, height = replica.place, self._final_heights.get(replica.place, 0)
+        self._final_heights[place] = replica.height
         message = event.message if isinstance(event, Received) else None
-        number = None if message is None else height_of(message) or self._adapter.round_of(message)
+        height_or_round = None if message is None else height_of(message) or self._adapter.round_of(message)
         for effect in effects:
             if isinstance(effect, Accuse) and effect.evidence:
-                self._accused |= {(place, effect.peer, height + 1), (place, effect.peer, number or 0)}
-        if message is not None and message.kind in self._kinds and number == height + 1:
+                self._accused |= {(place, effect.peer, height + 1), (place, effect.peer, height_or_round or 0)}
+        if message is not None and message.kind in self._kinds and height_or_round == height + 1:
             self._judge(replica, height, message)
 
     def _judge(self, replica: Replica, height: int, message: Message) -> None:
@@ -237,8 +244,8 @@ class Accountability(Checker):
         # A replica may drop an author's votes once that author votes in another round, or once their round has decided.
         # A statement's `place` is the position that it was signed for, not a replica's index.
         contradicts = len(received) > 1 and len({other.place for other in received}) == 1
-        is_over = any(_is_final(replica, block_hash) for block_hash in received.values())
-        if contradicts and not is_over and (replica.place, signed.author, height + 1) not in self._accused:
+        is_decided = any(_is_final(replica, block_hash) for block_hash in received.values())
+        if contradicts and not is_decided and (replica.place, signed.author, height + 1) not in self._accused:
             detail = f"{replica.name} receives two conflicting {signed.kind}s of one author and makes no accusation"
             raise Violation("accountability", detail, replica.number)
 
@@ -261,8 +268,9 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     chains = [replica.chain for replica in world.replicas]
     reader = StatementReader(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
     reader.learn(control.messages)
+    # `convicts` lists the message kinds whose equivocation the protocol must prove.
     checks: list[Checker] = [Accountability(adapter, reader, adapter.convicts)]
-    if not adapter.power(world.parameters, schedule.nodes):
+    if not adapter.power(world.parameters, schedule.nodes):  # no replica has hash power
         checks.append(HarmlessLies(schedule, control, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)
     # Block times are random under proof of work, so the two runs cannot be compared.

@@ -163,7 +163,7 @@ STEPS: Mapping[str, type[Step]] = {
     "babble": Unsolicited,
     "plan": Plan,
 }
-Lasting = TypeVar("Lasting", Cut, KindLoss, LinkFaults, Lie, Plan)
+TimedStep = TypeVar("TimedStep", Cut, KindLoss, LinkFaults, Lie, Plan)
 KIND_OF: Mapping[type[Step], str] = {cls: name for name, cls in STEPS.items()}
 
 
@@ -206,15 +206,16 @@ class StepRunner:
         self._absent: Collection[int] = ()
         self.healed = False
         for step in steps:
-            self._plan(step)
+            self._register(step)
         if isolations := [step for step in steps if isinstance(step, Isolation)]:
             self._isolations = Isolations(isolations, self._later, self._on_isolation, height_of)
         if any(isinstance(step, Lie | Plan) for step in steps):
+            # These hooks replace a liar's outgoing messages, and observe its incoming ones.
             world.twist, world.overhear = self._liars.twist, self._liars.overhear
         if self._round_groups or self._phase_cuts or self._message_faults or self._isolations:
             world.drops = self._drops
 
-    def _plan(self, step: Step) -> None:
+    def _register(self, step: Step) -> None:
         """Index a step that applies to particular messages, or schedule the start of a timed one."""
         match step:
             case RoundCut(round=number, groups=groups):
@@ -240,18 +241,18 @@ class StepRunner:
                 for instance in self.world.instances:
                     same_side = [p for p, group in enumerate(step.groups) if group == step.groups[instance.place]]
                     self.world.note(instance, "partition", {"with": same_side})
-                self._enforce(self._cuts, step, self._log_healing)
+                self._activate(self._cuts, step, self._log_healing)
             case KindLoss():
                 self.tally["withheld-kinds"] += 1
-                self._enforce(self._losses, step)
+                self._activate(self._losses, step)
             case LinkFaults():
                 self.tally["rough-links"] += 1
-                self._enforce(self._link_faults, step, self._set_links)
+                self._activate(self._link_faults, step, self._set_links)
                 self._set_links()
             case Lie():
-                self._enforce(self._liars.lies, step)
+                self._activate(self._liars.lies, step)
             case Plan():
-                self._enforce(self._liars.plans, step)
+                self._activate(self._liars.plans, step)
             case Crash():
                 self._crash(step)
             case Unsolicited():
@@ -261,7 +262,7 @@ class StepRunner:
                 self.world[place].skew += ms * MILLISECOND
                 self._later(lasting, lambda: self._unskew(place, ms))
 
-    def _enforce(self, active: list[Lasting], step: Lasting, ended: Callable[[], None] | None = None) -> None:
+    def _activate(self, active: list[TimedStep], step: TimedStep, on_end: Callable[[], None] | None = None) -> None:
         """Keep `step` in force for as long as it lasts."""
         active.append(step)
         self.world.drops = self._drops
@@ -269,8 +270,8 @@ class StepRunner:
         def end() -> None:
             if step in active:
                 active.remove(step)
-                if ended is not None:
-                    ended()
+                if on_end is not None:
+                    on_end()
 
         self._later(step.lasting, end)
 
@@ -330,7 +331,7 @@ class StepRunner:
                 return True
         if (self._round_groups or self._phase_cuts) and self._is_cut_in_its_round(source, target, message):
             return True
-        return bool(self._message_faults) and self._is_lost(sender, receiver, message)
+        return bool(self._message_faults) and self._apply_message_fault(sender, receiver, message)
 
     def _is_cut_in_its_round(self, sender: int, receiver: int, message: Message) -> bool:
         number = self.adapter.round_of(message)
@@ -345,7 +346,7 @@ class StepRunner:
                 return True
         return False
 
-    def _is_lost(self, sender: Replica, receiver: Replica, message: Message) -> bool:
+    def _apply_message_fault(self, sender: Replica, receiver: Replica, message: Message) -> bool:
         """Count the message and apply its `MessageFault`, if any; return whether the original is dropped."""
         key = (sender.place, receiver.place, message.kind)
         number = self._sent_counts[key]
@@ -365,12 +366,12 @@ class StepRunner:
             if step.fells(instance.place):
                 lasting = step.lasting if instance.place == step.alone else 1
                 # Deferred, so that the current event completes.
-                self.world.at(0, partial(self._crash, Crash(0, lasting, instance.place)))
+                self.world.at(0, partial(self._crash, Crash(at=0, lasting=lasting, place=instance.place)))
 
-    # The end
+    # Healing
 
     def heal(self, *, silence_liars: bool, absent: Collection[int] = ()) -> None:
-        """End all faults and restart all places but the `absent`, which stop; so do liars with `silence_liars`."""
+        """End all faults, stop the `absent` places and restart the others. With `silence_liars`, stop the liars too."""
         self.healed, self._absent = True, absent
         world = self.world
         for active in (self._cuts, self._losses, self._link_faults):
@@ -388,7 +389,7 @@ class StepRunner:
             self._liars.plans.clear()
             for instance in world.instances:
                 if not instance.honest:
-                    instance.crash(0)
+                    instance.crash(kept=0)
 
     def keep_lying(self, period_ms: int) -> None:
         """Put all lies and plans in force permanently; repeat unsolicited messages and retorts every `period_ms`."""

@@ -2,8 +2,8 @@
 
 Only one replica receives a phase. Its next new message about the block (COMMIT, after the others' PREPAREs) shows that
 it holds the certificate; from that message on it is isolated, and the replica that was cut off until then returns. The
-others continue unaware and may decide differently. Timed faults seldom hit this moment. A corpus of rare schedules
-would not replace it: they depend on exact times, which every change of an engine moves.
+others continue unaware and may decide differently. Timed faults seldom hit this moment. Stored schedules that hit it
+could not replace this fault: they depend on exact times, which shift whenever an engine changes.
 
 A *phase* is a message kind of a round, and a *place* is a replica's index. `steps.StepRunner` passes each message to
 `Isolations.drops` until the simulated network (the *world*) *heals*, which ends all faults.
@@ -51,18 +51,18 @@ def _kind_of(message: Message) -> str:
 
 
 class Isolations:
-    """Isolations of one schedule. `later(ms, action)` schedules an action; `strike(isolation)` reports a trigger."""
+    """Runner of a schedule's isolations. `later(ms, action)` schedules an action, which never runs if `ms` is 0."""
 
     def __init__(
         self,
         steps: Sequence[Isolation],
         later: Callable[[int, Callable[[], None]], None],
-        strike: Callable[[Isolation], None],
+        on_trigger: Callable[[Isolation], None],
         height_of: Callable[[Message], int | None],
     ) -> None:
         # The isolations that remain; only the first is armed.
         self._steps = list(steps)
-        self._later, self._on_trigger, self._height_of = later, strike, height_of
+        self._later, self._on_trigger, self._height_of = later, on_trigger, height_of
         self._isolated: list[int] = []
         self._suppressed_blocks: list[bytes] = []
         # The (kind, block hash) pairs that the victim has sent, and the blocks for which it has received the phase.

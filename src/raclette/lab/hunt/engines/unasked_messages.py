@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _STREAM = 1 << 51
 # Number of recent messages per replica, and of recent heights, to choose from.
-RECENT = 12
+RECENT_COUNT = 12
 AGAIN, OTHERWISE = TRICKS = ("again", "otherwise")
 
 
@@ -35,16 +35,19 @@ class Unsolicited:
 
 def unsolicited_messages(world: "EngineWorld", step: Unsolicited) -> Sequence[Message]:
     """Return the step's message; empty if there is none to replay or alter."""
+    # The random sequence depends on the step's time and place, and not on the other steps.
     random = Random(world.seed, _STREAM + 64 * step.at + step.place)
     liar = world[step.place]
     if step.trick == AGAIN:
-        recent = [message for replica in world.instances for message in replica.sent[-RECENT:]]
+        recent = [message for replica in world.instances for message in replica.sent[-RECENT_COUNT:]]
         return random.sample(recent, 1) if recent else ()
-    signed = [message for message in liar.sent if message.claims() and not carries_block(message)][-RECENT:]
+    signed = [message for message in liar.sent if message.claims() and not carries_block(message)][-RECENT_COUNT:]
     if not signed:
         return ()
     chain = liar.chain
-    headers = (chain.canonical(height) for height in range(max(0, chain.head.number - RECENT), chain.head.number + 1))
+    headers = (
+        chain.canonical(height) for height in range(max(0, chain.head.number - RECENT_COUNT), chain.head.number + 1)
+    )
     # The candidates for an altered block hash include that of a block that does not exist.
     hashes = [random.bytes(HASH_BYTES), *(header.hash for header in headers if header is not None)]
     hashes = random.sample(hashes, len(hashes))

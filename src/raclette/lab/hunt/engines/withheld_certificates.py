@@ -1,6 +1,6 @@
 """Plan `withheld-certificate`: a Byzantine leader completes a certificate alone and shows it during a later proposal.
 
-All its messages are true, so it leaves no evidence. It may cost the liar's turn and the next honest leader's.
+The leader forges nothing, so it leaves no evidence. The attack may waste its own turn and the next honest leader's.
 
 A *plan* (`plans.LiePlan`) decides who receives each message of a Byzantine replica, the *liar*. A *place* is the index
 of a replica in the simulated network, the *world*. A message's *claims* are its signatures.
@@ -46,7 +46,7 @@ class WithheldCertificate(Checker):
         world.checkers = [*world.checkers, self]
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
-        """Return the receivers that do not get the message (`plans.LiePlan`)."""
+        """Filter a message that the liar sends: map each place that must not receive it to an empty tuple."""
         if self._is_proposal(self._replica, message):
             return {place: () for place in self._honest if place not in self._proposal_receivers}
         if len({claim.author for claim in message.claims()}) > 1:

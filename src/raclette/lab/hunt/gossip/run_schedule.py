@@ -45,18 +45,18 @@ LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
 # Time that the deadline allows for round trips and batching, besides the delays of the machine's own limits.
 SLACK_NS = 300 * MILLISECOND
 # In a run with flooders, the most announced but missing items that a machine tracks for one peer.
-SHARE = 3 * ITEMS_MAX
+MISSING_PER_PEER = 3 * ITEMS_MAX
 
 
 class Mesh:
-    """Fully connected gossip machines. `had[node]` maps each item to the time at which the node got it."""
+    """Fully connected gossip machines. `received_at[node]` maps each item to the time at which the node got it."""
 
     def __init__(self, schedule: GossipSchedule, sink: Sink | None) -> None:
         self.schedule, self.topic = schedule, Topic(schedule.topic)
         self.now = 0
         self.happened: Counter[str] = Counter()
-        self.names = [sha256(b"gossip %d" % node) for node in range(schedule.nodes)]
-        self.had: list[dict[bytes, int]] = [{} for _ in self.names]
+        self.node_ids = [sha256(b"gossip %d" % node) for node in range(schedule.nodes)]
+        self.received_at: list[dict[bytes, int]] = [{} for _ in self.node_ids]
         limits = GossipLimits()
         self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste, seen_max=4 * schedule.items)
         limits = GossipLimits(topics={self.topic: self.limits})
@@ -65,17 +65,19 @@ class Mesh:
             # Make the table of missing items small enough to flood. A peer's equal share of it still holds all real
             # items.
             links = schedule.nodes + schedule.flooders
-            limits = replace(limits, missing_max=links * ITEMS_MAX, missing_peer_max=SHARE, missing_peer_min=ITEMS_MAX)
-        self._machines = [Gossip(name, limits) for name in self.names]
+            limits = replace(
+                limits, missing_max=links * ITEMS_MAX, missing_peer_max=MISSING_PER_PEER, missing_peer_min=ITEMS_MAX
+            )
+        self._machines = [Gossip(name, limits) for name in self.node_ids]
         self._sink = sink
         self._random = Random(schedule.seed, _STREAM)
-        self._index = {name: node for node, name in enumerate(self.names)}
+        self._node_of_id = {name: node for node, name in enumerate(self.node_ids)}
         # How often each link came up or broke; odd while it is up. A message is lost if this changes in flight.
         self._sessions: Counter[frozenset[int]] = Counter()
         # How many breaks keep a link down.
-        self._broken: Counter[frozenset[int]] = Counter()
+        self._active_breaks: Counter[frozenset[int]] = Counter()
         # How often each (node, timer name) was set. Only the latest setting fires.
-        self._timers: Counter[tuple[int, str]] = Counter()
+        self._timer_generations: Counter[tuple[int, str]] = Counter()
         # A heap of (due time, sequence number, action).
         self._events: list[tuple[int, int, Callable[[], None]]] = []
         self._sequence = 0
@@ -100,19 +102,19 @@ class Mesh:
 
     def publish(self, node: int, item: bytes) -> None:
         """Publish a client's item at this machine."""
-        self.had[node][item] = self.now
+        self.received_at[node][item] = self.now
         self._handle(node, Publish(self.now, self.topic, (item,)))
 
-    def flood(self, real: tuple[bytes, ...]) -> None:
-        """Let the flooders announce the `real` items and invented ones, now and in each later period."""
-        self.later(self.schedule.flood_ms * MILLISECOND, partial(self.flood, real))
+    def flood(self, real_ids: tuple[bytes, ...]) -> None:
+        """Let the flooders announce `real_ids` and invented ones, now and in each later period."""
+        self.later(self.schedule.flood_ms * MILLISECOND, partial(self.flood, real_ids))
         self.happened["floods"] += 1
         for flooder in self._flooders:
-            ids = (*real, *(flooder + bytes([number]) for number in range(SHARE)))
+            ids = (*real_ids, *(flooder + bytes([number]) for number in range(MISSING_PER_PEER)))
             for node in self.schedule.honest:
                 self._handle(node, GotIHave(self.now, flooder, self.topic, ids))
 
-    def seen_after_surplus(self, node: int) -> int:
+    def count_remembered_after_overflow(self, node: int) -> int:
         """Publish more items than a machine may remember, without sending any; return how many it remembers."""
         machine, surplus = self._machines[node], range(2 * self.limits.seen_max)
         machine.handle(Publish(self.now, self.topic, tuple(number.to_bytes(32) for number in surplus)))
@@ -124,23 +126,23 @@ class Mesh:
         self._sessions[link] += 1
         a, b = sorted(link)
         for node, peer in ((a, b), (b, a)):
-            self._handle(node, PeerUp(self.now, self.names[peer]))
-            self._handle(node, Offer(self.now, self.names[peer], self.topic, tuple(self.had[node])))
+            self._handle(node, PeerUp(self.now, self.node_ids[peer]))
+            self._handle(node, Offer(self.now, self.node_ids[peer], self.topic, tuple(self.received_at[node])))
 
-    def cut(self, one: Break) -> None:
+    def cut(self, link_failure: Break) -> None:
         """Break a link now, and schedule its repair."""
-        link = frozenset((one.a, one.b))
-        self._broken[link] += 1
-        self.later(one.lasting * MILLISECOND, partial(self._repair, link))
+        link = frozenset((link_failure.a, link_failure.b))
+        self._active_breaks[link] += 1
+        self.later(link_failure.lasting * MILLISECOND, partial(self._repair, link))
         if self._sessions[link] % 2:
             self._sessions[link] += 1
             self.happened["broken-links"] += 1
-            for node, peer in ((one.a, one.b), (one.b, one.a)):
-                self._handle(node, PeerDown(self.now, self.names[peer]))
+            for node, peer in ((link_failure.a, link_failure.b), (link_failure.b, link_failure.a)):
+                self._handle(node, PeerDown(self.now, self.node_ids[peer]))
 
     def _repair(self, link: frozenset[int]) -> None:
-        self._broken[link] -= 1
-        if not self._broken[link]:
+        self._active_breaks[link] -= 1
+        if not self._active_breaks[link]:
             self._connect(link)
 
     # Machines
@@ -152,26 +154,28 @@ class Mesh:
     def _carry_out(self, node: int, effect: Effect) -> None:
         match effect:
             case Deliver(peer, topic, ids):
-                self.had[node] |= dict.fromkeys(ids, self.now)
+                self.received_at[node] |= dict.fromkeys(ids, self.now)
                 self._handle(node, Publish(self.now, topic, ids, peer))
             case SendItems(peers, topic, ids):
-                held = tuple(item for item in ids if item in self.had[node])
+                held = tuple(item for item in ids if item in self.received_at[node])
                 # A silent node announces in place of sending. `_arrive` fills in the event's time.
                 event_type: Callable[..., Event] = GotIHave if node in self.schedule.lies else GotItems
-                self._send(node, peers, event_type(0, self.names[node], topic, held))
+                self._send(node, peers, event_type(0, self.node_ids[node], topic, held))
             case SendControl(peers, verb, topic, ids):
                 self.happened[verb.name.lower()] += 1
-                self._send(node, peers, _EVENT_OF_VERB[verb](0, self.names[node], topic, ids))
+                self._send(node, peers, _EVENT_OF_VERB[verb](0, self.node_ids[node], topic, ids))
             case _:  # set a timer
-                self._timers[node, effect.name] += 1
-                self.later(effect.delay, partial(self._fire, node, effect.name, self._timers[node, effect.name]))
+                self._timer_generations[node, effect.name] += 1
+                self.later(
+                    effect.delay, partial(self._fire, node, effect.name, self._timer_generations[node, effect.name])
+                )
 
     def _fire(self, node: int, name: str, generation: int) -> None:
-        if self._timers[node, name] == generation:
+        if self._timer_generations[node, name] == generation:
             self._handle(node, TimerFired(self.now, name))
 
     def _send(self, node: int, peers: tuple[bytes, ...], event: Event) -> None:
-        for peer in [self._index[name] for name in peers if name in self._index]:
+        for peer in [self._node_of_id[name] for name in peers if name in self._node_of_id]:
             link = frozenset((node, peer))
             arrive = partial(self._arrive, link, self._sessions[link], peer, event)
             self.later(self._random.between(*LATENCY_NS), arrive)
@@ -204,12 +208,12 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     mesh.run_until(LASTING_MS * MILLISECOND + grace_ns)
     breaches = []
     for node in schedule.honest:
-        lacking = [number for number, item in enumerate(items) if item not in mesh.had[node]]
+        lacking = [number for number, item in enumerate(items) if item not in mesh.received_at[node]]
         if lacking:
             detail = f"it lacks item {lacking[0]}, {grace_ns // MILLISECOND} ms after all links are whole"
             breaches.append(Breach("gossip", detail, mesh.now, node))
     node = schedule.honest[0]
-    if (seen := mesh.seen_after_surplus(node)) > limits.seen_max:
+    if (seen := mesh.count_remembered_after_overflow(node)) > limits.seen_max:
         breaches.append(Breach("memory", f"gossip remembers {seen} ids, at most {limits.seen_max}", mesh.now, node))
-    digest = sha256(repr([sorted(had.items()) for had in mesh.had]).encode()).hex()[:16]
+    digest = sha256(repr([sorted(received_at.items()) for received_at in mesh.received_at]).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, tuple(breaches[:1]), dict(sorted(mesh.happened.items())), digest)

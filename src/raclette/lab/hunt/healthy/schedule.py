@@ -1,4 +1,9 @@
-"""The schedule of a healthy run: nodes with unequal distances and links, and episodes of load."""
+"""The input (*schedule*) of a latency test on a fault-free (*healthy*) network, and its generation from a seed.
+
+A schedule gives each node a position and a bandwidth, and lists *episodes*: batches of payments that are sent one after
+the other. `bursts` calls `draw_healthy`, and `run_schedule` runs the result. A failing schedule is shrunk by removing
+episodes and through `simpler`. A value that is repeated in a `random.choice` is drawn more often.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -13,15 +18,22 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 
-_STREAM = 257
-ACCOUNTS = 100
+_STREAM = 257  # selects one of the seed's independent random sequences
+ACCOUNTS = 100  # funded in genesis
 LEDGERS = ("bank", "evm", "coins")
-_POOL = MempoolLimits()
-# Counts at which a node begins to treat a burst differently.
-_BURST_LIMITS = (_POOL.gap_max, WINDOW_BYTES // ITEM_BYTES_MIN, _POOL.sender_count_max, _POOL.count_max)
-# The most transactions of a burst times the nodes, which bounds a run's CPU time.
+_MEMPOOL_LIMITS = MempoolLimits()
+# Numbers of transactions at which a node reaches a limit: the largest nonce gap, the open requests to one peer, one
+# sender's share of the mempool, and the whole mempool.
+_BURST_LIMITS = (
+    _MEMPOOL_LIMITS.gap_max,
+    WINDOW_BYTES // ITEM_BYTES_MIN,
+    _MEMPOOL_LIMITS.sender_count_max,
+    _MEMPOOL_LIMITS.count_max,
+)
+# Limit on (transactions of a burst) * (nodes), which bounds a run's CPU time.
 _COPIES_MAX = 50_000
-_SIZES = ((0,), (0, 0, LARGE_BYTES // 2, LARGE_BYTES), (4_000, 0), (4_000, 0), (4_000,), (24_000, 0, 0))
+# Choices for `Episode.sizes`. Nodes announce a transaction above `LARGE_BYTES` instead of sending it at once.
+_PADDING_PATTERNS = ((0,), (0, 0, LARGE_BYTES // 2, LARGE_BYTES), (4_000, 0), (4_000, 0), (4_000,), (24_000, 0, 0))
 
 
 def can_pay_on(ledger: str) -> bool:
@@ -36,7 +48,7 @@ def has_outputs(ledger: str) -> bool:
 
 @dataclass(frozen=True)
 class Site:
-    """A node's position on a line, whose distances are one-way delays, and the rate of its link in both directions."""
+    """A node's position on a line, and its bandwidth. The distance between two positions is a one-way delay."""
 
     position_ms: int = 0
     mbit_per_s: int = 100
@@ -90,6 +102,7 @@ class HealthySchedule(Schedule):
 
     @property
     def places(self) -> int:
+        """The number of nodes."""
         return len(self.sites)
 
     def simpler(self) -> Iterator["HealthySchedule"]:
@@ -104,43 +117,43 @@ class HealthySchedule(Schedule):
         ]
 
     def check(self, path: str) -> None:
-        def within(key: str, least: int, most: int, *values: int) -> None:
-            if not values or not least <= min(values) <= max(values) <= most:
-                raise ConfigError(f"{path}.{key}: {list(values)}; accepted are {least:,} to {most:,}")
+        def check_range(key: str, minimum: int, maximum: int, *values: int) -> None:
+            if not values or not minimum <= min(values) <= max(values) <= maximum:
+                raise ConfigError(f"{path}.{key}: {list(values)}; accepted are {minimum:,} to {maximum:,}")
 
-        paying = [name for name in BUILT_IN if can_pay_on(name)]
-        if self.ledger not in paying:
-            raise ConfigError(f"{path}.ledger: {self.ledger!r}; accepted are {', '.join(paying)}")
-        within("sites", 1, 32, self.places)
-        within("sites.position_ms", 0, 1_000, *(site.position_ms for site in self.sites))
-        within("sites.mbit_per_s", 1, 100_000, *(site.mbit_per_s for site in self.sites))
-        within("observers", 0, self.places - 1, self.observers)
+        payment_ledgers = [name for name in BUILT_IN if can_pay_on(name)]
+        if self.ledger not in payment_ledgers:
+            raise ConfigError(f"{path}.ledger: {self.ledger!r}; accepted are {', '.join(payment_ledgers)}")
+        check_range("sites", 1, 32, self.places)
+        check_range("sites.position_ms", 0, 1_000, *(site.position_ms for site in self.sites))
+        check_range("sites.mbit_per_s", 1, 100_000, *(site.mbit_per_s for site in self.sites))
+        check_range("observers", 0, self.places - 1, self.observers)
         if self.observer_links:
-            within("observer_links", 2, self.places - 1, self.observer_links)
-        within("latency_ms", 0, 1_000, self.latency_ms)
+            check_range("observer_links", 2, self.places - 1, self.observer_links)
+        check_range("latency_ms", 0, 1_000, self.latency_ms)
         for number, episode in enumerate(self.episodes):
-            within(f"episodes.{number}.count", 1, 30 if episode.passes_on else _COPIES_MAX, episode.count)
-            within(f"episodes.{number}.interval_us", 0, 10**6, episode.interval_us)
-            within(f"episodes.{number}.idle_ms", 0, 60_000, episode.idle_ms)
-            within(f"episodes.{number}.senders", 1, ACCOUNTS, episode.senders)
-            within(f"episodes.{number}.nodes", 0, self.places - 1, *episode.nodes)
-            within(f"episodes.{number}.first_size", 0, 120_000, episode.first_size)
-            within(f"episodes.{number}.sizes", 0, 120_000, *episode.sizes)
+            check_range(f"episodes.{number}.count", 1, 30 if episode.passes_on else _COPIES_MAX, episode.count)
+            check_range(f"episodes.{number}.interval_us", 0, 10**6, episode.interval_us)
+            check_range(f"episodes.{number}.idle_ms", 0, 60_000, episode.idle_ms)
+            check_range(f"episodes.{number}.senders", 1, ACCOUNTS, episode.senders)
+            check_range(f"episodes.{number}.nodes", 0, self.places - 1, *episode.nodes)
+            check_range(f"episodes.{number}.first_size", 0, 120_000, episode.first_size)
+            check_range(f"episodes.{number}.sizes", 0, 120_000, *episode.sizes)
 
 
 def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
     """Draw the schedule of this seed."""
     random, entry = Random(seed, _STREAM), find_protocol(protocol)
-    # Where blocks are both mined and elected by stake (`ballot`), votes are flooded and blocks are small. Large runs
-    # would take minutes there.
+    # The protocol `ballot` both mines blocks (`seals`) and elects them by stake (`enrolls`). It floods votes and has
+    # small blocks, so large runs would take minutes.
     is_costly = entry.seals and entry.enrolls
     validators = 4 if is_costly else random.choice((4, 4, 4, 4, 5, 7, 10))
     observers = random.choice((0, 0, 1, 2))
     nodes, ledger = validators + observers, random.choice(LEDGERS)
-    if (own_ledger := ledger_of_seed(seed)) and can_pay_on(own_ledger):
-        ledger = own_ledger
-    rates = random.choice(((100,), (100,), (20,), (1_000, 100, 20), (100, 100, 5)))
-    sites = tuple(Site(position, random.choice(rates)) for position in _draw_positions(random, nodes))
+    if (required_ledger := ledger_of_seed(seed)) and can_pay_on(required_ledger):
+        ledger = required_ledger
+    mbit_choices = random.choice(((100,), (100,), (20,), (1_000, 100, 20), (100, 100, 5)))
+    sites = tuple(Site(position, random.choice(mbit_choices)) for position in _draw_positions(random, nodes))
     episodes = [_draw_episode(random, nodes) for _ in range(random.between(2, 4))]
     if not is_costly and random.chance(1, 6):
         episodes.insert(random.below(len(episodes)), _draw_burst(random, nodes, ledger))
@@ -159,15 +172,15 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
 
 
 def _draw_positions(random: Random, nodes: int) -> list[int]:
-    span_ms, distant = random.choice((10, 20, 40, 80)), random.below(nodes)
-    one_distant = [span_ms if node == distant else 0 for node in range(nodes)]
-    two_places = [random.choice((0, span_ms)) for _ in range(nodes)]
+    span_ms, distant_node = random.choice((10, 20, 40, 80)), random.below(nodes)
+    one_distant = [span_ms if node == distant_node else 0 for node in range(nodes)]
+    two_clusters = [random.choice((0, span_ms)) for _ in range(nodes)]
     scattered = [random.between(0, span_ms) for _ in range(nodes)]
-    return random.choice((one_distant, one_distant, two_places, scattered))
+    return random.choice((one_distant, one_distant, two_clusters, scattered))
 
 
 def _draw_episode(random: Random, nodes: int) -> Episode:
-    sizes = random.choice(_SIZES)
+    sizes = random.choice(_PADDING_PATTERNS)
     single = Episode(idle_ms=random.between(1, 4_000), nodes=(random.below(nodes),), first_size=sizes[0], sizes=sizes)
     dependent = replace(single, count=random.between(2, 12), interval_us=random.choice((0, 2_000)))
     passed_on = replace(single, count=random.between(2, 9), passes_on=True)
@@ -176,13 +189,17 @@ def _draw_episode(random: Random, nodes: int) -> Episode:
 
 
 def _draw_burst(random: Random, nodes: int, ledger: str) -> Episode:
-    """Draw a burst within a fifth of a limit. It lasts long enough for a slow link to become busy."""
-    limit = _POOL.held_max if has_outputs(ledger) else random.choice(_BURST_LIMITS)
-    is_payroll = not has_outputs(ledger) and limit <= _POOL.sender_count_max and random.chance(1, 2)
+    """Draw an episode with 80% to 120% of the payments at which a node reaches one of its limits.
+
+    The burst lasts long enough for a slow link to become busy.
+    """
+    # `held_max` limits the transactions that wait in the mempool for the output that they spend.
+    limit = _MEMPOOL_LIMITS.held_max if has_outputs(ledger) else random.choice(_BURST_LIMITS)
+    has_one_sender = not has_outputs(ledger) and limit <= _MEMPOOL_LIMITS.sender_count_max and random.chance(1, 2)
     return Episode(
         count=min(limit * random.between(80, 120) // 100, _COPIES_MAX // nodes),
         interval_us=random.choice((5, 30, 30)),
-        senders=1 if is_payroll else ACCOUNTS,
+        senders=1 if has_one_sender else ACCOUNTS,
         nodes=tuple(random.sample(range(nodes), random.choice((1, 1, 2)))),
         first_size=random.choice((0, 5_000)),
     )
