@@ -41,7 +41,7 @@ from raclette.exams.store import batch_of
 from raclette.live import backup
 from raclette.live.faucet.grants import Grant, GrantBook, request_id
 from raclette.live.folder_metadata import BACKUP_FILE, last_backup
-from raclette.live.open_database import FILE_KEY, open_origin
+from raclette.live.open_database import FILE_KEY, open_database
 from raclette.live.replaced_backups import Extent, loses_history
 from raclette.live.resets import write_reset
 from raclette.primitives.hashing import keccak256
@@ -317,7 +317,7 @@ def test_restored_node_takes_its_rules_from_its_own_genesis_file(shell: Shell) -
     false["config"]["protocol"]["validators"] = ["0x" + "11" * 32]
     rewrite({(Table.META, FILE_KEY): sha256(Path("genesis.json").read_bytes()).digest() + json.dumps(false).encode()})
     assert shell(*RESTORE).code == 0
-    opened = open_origin(Path("genesis.json"), Path("new"), with_chain=True)
+    opened = open_database(Path("genesis.json"), Path("new"), with_chain=True)
     opened.store.close()
     assert opened.genesis.protocol_parameters == genesis.protocol_parameters
 

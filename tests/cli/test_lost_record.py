@@ -11,7 +11,7 @@ from waiting import eventually
 
 from cli.consortium import Consortium, founded
 from raclette.live.database_stamp import read_stamp
-from raclette.live.folder_metadata import read_past
+from raclette.live.folder_metadata import read_metadata
 from raclette.live.health_monitor import HealthMonitor
 from raclette.live.transport import tls_transport
 from raclette.node.consensus.lost_record import SHOWN_KEY
@@ -288,12 +288,12 @@ def test_stop_notes_the_blocks_and_syncs_that_no_health_check_has_seen(tmp_path,
         if was_checked:
             net.start(0)
             eventually(lambda: net.running[0].host.watch.facts.now, "the first health check")
-        monkeypatch.setattr(HealthMonitor, "look", lambda _: None)
+        monkeypatch.setattr(HealthMonitor, "check", lambda _: None)
         if not was_checked:
             net.start(0)
         net.pay()
         net.stop(0)
-        past = read_past(data, genesis_hash)
+        past = read_metadata(data, genesis_hash)
         with closing(RocksStore(data / "db")) as store:
             assert (past.final, past.stamp) == (1, read_stamp(store)[1])
         put_back(net, 0, empty)
@@ -306,8 +306,8 @@ def test_folder_notes_a_stamp_only_after_the_database_has_synced_it(tmp_path, sh
     def recorded_sync(store):
         stamp = read_stamp(store)[1]
         for process in net.running.values():
-            process.host.watch.note()
-            noted.append((read_past(data_of(net, 0), process.genesis_hash).stamp, durable[-1]))
+            process.host.watch.save_metadata()
+            noted.append((read_metadata(data_of(net, 0), process.genesis_hash).stamp, durable[-1]))
         sync(store)
         durable.append(stamp)
 

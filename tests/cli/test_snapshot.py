@@ -30,7 +30,7 @@ from raclette.deploy import join_folder
 from raclette.exams.store import batch_of
 from raclette.exams.transport import Listener
 from raclette.live import snapshots
-from raclette.live.open_database import open_origin
+from raclette.live.open_database import open_database
 from raclette.live.resets import write_reset
 from raclette.live.snapshots import SnapshotServer
 from raclette.live.transport import snapshot_source
@@ -196,7 +196,7 @@ def node_with_blocks(shell: Shell, source: Source) -> dict:
 def assert_joined(shell: Shell, source: Source) -> None:
     checked = shell("db", "check", "new/data", "--json").json
     assert (checked["problems"], checked["chain_verified"]) == ([], True)
-    origin = open_origin(source.genesis, Path("new/data"), with_chain=True)
+    origin = open_database(source.genesis, Path("new/data"), with_chain=True)
     with closing(origin.store):
         chain, _, engine, _ = open_subject(origin.store, origin.genesis, origin.first_block())
         assert (chain.finalized, chain.first) == (source.chain.finalized, FINAL - BLOCKS_MAX + 1)
@@ -242,7 +242,7 @@ def test_verification_rejects_each_forged_part(source: Source) -> None:
 
 
 def test_format_1_verifies_and_forged_states_with_the_right_root_do_not() -> None:
-    origin = open_origin(FORMAT_1 / "genesis.json", Path("data"), with_chain=True)
+    origin = open_database(FORMAT_1 / "genesis.json", Path("data"), with_chain=True)
     with closing(origin.store):
         header = origin.first_block().header
     known, data = Known(Terms.of_genesis(origin.genesis, header), header), (FORMAT_1 / "chain.snapshot").read_bytes()
@@ -592,7 +592,7 @@ def test_join_resumes_after_a_kill_with_the_voting_record(shell: Shell, source: 
     offer = Fixed(source.file(), first=20)
     with served(source, offer) as address:
         killed(shell, address, *STEPS[step])
-        with closing(open_origin(source.genesis, Path("new/data"), with_chain=True).store) as store:
+        with closing(open_database(source.genesis, Path("new/data"), with_chain=True).store) as store:
             assert store.get(*VOTE[:2]) == VOTE[2], "a node that starts now"
         offer.offsets.clear()
         join(shell, address)
@@ -604,9 +604,9 @@ def test_start_deletes_a_new_database_whose_voting_record_it_outdates(shell: She
     """A join was killed before its renames; the operator moves the database away much later."""
     node_with_blocks(shell, source)
     shutil.copytree("new/data/db", "new/data/db.joined")
-    open_origin(source.genesis, Path("new/data"), with_chain=True).store.close()
+    open_database(source.genesis, Path("new/data"), with_chain=True).store.close()
     Path("new/data/db").rename("damaged")
-    with closing(open_origin(source.genesis, Path("new/data"), with_chain=True).store) as store:
+    with closing(open_database(source.genesis, Path("new/data"), with_chain=True).store) as store:
         assert store.get(*VOTE[:2]) is None
 
 

@@ -26,7 +26,7 @@ from raclette.deploy.ports import free_port
 from raclette.exams.transport import Listener
 from raclette.ledgers.permissions import explain_refusal
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
-from raclette.live.open_database import chain_identity, open_origin, read_genesis
+from raclette.live.open_database import chain_identity, open_database, read_genesis
 from raclette.live.transport.bootstrap import Bootstrap
 from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
 from raclette.live.transport.tls_transport import TlsTransport
@@ -143,7 +143,7 @@ def test_tracker_refuses_a_missing_or_foreign_genesis(
     monkeypatch.chdir(tmp_path)
     assert "`raclette new network` makes one, also with a tracker" in shell.refusal(2, "tracker")
     cheese, bread = (make_genesis(tmp_path / name, protocol="nakamoto") for name in ("cheese", "bread"))
-    open_origin(cheese, tmp_path / "data", with_chain=False).store.close()
+    open_database(cheese, tmp_path / "data", with_chain=False).store.close()
     (tmp_path / "tracker.toml").write_text(f'[tracker]\ndata_dir = "data"\ngenesis = "{bread}"\n')
     assert "did you mean `--config tracker.toml`?" in shell.refusal(2, "tracker")
     assert "chain" in shell.refusal(3, "tracker", "--config", "tracker.toml")

@@ -6,7 +6,7 @@ import pytest
 @pytest.fixture(autouse=True)
 def _quick_discovery(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let peers exchange addresses at once, so that no test passes only because it ends before they do."""
-    monkeypatch.setattr("raclette.live.peer_exchange.LOOK_SECONDS", 0.02)
+    monkeypatch.setattr("raclette.live.peer_exchange.CHECK_INTERVAL_S", 0.02)
 
 
 @pytest.fixture(autouse=True)

@@ -108,7 +108,7 @@ def test_disconnect_covers_peers_that_are_discovered_but_not_linked_yet(monkeypa
             eventually(lambda: carol.node_id in bob._links._exchange._records, "bob learns carol's address")
             assert (carol.disconnect("alice"), carol.disconnect("bob")) == (1, 0)
             patch.undo()
-            carol._live.background.call(carol._links._exchange.look)
+            carol._live.background.call(carol._links._exchange.announce_and_dial)
             assert carol._links.transport.wanted == ()
             assert carol._live.background.call(lambda: carol._links.transport.obstacles([bob.node_id])) == {
                 bob.node_id: "banned"

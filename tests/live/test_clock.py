@@ -31,9 +31,9 @@ def test_a_clock_set_forward_is_followed_at_once() -> None:
 
 
 def test_a_slow_answer_is_no_sign_of_a_wrong_clock() -> None:
-    assert measure_offset(asked=0, now=20 * SECOND, theirs=15 * SECOND) == 0
-    assert measure_offset(asked=100 * SECOND, now=101 * SECOND, theirs=60 * SECOND) == 40 * SECOND
-    assert measure_offset(asked=100 * SECOND, now=101 * SECOND, theirs=160 * SECOND) == -59 * SECOND
+    assert measure_offset(sent_at=0, now=20 * SECOND, peer_time=15 * SECOND) == 0
+    assert measure_offset(sent_at=100 * SECOND, now=101 * SECOND, peer_time=60 * SECOND) == 40 * SECOND
+    assert measure_offset(sent_at=100 * SECOND, now=101 * SECOND, peer_time=160 * SECOND) == -59 * SECOND
 
 
 def test_clock_offset_needs_a_majority() -> None:

@@ -39,7 +39,7 @@ class View:
 @pytest.fixture
 def store(tmp_path, monkeypatch):
     """A database with 4 MB of bodies, of which all but one are deleted."""
-    monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(compaction, "CHECK_INTERVAL_S", 0.001)
     batch = Batch()
     for key in KEYS:
         batch.put(Table.BODIES, key, os.urandom(100_000))
@@ -125,7 +125,7 @@ def test_pass_that_frees_nothing_is_logged_and_not_repeated(store, monkeypatch):
 
 @pytest.mark.parametrize("sample", [50, 50_000])
 def test_table_is_rewritten_once_a_third_is_pruned_over_several_runs(tmp_path, monkeypatch, sample):
-    monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(compaction, "CHECK_INTERVAL_S", 0.001)
     monkeypatch.setattr(stats, "SAMPLE_ROWS", sample)
     keys, passes = [os.urandom(32) for _ in range(1_000)], []
     with closing(RocksStore(tmp_path)) as store:
@@ -149,7 +149,7 @@ def test_large_index_with_mentions_is_rewritten_once_a_third_is_pruned(tmp_path,
             for kind in (SENT, MET):
                 yield row_of(Mention(kind, transaction[:20]), number, 0), b""
 
-    monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(compaction, "CHECK_INTERVAL_S", 0.001)
     monkeypatch.setattr(stats, "SAMPLE_ROWS", 50)
     with closing(RocksStore(tmp_path)) as store, capture_logs() as logged:
         store.write(Batch(*((Table.INDEX, key, value) for key, value in rows_of(1_000))))

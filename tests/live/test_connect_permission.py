@@ -125,7 +125,7 @@ def test_proposed_validator_is_admitted_and_a_removed_one_leaves_after_the_hando
             await network.refusal(1, by=0)
             record = first.node.view.terms().current.successor({network.ids[1]: 1})
             approval = approve(record, Ed25519Signer(network.seeds[0]), first.host.now() // SECOND)
-            first.host.take(first.node.submit_approvals(first.host.now(), approval))
+            first.host.apply_effects(first.node.submit_approvals(first.host.now(), approval))
             second = network.nodes[1]
             await until(lambda: all(one.node.view.terms().current.number for one in (first, second)), "term 1")
             assert second.transport.admission(network.ids[0], None) == ""

@@ -104,7 +104,7 @@ class Watched:
         self.watch.told = facts
         for _ in range(time // SECOND):
             self.now += SECOND
-            self.watch.look()
+            self.watch.check()
 
     def lines(self) -> list[tuple[str, str]]:
         return [(call.args[0], call.kwargs["name"]) for call in self.log.calls]
@@ -167,9 +167,9 @@ def test_short_event_loop_lag_is_not_a_stall() -> None:
     """When all cores are mining, every turn of the loop is slightly late."""
     host = StubHost(1).host
     for _ in range(1_000):
-        host.watch.lagged(0.03)
+        host.watch.record_lag(0.03)
     assert host.watch._gather(1).stood_still == 0
-    host.watch.lagged(3.0)
+    host.watch.record_lag(3.0)
     assert host.watch._gather(1).stood_still == 3 * SECOND
 
 
@@ -242,13 +242,13 @@ def test_idle_node_probes_its_disk_and_counts_only_votes_that_have_left(monkeypa
 
         def look(votes: int) -> tuple[int, bool]:
             world.now, world.votes = world.now + SECOND, votes
-            watch.look()
+            watch.check()
             return watch.facts.votes_cast, watch.facts.sync_age > 0
 
         try:
             assert [look(1), look(2), look(3)] == [(1, False), (1, True), (1, True)]
             answers.set()
-            await host.effects.mark()
+            await host.effects.drained()
             host.effects.probe(0)
             assert look(4) == (3, True)
         finally:

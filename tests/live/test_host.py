@@ -294,14 +294,14 @@ def test_host_takes_no_transaction_from_clients_or_peers_while_its_disk_hangs(mo
         disk = SlowDisk()
         alice, bob = StubHost(1, store=disk, gate_threads=0), StubHost(2)
         await linked(alice, bob)
-        alice.host.take((Flush(),))
+        alice.host.apply_effects((Flush(),))
         with pytest.raises(Refused, match="disk of this node hangs"):
             await alice.host.submit(b"fine")
         sender = alice.node.of(Connected)[0].peer
         alice.host.on_frame(sender, Service.NODE, Lane.TRANSACTIONS, b"light:while it hangs")
 
         disk.may_finish.release(2)
-        await alice.host.effects.mark()
+        await alice.host.effects.drained()
         assert await alice.host.submit(b"fine")
         bob.say(alice, Lane.TRANSACTIONS, b"light:afterwards")
         await until(lambda: bodies(alice), "a transaction")

@@ -183,7 +183,7 @@ def test_peer_exchange_dials_despite_many_inbound_links_and_forgets_at_random() 
     latest = record(RECORDS_MAX + 10).node_id
     assert latest in exchange._records
     assert len(exchange._records) == RECORDS_MAX
-    exchange.look()
+    exchange.announce_and_dial()
     assert len(transport.dialled) == 4
 
 
@@ -198,14 +198,14 @@ def test_peer_exchange_keeps_its_peers_when_the_process_stood_still(monkeypatch:
     transport.inbound = [record(1).node_id]
     exchange = PeerExchange(CHAIN.chain_id, transport, Ed25519Signer(b"m" * 32))
     exchange.on_frame(transport.inbound[0], announced(record(2)))
-    exchange.look()
+    exchange.announce_and_dial()
     now[0] += 3_600
     transport.inbound = []
-    exchange.look()
+    exchange.announce_and_dial()
     assert set(transport.dialled) == {record(2).node_id}
     for _ in range(400):
         now[0] += 1
-        exchange.look()
+        exchange.announce_and_dial()
     assert not transport.dialled, "it was given up after all"
 
 
@@ -219,11 +219,11 @@ def test_peer_exchange_bounds_changes_of_a_record_and_repeats_what_it_knows(monk
     exchange = PeerExchange(CHAIN.chain_id, transport, Ed25519Signer(b"m" * 32))
     for sequence in range(1, 100):
         exchange.on_frame(author.node_id, announced(replace(author, sequence=sequence).signed(signer)))
-        exchange.look()
+        exchange.announce_and_dial()
     assert len(sent) == 1 + CHANGES_MAX
-    assert len(exchange._told[author.node_id]) <= 1
+    assert len(exchange._exchanged[author.node_id]) <= 1
     now[0] += REPEAT_SECONDS
-    exchange.look()
+    exchange.announce_and_dial()
     assert len(sent) == 2 + CHANGES_MAX
 
 

@@ -8,8 +8,7 @@ import pytest
 from raclette.chain import opening
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.ledgers import ledger_of
-from raclette.live import open_database
-from raclette.live.open_database import FILE_KEY, OpenDatabase, chain_identity, open_origin
+from raclette.live.open_database import FILE_KEY, OpenDatabase, chain_identity, open_database
 from raclette.node.node import NodeConfig, open_node
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
@@ -26,7 +25,7 @@ def file(tmp_path: Path) -> Path:
 
 
 def start(file: Path) -> OpenDatabase:
-    return open_origin(file, file.parent / "node", with_chain=True)
+    return open_database(file, file.parent / "node", with_chain=True)
 
 
 def no_accounts(*_: object) -> None:
@@ -38,7 +37,7 @@ def test_a_later_start_reads_no_accounts_and_has_the_same_state(file: Path, monk
     monkeypatch.setattr(opening, "ROWS_AT_ONCE_MAX", 7)  # so that this state is a large one
     start(file).store.close()
     chain = chain_identity(GENESIS)
-    monkeypatch.setattr(open_database, "make_genesis_block", no_accounts)
+    monkeypatch.setattr("raclette.live.open_database.make_genesis_block", no_accounts)
     again = start(file)
     assert again.chain == chain
     assert not again.genesis.alloc
@@ -67,19 +66,19 @@ def test_a_database_of_a_version_that_left_no_digest_opens_and_gets_one(file: Pa
 def test_respelled_genesis_accounts_open_the_same_chain(file: Path, with_chain: bool) -> None:
     """This holds for a node's database and for a tracker's, which has no state."""
     folder, data = file.parent / "node", GENESIS.to_json()
-    open_origin(file, folder, with_chain=with_chain).store.close()
+    open_database(file, folder, with_chain=with_chain).store.close()
     alloc = {address.lower(): {**entry, "balance": int(entry["balance"])} for address, entry in data["alloc"].items()}
     for changes in ({"alloc": alloc}, {"spelling": "free"}):
         file.write_text(json.dumps(data | changes))
         for _ in range(2):  # first computed, then read from the database
-            again = open_origin(file, folder, with_chain=with_chain)
+            again = open_database(file, folder, with_chain=with_chain)
             assert again.chain == chain_identity(GENESIS)
             again.store.close()
     data["config"]["protocol"]["block_interval_s"] = 7
     for changes in ({}, {"alloc": alloc}):
         file.write_text(json.dumps(data | changes))
         with pytest.raises(StoreRefused, match="spelled otherwise can be another chain"):
-            open_origin(file, folder, with_chain=with_chain)
+            open_database(file, folder, with_chain=with_chain)
 
 
 def test_all_mistakes_of_a_genesis_file_are_told_at_once(file: Path) -> None:

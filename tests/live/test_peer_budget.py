@@ -80,14 +80,14 @@ def test_scheduler_delivers_validators_first_and_other_networks_in_turn() -> Non
             threads=0,
             limits=limits,
         )
-        scheduler.enter(b"flooder", Lane.BLOCKS, b"answer:0")
+        scheduler.receive(b"flooder", Lane.BLOCKS, b"answer:0")
         for number in range(20):
-            scheduler.enter(b"flooder", Lane.BLOCKS, b"ask:%d" % number)
+            scheduler.receive(b"flooder", Lane.BLOCKS, b"ask:%d" % number)
         for number in range(3):
-            scheduler.enter(b"other", Lane.BLOCKS, b"ask:%d" % number)
-            scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.receive(b"other", Lane.BLOCKS, b"ask:%d" % number)
+            scheduler.receive(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [(b"other", b"0"), (b"validator", b"0"), (b"validator", b"1"), (b"validator", b"2")]
-        assert scheduler.unheard() == {b"flooder", b"other"}
+        assert scheduler.peers_with_backlog() == {b"flooder", b"other"}
         while scheduler.backlog_frames:
             await asyncio.sleep(0)
         scheduler.close()
@@ -130,11 +130,11 @@ def test_former_validator_is_exempt_no_longer(monkeypatch: pytest.MonkeyPatch) -
     async def story() -> None:
         peers, heard = Peers(), []
         scheduler = scheduler_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
-        scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:1")
+        scheduler.receive(b"validator", Lane.CONSENSUS, b"vote:1")
         monkeypatch.setattr(peers, "network", lambda peer: "its network")
         monkeypatch.setattr("raclette.live.frame_checks.EXEMPTION_SECONDS", 0.0)
         for number in range(2, 5):
-            scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.receive(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"1", b"2"], "the others wait in the background"
         scheduler.close()
 
@@ -160,7 +160,7 @@ def test_background_goes_on_soon_after_the_process_stood_still(monkeypatch: pyte
             lambda seconds, *given: waits.append(seconds) or later(0, *given),  # type: ignore[func-returns-value]
         )
         for number in range(4):
-            scheduler.enter(b"peer", Lane.BLOCKS, b"ask:%d" % number)
+            scheduler.receive(b"peer", Lane.BLOCKS, b"ask:%d" % number)
         while scheduler.backlog_frames:
             await asyncio.sleep(0)
         assert max(waits) <= 1.0
@@ -186,11 +186,11 @@ def test_votes_are_heard_between_portions_of_a_large_frame() -> None:
             CuttingGate(),
             lambda peer, parcel: heard.append(parcel.content) or 0.0,  # type: ignore[func-returns-value]
         )
-        scheduler.enter(b"peer", Lane.TRANSACTIONS, b"heavy:abc")
-        scheduler.enter(b"validator", Lane.TRANSACTIONS, b"heavy:xyz")
+        scheduler.receive(b"peer", Lane.TRANSACTIONS, b"heavy:abc")
+        scheduler.receive(b"validator", Lane.TRANSACTIONS, b"heavy:xyz")
         while not heard:
             await asyncio.sleep(0)
-        scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:1")
+        scheduler.receive(b"validator", Lane.CONSENSUS, b"vote:1")
         while scheduler.backlog_frames:
             await asyncio.sleep(0)
         scheduler.close()
@@ -207,7 +207,7 @@ def test_new_validator_leaves_the_background_though_its_network_has_no_allowance
         peers, heard = Peers(), []
         scheduler = scheduler_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
         for number in range(5):
-            scheduler.enter(b"peer", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.receive(b"peer", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"0"]
         monkeypatch.setattr(peers, "network", lambda peer: "")
         monkeypatch.setattr("raclette.live.frame_checks.BACKGROUND_SECONDS", 1e-9)  # one frame at a time
@@ -231,7 +231,7 @@ def test_time_for_cutting_is_charged_also_if_a_frame_stays_whole() -> None:
 
     async def story() -> None:
         scheduler = scheduler_for(Peers(), SlowGate(), lambda peer, parcel: math.inf)
-        scheduler.enter(b"peer", Lane.BLOCKS, b"heavy:1")
+        scheduler.receive(b"peer", Lane.BLOCKS, b"heavy:1")
         while scheduler.backlog_frames:
             await asyncio.sleep(0)
         assert scheduler._budget.is_spent("peer")

@@ -8,7 +8,7 @@ import pytest
 
 from raclette.live import process_limits
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
-from raclette.live.process_limits import OWN_FILES, check_threads, fitted
+from raclette.live.process_limits import RESERVED_FILES, check_threads, fit_to_file_limit
 from raclette.primitives.errors import MachineRefuses
 from raclette.store.tables import open_files_max
 from raclette.system.limits import raise_limit
@@ -56,16 +56,16 @@ def test_infinite_limit_counts_as_the_default_of_macos() -> None:
 def test_connections_leave_files_for_the_database(config: NodeConfigFile | TrackerConfigFile, files: int) -> None:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, hard))
-    less = fitted(config, files)
+    less = fit_to_file_limit(config, files)
     connections = less.limits.inbound_max + less.limits.handshakes_max
     if isinstance(less, NodeConfigFile):
         connections += less.rpc.max_connections + less.network.max_peers + 2 * less.rpc.max_downloads * less.rpc.files
-    assert files // 4 < connections <= files - OWN_FILES - open_files_max()
+    assert files // 4 < connections <= files - RESERVED_FILES - open_files_max()
 
 
 def test_usual_limits_change_no_configuration() -> None:
     config = NodeConfigFile()
-    assert fitted(config, 4_096) is config
+    assert fit_to_file_limit(config, 4_096) is config
 
 
 def test_node_names_the_limit_of_threads(monkeypatch: pytest.MonkeyPatch) -> None:

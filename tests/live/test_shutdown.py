@@ -7,14 +7,14 @@ import signal
 import pytest
 
 from raclette.cli.output import ended_like_ctrl_c
-from raclette.live.shutdown import end_when_told
+from raclette.live.shutdown import call_on_shutdown
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_second_signal_does_not_kill_a_node_that_is_ending(number: signal.Signals) -> None:
     async def run() -> None:
         told = asyncio.Event()
-        end_when_told(told.set)
+        call_on_shutdown(told.set)
         os.kill(os.getpid(), number)
         await told.wait()
 

@@ -160,15 +160,15 @@ def test_scheduler_delivers_only_verified_headers_in_order_and_the_gate_replays(
             signatures=process,
         )
 
-        def enter(peer, *answers):
+        def receive(peer, *answers):
             for items in answers:
-                scheduler.enter(peer, Lane.BLOCKS, wire.encode_headers(Headers(1, items)))
+                scheduler.receive(peer, Lane.BLOCKS, wire.encode_headers(Headers(1, items)))
 
         with closing(scheduler):
-            enter(b"first", false, false[-1:], true, true[:1])
-            enter(b"second", false)  # while the child is busy
-            await until(lambda: not scheduler.unheard(), "all answers")
-            enter(b"gone", false)
+            receive(b"first", false, false[-1:], true, true[:1])
+            receive(b"second", false)  # while the child is busy
+            await until(lambda: not scheduler.peers_with_backlog(), "all answers")
+            receive(b"gone", false)
             await asyncio.sleep(0)  # the scheduler's turn
             assert not process.is_free
             scheduler.forget(b"gone")

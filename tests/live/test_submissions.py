@@ -26,8 +26,8 @@ def test_concurrent_submissions_are_batched_and_get_individual_results() -> None
 
     async def story() -> list[object]:
         desk = Submissions(judge, submit, [], lambda: False, threaded=False)  # type: ignore[arg-type]
-        hasty = asyncio.create_task(desk.one(b"sent and gone"))
-        clients = [asyncio.create_task(desk.one(raw)) for raw in (b"one", b"no", b"bug", b"poor", b"two")]
+        hasty = asyncio.create_task(desk.submit(b"sent and gone"))
+        clients = [asyncio.create_task(desk.submit(raw)) for raw in (b"one", b"no", b"bug", b"poor", b"two")]
         await asyncio.sleep(0)
         hasty.cancel()
         return await asyncio.gather(*clients, return_exceptions=True)
@@ -45,7 +45,7 @@ def test_waiting_clients_get_the_error_when_the_node_fails() -> None:
 
     async def story() -> list[object]:
         desk = Submissions(decode, submit, [], lambda: True, threaded=False)  # type: ignore[arg-type]
-        return await asyncio.wait_for(asyncio.gather(*map(desk.one, (b"one", b"two")), return_exceptions=True), 10)
+        return await asyncio.wait_for(asyncio.gather(*map(desk.submit, (b"one", b"two")), return_exceptions=True), 10)
 
     assert [str(answer) for answer in asyncio.run(story())] == ["the disk is gone"] * 2
 
@@ -66,7 +66,7 @@ def test_submission_is_not_acknowledged_if_its_effects_fail(is_alone: bool) -> N
 
         desk = Submissions(decode, submit, effects, lambda: bool(failures), threaded=False)  # type: ignore[arg-type]
         with pytest.raises(Refused, match="the node has stopped"):
-            await (desk.one(b"one") if is_alone else desk.many([b"one", b"two"]))
+            await (desk.submit(b"one") if is_alone else desk.submit_many([b"one", b"two"]))
 
     asyncio.run(story())
 
@@ -80,7 +80,7 @@ def test_ledger_error_in_one_transaction_does_not_affect_the_batch() -> None:
             return [None for _ in transactions]
 
         desk = Submissions(judge, submit, [], lambda: False, threaded=False)  # type: ignore[arg-type]
-        return await desk.many([b"one", b"bug", b"two"])
+        return await desk.submit_many([b"one", b"bug", b"two"])
 
     one, bug, two = asyncio.run(story())
     assert (one, two) == (decode(b"one").hash, decode(b"two").hash)

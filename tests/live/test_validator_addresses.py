@@ -52,7 +52,7 @@ def lacks(process: NodeProcess) -> int:
 def test_moved_validators_meet_through_a_boot_node_and_remember_the_addresses(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(whereabouts, "LOOK_SECONDS", 0.05)
+    monkeypatch.setattr(whereabouts, "CHECK_INTERVAL_S", 0.05)
     monkeypatch.setattr(whereabouts, "GRACE_SECONDS", 0.1)
 
     async def story() -> None:
@@ -76,7 +76,7 @@ def test_moved_validators_meet_through_a_boot_node_and_remember_the_addresses(
 def test_newcomers_that_know_only_the_founder_link_before_their_term(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(whereabouts, "LOOK_SECONDS", 0.05)
+    monkeypatch.setattr(whereabouts, "CHECK_INTERVAL_S", 0.05)
     # Only a link lets a newcomer approve.
     monkeypatch.setattr("raclette.node.consensus.term_handler.LINK_PATIENCE", 10**18)
 
@@ -86,7 +86,7 @@ def test_newcomers_that_know_only_the_founder_link_before_their_term(
             boot = await stack.enter_async_context(open_process(config(tmp_path, "boot")))
             record = boot.node.view.terms().current.successor(dict.fromkeys(ids[1:], 1))
             approval = approve(record, boot.node.config.signer, int(time.time()))
-            boot.host.take(boot.node.submit_approvals(boot.host.now(), approval))
+            boot.host.apply_effects(boot.node.submit_approvals(boot.host.now(), approval))
             one, two = [
                 await stack.enter_async_context(open_process(config(tmp_path, name, boot.address)))
                 for name in NAMES[1:]
@@ -103,7 +103,7 @@ def test_newcomers_that_know_only_the_founder_link_before_their_term(
 def test_observer_that_knows_only_the_founder_links_to_its_successor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_late: bool
 ) -> None:
-    monkeypatch.setattr(whereabouts, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(whereabouts, "CHECK_INTERVAL_S", 0.01)
 
     async def story() -> None:
         ids = make_network(tmp_path, founders=1)
@@ -114,7 +114,7 @@ def test_observer_that_knows_only_the_founder_links_to_its_successor(
             observer = None if is_late else await stack.enter_async_context(starting)
             record = boot.node.view.terms().current.successor({ids[1]: 1})
             approval = approve(record, boot.node.config.signer, int(time.time()))
-            boot.host.take(boot.node.submit_approvals(boot.host.now(), approval))
+            boot.host.apply_effects(boot.node.submit_approvals(boot.host.now(), approval))
             await until(lambda: heir.node.view.terms().current.record == record, "term 1 has begun")
             observer = observer or await stack.enter_async_context(starting)
             await until(lambda: ids[1] in observer.node.links, "the observer has a link to the new validator")

@@ -12,7 +12,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.ledgers.coins import Coin, Output, lock_to, sign_spend
 from raclette.ledgers.coins.samples import genesis_coin, sign_payment
 from raclette.ledgers.coins.transaction import coins_made
-from raclette.live.host import USEFUL_SECONDS, LiveHost
+from raclette.live.host import TRANSACTION_CREDIT_S, LiveHost
 from raclette.node.host import Gains
 from raclette.node.sync import GetHeaders, serve_headers
 from raclette.node.wire import Status, encode_block_transactions, encode_headers, encode_status, encode_transactions
@@ -178,14 +178,14 @@ def test_live_host_credits_cpu_time_and_a_slot_only_for_relayed_transactions() -
     cluster = stalled()
     node, stranger = cluster.node(1), cluster.signers[STRANGER].public_key
     host = LiveHost(node, Mock(), node.store, decode=node.decode, clock=lambda: cluster.now)
-    host._alive, host.take = True, Mock()  # type: ignore[method-assign]
+    host._alive, host.apply_effects = True, Mock()  # type: ignore[method-assign]
 
     def worth(nonce: int, fee: int) -> tuple[float, int]:
         parcel = node.gate.open(encode_transactions([pay(cluster, nonce, fee)]), Ed25519Verifier())
         return host._on_parcel(stranger, parcel), host.usefulness(stranger)
 
     assert [worth(9, 1), worth(9, 2)] == [(0, 0), (0, 0)]
-    assert [worth(0, 1), worth(0, 2)] == [(USEFUL_SECONDS, 1), (0, 1)]
+    assert [worth(0, 1), worth(0, 2)] == [(TRANSACTION_CREDIT_S, 1), (0, 1)]
 
 
 def test_requested_headers_are_credited_only_if_they_are_new() -> None:

@@ -17,7 +17,7 @@ from raclette.chain.verify import verify_chain
 from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.network_folders import write_service
 from raclette.live.keyfile import create_key, load_key
-from raclette.live.open_database import open_origin, read_genesis
+from raclette.live.open_database import open_database, read_genesis
 from raclette.live.server_copies import describe_backup
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.signing import Ed25519Signer
@@ -139,7 +139,7 @@ def make_blocks(machines, payments, seconds, settings):
     )
     net.genesis, net.now, net.more = read_genesis(machines[0].folder / "genesis.json"), seconds * SECOND, settings
     with ExitStack() as stack:
-        origins = (open_origin(one.folder / "genesis.json", one.data, with_chain=True) for one in machines)
+        origins = (open_database(one.folder / "genesis.json", one.data, with_chain=True) for one in machines)
         net.stores = [stack.enter_context(closing(origin.store)) for origin in origins]
         net.start()
         paid = set()

@@ -20,8 +20,8 @@ from waiting import eventually
 
 from raclette.deploy.ports import free_port
 from raclette.deploy.server.caddy_site import export_folder, new_site, renewed
-from raclette.live.config import CROWD_REQUESTS, NodeConfigFile
-from raclette.live.process_limits import fitted
+from raclette.live.config import PROXIED_PAGE_LIMIT, NodeConfigFile
+from raclette.live.process_limits import fit_to_file_limit
 from raclette.primitives.errors import ConfigError
 from raclette.system.limits import raise_limit
 from raclette.webapp.site import DIGEST_HEADER, POLICY, StaticSite
@@ -78,7 +78,7 @@ def test_renewal_keeps_a_changed_directive_and_refuses_a_changed_proxy_until_it_
 @pytest.mark.parametrize(
     ("rpc", "files", "limit"),
     [
-        ({}, 65_536, CROWD_REQUESTS),
+        ({}, 65_536, PROXIED_PAGE_LIMIT),
         ({}, 8_192, 512),
         ({"max_connections": 64}, 65_536, 64),
         ({"trusted_proxies": ()}, 65_536, 512),
@@ -86,7 +86,7 @@ def test_renewal_keeps_a_changed_directive_and_refuses_a_changed_proxy_until_it_
 )
 def test_pages_make_room_for_a_crowd_only_behind_a_proxy_and_with_spare_files(rpc, files, limit):
     config = NodeConfigFile(rpc={"trusted_proxies": ("127.0.0.1",)} | rpc, wallet_page={"listen": ("127.0.0.1:8645",)})
-    less = fitted(config, files)
+    less = fit_to_file_limit(config, files)
     assert (less.page_limit("max_connections"), less.limits) == (limit, config.limits)
 
 
@@ -143,7 +143,7 @@ def test_caddy_serves_only_the_fixed_files_as_the_node_does_and_refuses_no_burst
                 assert {name: exported.headers.get(name) for name in names} == {
                     name: own.headers[name] for name in names
                 }
-        if raise_limit() < CROWD_REQUESTS + 3_000:
+        if raise_limit() < PROXIED_PAGE_LIMIT + 3_000:
             pytest.skip("the burst needs the open files of a service")
         assert asyncio.run(burst(port, tls, 400, 300)) == {b"200": 300}
 

@@ -340,7 +340,7 @@ permissions are those of `GetGenesis`. No such message travels on a link, so non
 - A node writes a new one on request, once {snapshots.FRESH_BLOCKS} more blocks are final or a term has ended.
   It then pauses for {snapshots.PAUSE_SECONDS:.0f} s, or {snapshots.PAUSE_FACTOR} times as long as the write took.
 - It keeps {snapshots.FILES_MAX} files at most. The older gives way after {snapshots.IDLE_SECONDS:.0f} s without a
-  request, or at the age of {snapshots.PINNED_SECONDS / 60:.0f} minutes.
+  request, or at the age of {snapshots.FORCED_EVICTION_SECONDS / 60:.0f} minutes.
 
 The file has the frames of a backup (`raclette/store/row_file.py`), with `kind` `snapshot` and `snapshot_format`
 {snapshot.FORMAT} in its manifest. Its tables come in this order:

@@ -37,7 +37,7 @@ from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.database_swap import finish_swap
 from raclette.live.keyfile import load_key, load_or_create_key
 from raclette.live.logs import set_up_logs
-from raclette.live.open_database import OpenDatabase, chain_identity, open_origin, read_genesis
+from raclette.live.open_database import OpenDatabase, chain_identity, open_database, read_genesis
 from raclette.live.peer_addresses import hosts_to_dial, is_loopback, listen_host, listen_host_of_member
 from raclette.live.resets import read_reset, stored_resets, write_reset
 from raclette.live.sockets import EVERYWHERE
@@ -385,7 +385,7 @@ def _create_database(config: NodeConfigFile, chain: ChainIdentity, source_addres
         raise StoreRefused(
             f"{node.genesis} is not the genesis of {source_address}'s chain; name another folder with --folder"
         )
-    open_origin(node.genesis, node.data_dir, with_chain=True, options=config.storage.options()).store.close()
+    open_database(node.genesis, node.data_dir, with_chain=True, options=config.storage.options()).store.close()
 
 
 def _load_node(folder: Path, chain: ChainIdentity) -> Joined:
@@ -418,7 +418,7 @@ def _init_database(draft: Path, source_address: str, chain: ChainIdentity, user:
     file = draft / GENESIS
     try:
         with user.progress("first state of the chain", None):
-            origin = open_origin(file, draft / DATA, with_chain=True)
+            origin = open_database(file, draft / DATA, with_chain=True)
     except ConfigError as error:
         reason = str(error).replace(f"genesis file {file}: ", "").replace("\n", "; ")
         raise ConfigError(f"{source_address} sent a genesis file that cannot be used here: {reason}") from error

@@ -21,11 +21,11 @@ from raclette.chain.limits import RETENTION
 from raclette.deploy.block_ranges import ask_nodes, find_gap
 from raclette.deploy.windows_limits import refuse_on_windows
 from raclette.live.addresses import host_and_port
-from raclette.live.backup import explained
+from raclette.live.backup import explain_os_errors
 from raclette.live.config import NodeConfigFile
 from raclette.live.database_swap import remove_leftovers, replacing
 from raclette.live.keyfile import load_key
-from raclette.live.open_database import open_origin, read_genesis
+from raclette.live.open_database import open_database, read_genesis
 from raclette.live.resets import stored_resets
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.genesis_source import GenesisSource
@@ -112,7 +112,7 @@ def sync_state(
         return Synced("blocks", "--full-history" if options.full_history else "the protocol has no snapshots")
     if options.file is None and lock_holder(data_dir / "db"):
         return Synced("blocks", "the node is running; stop it first if it needs a snapshot")
-    with explained(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
+    with explain_os_errors(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
         remove_leftovers(data_dir)
         if options.file is not None:
             known = _load_known(config)
@@ -230,7 +230,7 @@ def _verify_file(file: Path, name: str, known: Known, options: SyncOptions, user
 def _load_known(config: NodeConfigFile) -> Known:
     """Read what the stopped node knows. Raises ConfigError, StoreRefused, StoreDamaged."""
     node = config.node
-    origin = open_origin(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
+    origin = open_database(node.genesis, node.data_dir, with_chain=True, options=config.storage.options())
     with closing(origin.store):
         first_block = origin.first_block()
         trusted = TrustedBlock.parse(node.trust) if node.trust else None

@@ -141,7 +141,7 @@ class DevBackend:
             bulk_count = min(count - made - 1, IDLE_BLOCKS_PER_TURN)
             idle_headers = self.dev.mine_idle(bulk_count, interval) if bulk_count >= IDLE_BLOCKS_MIN else ()
             made += len(idle_headers)
-            if idle_headers and self._hub.is_heard(NewHead):  # decode only if there is a subscriber
+            if idle_headers and self._hub.has_subscriber(NewHead):  # decode only if there is a subscriber
                 self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle_headers)))
             if idle_headers or made % BLOCKS_PER_TURN == 1:
                 await asyncio.sleep(0)

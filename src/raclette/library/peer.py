@@ -364,7 +364,9 @@ class Peer(WithoutDataCrit):
         plain = chain_block.Block(block.header, block.transactions)
 
         def offer() -> Answer:
-            return validation.offer(self._live.node, plain, certificate, self._live.host.now(), self._live.host.take)
+            return validation.offer(
+                self._live.node, plain, certificate, self._live.host.now(), self._live.host.apply_effects
+            )
 
         return self._live.call(offer)
 
@@ -376,7 +378,7 @@ class Peer(WithoutDataCrit):
         if pending := chain.view.mempool()["pending"]:
             _log.warning("pending-not-copied", name=self.name, count=pending)
         blocks = ((block, chain.view.certificate(block.hash)) for block in chain.blocks[1:])
-        if problem := validation.offer_chain(node, blocks, host.now, host.take):
+        if problem := validation.offer_chain(node, blocks, host.now, host.apply_effects):
             raise Misuse(f"chain: {problem}")
 
     # Waiting

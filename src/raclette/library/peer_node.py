@@ -122,7 +122,7 @@ class PeerNode:
     def report_head(self) -> None:
         """Tell the linked peers which blocks this one has. Call it on the node's thread, before links are closed."""
         if self.host.failure is None:
-            self.host.take(report_head(self.node, self.host.now()))
+            self.host.apply_effects(report_head(self.node, self.host.now()))
 
     def _deliver(self, timeout: float) -> None:
         """Wait up to `timeout` seconds while the program's values may still reach another peer."""

@@ -62,7 +62,7 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
     or None.
     """
     store, identity = open_existing(database)
-    with closing(store), explained(file):
+    with closing(store), explain_os_errors(file):
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{database}: has no chain; a tracker's database needs no backup")
         if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):  # any key with the prefix `dev/`
@@ -133,7 +133,7 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
     The new database's voting record is marked as lost, so a validator does not sign with it.
     """
     database, staging = data_dir / "db", data_dir / STAGING
-    with explained(data_dir):
+    with explain_os_errors(data_dir):
         _check_free(database)
         make_folder(data_dir)
         with folder_locked(data_dir, "another restore or `raclette up` is using this folder"):
@@ -190,7 +190,7 @@ def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], No
 
 
 @contextmanager
-def explained(path: Path) -> Iterator[None]:
+def explain_os_errors(path: Path) -> Iterator[None]:
     """Turn a failure of the operating system, also within RocksDB, into StoreRefused with its remedy."""
     try:
         yield

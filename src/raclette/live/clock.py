@@ -42,12 +42,12 @@ def make_steady_clock() -> Callable[[], int]:
     return lambda: since + time.monotonic_ns()
 
 
-def measure_offset(asked: int, now: int, theirs: int) -> int:
+def measure_offset(sent_at: int, now: int, peer_time: int) -> int:
     """Return the smallest lead (ns) of our clock over a peer's that a ping proves; negative if ours is behind.
 
-    We sent the ping at `asked` and got the answer at `now`. In between, the peer's clock read `theirs`.
+    We sent the ping at `sent_at` and got the answer at `now`. In between, the peer's clock read `peer_time`.
     """
-    return max(0, asked - theirs) or min(0, now - theirs)
+    return max(0, sent_at - peer_time) or min(0, now - peer_time)
 
 
 def agree_on_offset(offsets: Iterable[int]) -> int | None:

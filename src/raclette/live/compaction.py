@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 TABLES = (Table.BODIES, Table.RECEIPTS, Table.INDEX, Table.CERTIFICATES, Table.HEADERS)
-LOOK_SECONDS = 5.0  # polling interval
+CHECK_INTERVAL_S = 5.0  # polling interval
 # A table is compacted once at most this fraction is live. That rewrites at most two bytes for each pruned byte.
 LIVE_SHARE_MAX = 2 / 3
 # The tables are measured again once pruning has advanced by 1/MEASUREMENTS of the number of retained blocks.
@@ -64,7 +64,7 @@ class Compaction:
         view, measured_at, retained_before = self._host.view, 0, None
         # The tables to compact, each with its live bytes. A table stays here until its pass is complete.
         due: dict[Table, int] = {}
-        while await self._sleep(LOOK_SECONDS) and self._host.failure is None:
+        while await self._sleep(CHECK_INTERVAL_S) and self._host.failure is None:
             first = view.first
             retained = view.finalized.number - first
             # While the number of retained blocks falls, pruning is catching up, and a pass would come too early.

@@ -150,7 +150,7 @@ History = Annotated[str, AfterValidator(_valid_history)]
 
 # The default limit of connections, and of queued requests, at the port of the wallet page (a web wallet that the node
 # serves) behind a reverse proxy. It allows several waiting calls for each of 3,000 users' phones.
-CROWD_REQUESTS = 16_384
+PROXIED_PAGE_LIMIT = 16_384
 
 
 class NodeSection(Section):
@@ -566,11 +566,11 @@ class NodeConfigFile(_File):
     def page_limit(self, key: str) -> int:
         """Return the value that the `[rpc]` limit `key` has at the wallet page's port.
 
-        A reverse proxy opens a connection for each waiting call. So with trusted proxies the limit is CROWD_REQUESTS,
-        unless the operator has set `key` or `max_connections`.
+        A reverse proxy opens a connection for each waiting call. So with trusted proxies the limit is
+        PROXIED_PAGE_LIMIT, unless the operator has set `key` or `max_connections`.
         """
         is_default = not {key, "max_connections"} & self.rpc.model_fields_set
-        return CROWD_REQUESTS if is_default and self.rpc.trusted_proxies else int(getattr(self.rpc, key))
+        return PROXIED_PAGE_LIMIT if is_default and self.rpc.trusted_proxies else int(getattr(self.rpc, key))
 
     @property
     def key_path(self) -> Path:

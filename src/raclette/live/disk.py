@@ -18,9 +18,9 @@ class Disk:
     """The real disk."""
 
     # Whether changes reach the disk; False in a dry run.
-    is_written = True
+    saves_changes = True
     # The process id of a running node that holds the database and the ports. Only a dry run sets it.
-    holder: int | None = None
+    running_pid: int | None = None
 
     def database(self, data_dir: Path) -> Path:
         """Return the database's folder, after completing an interrupted replacement of it. Raises OSError."""

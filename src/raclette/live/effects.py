@@ -19,7 +19,7 @@ from raclette.node.host import Flush
 
 E = TypeVar("E")
 
-# An entry of the queue: an effect, a barrier, or a future from `mark`.
+# An entry of the queue: an effect, a barrier, or a future from `drained`.
 _Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
 
 
@@ -49,7 +49,7 @@ class EffectQueue(Generic[E]):
         # Called with the number of each sync, from 1, before it begins.
         self.before_sync: Callable[[int], None] = lambda number: None
         # Called with the duration of each successful sync.
-        self.sync_seconds: Callable[[float], None] = lambda seconds: None
+        self.observe_sync_seconds: Callable[[float], None] = lambda seconds: None
         # Requests to the sync thread: the time of each request, or None to end the thread. A dedicated thread has less
         # overhead than an executor.
         self._sync_requests: SimpleQueue[float | None] = SimpleQueue()
@@ -78,7 +78,7 @@ class EffectQueue(Generic[E]):
         if not self._draining and not self._syncing:
             self._drain()
 
-    def mark(self) -> "asyncio.Future[None]":
+    def drained(self) -> "asyncio.Future[None]":
         """Return a future that completes when all queued effects are done; it is cancelled if the queue fails."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         if self._stopped:
@@ -148,7 +148,7 @@ class EffectQueue(Generic[E]):
             self._fail(error)
             return
         self.syncs += 1
-        self.sync_seconds(time.perf_counter() - started)
+        self.observe_sync_seconds(time.perf_counter() - started)
         self._drain()
 
     def _fail(self, error: BaseException) -> None:

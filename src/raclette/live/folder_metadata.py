@@ -49,7 +49,7 @@ class FolderMetadata(NamedTuple):
     stamp: Stamp = Stamp()
 
 
-def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
+def read_metadata(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
     """Read the folder's metadata; None if there is none for this chain."""
     past = _read(folder)
     return past if past is not None and past.genesis_hash == genesis_hash else None
@@ -78,7 +78,7 @@ def has_run(folder: Path, genesis_hash: bytes) -> bool:
     return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
 
 
-def is_in_copy(folder: Path) -> bool:
+def is_in_server_backup(folder: Path) -> bool:
     """Return whether a data folder is part of a server's copy, judged by the files beside it.
 
     `has_run` does not detect every copy, since those of release 0.17 have no `past.json`.
@@ -88,7 +88,7 @@ def is_in_copy(folder: Path) -> bool:
     return (parent / "publish").exists() and any((parent / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
 
 
-def write_past(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:
+def write_metadata(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:
     """Replace the folder's metadata atomically.
 
     Only `is_durable` waits for the disk, which a running node must not do between two events.
@@ -110,8 +110,8 @@ def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
 
     Call it when the operator has given up any later votes, and the blocks above `final`.
     """
-    if past := read_past(folder, genesis_hash):
-        write_past(folder, past._replace(final=final, stamp=Stamp()), is_durable=True)
+    if past := read_metadata(folder, genesis_hash):
+        write_metadata(folder, past._replace(final=final, stamp=Stamp()), is_durable=True)
 
 
 def note_backup(database: Path) -> None:

@@ -18,7 +18,7 @@ _EXIT_CODE = 3
 
 
 @contextmanager
-def exiting_without(database: Path) -> Iterator[None]:
+def exit_if_removed(database: Path) -> Iterator[None]:
     """Exit the process as soon as this open database has left its path. Needs a running event loop.
 
     The process exits without any cleanup, since closing the database would write into whatever is now at its path.

@@ -134,9 +134,9 @@ class FrameScheduler:
         # Yields the order in which to try the lanes: mostly consensus first, but sometimes another, so none starves.
         self._lane_orders = cycle(TURNS)
         # Called with the CPU time of each job, for metrics.
-        self.gate_seconds: Callable[[float], None] = lambda seconds: None
+        self.observe_job_seconds: Callable[[float], None] = lambda seconds: None
 
-    def enter(self, peer: bytes, lane: Lane, frame: bytes) -> None:
+    def receive(self, peer: bytes, lane: Lane, frame: bytes) -> None:
         """Open a received frame at once, or queue it."""
         backlog = self._backlogs.get(peer)
         if backlog is None:
@@ -145,11 +145,11 @@ class FrameScheduler:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
         queue = backlog.lanes[lane]
         is_idle = not queue and not backlog.busy[lane] and not self._held
-        # The fast path, without a queue. `carried_by` returns a parcel's transactions, which may need slow checks.
+        # The fast path, without a queue. `txs_in` returns a parcel's transactions, which may need slow checks.
         if is_idle and not self._gate.is_heavy(frame) and not self._is_over_budget(backlog):
             if backlog.network:
                 self._open_and_deliver(backlog, lane, [frame])
-            elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.carried_by(item)):
+            elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.txs_in(item)):
                 self._check_and_deliver(backlog, lane, [item], seconds=0.0)
             else:  # a validator's vote, as nearly always: its time is not measured, since it is not charged
                 self._deliver(peer, item)
@@ -197,7 +197,7 @@ class FrameScheduler:
         """The number of frames that are queued or being processed."""
         return sum(backlog.count for backlog in self._backlogs.values())
 
-    def unheard(self) -> frozenset[bytes]:
+    def peers_with_backlog(self) -> frozenset[bytes]:
         """Return the peers with queued frames."""
         return frozenset(peer for peer, backlog in self._backlogs.items() if backlog.count)
 
@@ -311,7 +311,7 @@ class FrameScheduler:
 
     def _finish(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
         """Deliver the results of a job that took `seconds`, and schedule the next."""
-        self.gate_seconds(seconds)
+        self.observe_job_seconds(seconds)
         self._check_and_deliver(backlog, lane, opened, seconds)
         self._advance_lane(backlog, lane, len(opened))
 
@@ -324,7 +324,7 @@ class FrameScheduler:
         """Deliver opened frames, after the slow checks of their transactions; the lane waits meanwhile."""
         slow, task = self._slow, None
         if slow is not None and not backlog.gone:
-            task = slow.start(tx for item in opened if isinstance(item, Parcel) for tx in slow.carried_by(item))
+            task = slow.start(tx for item in opened if isinstance(item, Parcel) for tx in slow.txs_in(item))
         if task is None:
             self._deliver_and_charge(backlog, opened, seconds)
             return

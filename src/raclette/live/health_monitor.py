@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from raclette.live.database_stamp import Stamper
-from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
+from raclette.live.folder_metadata import FolderMetadata, read_metadata, write_metadata
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
@@ -74,7 +74,7 @@ class HealthMonitor:
         self._lag = LagWatch()  # tracks how far the node is behind the chain
         self._stalled_ns = 0  # total stall time of the event loop
         # The transport's reason for the end of the last link, such as "silent"; empty if no link has ended.
-        self.parting = ""
+        self.last_disconnect_reason = ""
         # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
         self._stamper: Stamper | None = None
@@ -86,7 +86,7 @@ class HealthMonitor:
         self._votes_sent = 0
         self._has_logged_bug = False
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Run the health checks, at most once a second. A bug here is logged once and does not affect the node."""
         now = self._host.now()
         if self.facts.now and now - self.facts.now < LOOK_INTERVAL:
@@ -102,7 +102,7 @@ class HealthMonitor:
         """Stamp the database in each sync, and note its synced stamp in the folder's metadata."""
         self._stamper, self._host.effects.before_sync = stamper, stamper.write
 
-    def lagged(self, seconds: float) -> None:
+    def record_lag(self, seconds: float) -> None:
         """Record a lag of the event loop."""
         if seconds >= STANDSTILL_SECONDS:
             self._stalled_ns += int(seconds * SECOND)
@@ -150,7 +150,7 @@ class HealthMonitor:
             self._count_view_changes(before.turn, self.facts.turn)  # `turn` counts abandoned leaders
         self._update_conditions()
         self.horizon()  # updates `_lag`, also while no client asks
-        self.note()
+        self.save_metadata()
         # `probe` syncs the database of an idle node. Only with a stamper does that sync have something to write.
         if self._stamper is not None:
             self._host.effects.probe(PROBE_SECONDS)
@@ -171,7 +171,7 @@ class HealthMonitor:
             else:
                 _log.warning("condition-began", name=condition.name, detail=condition.detail, advice=condition.helps)
 
-    def note(self) -> None:
+    def save_metadata(self) -> None:
         """Update the data folder's metadata for the next start.
 
         The host also calls this when it stops. The facts may then be old, or may never have been gathered.
@@ -179,17 +179,17 @@ class HealthMonitor:
         folder, facts, view = self._host.settings.data_dir, self.facts, self._view
         if folder is None or view is None:
             return
-        past = self._past or read_past(folder, view.genesis.hash)
+        past = self._past or read_metadata(folder, view.genesis.hash)
         if past is None:
             return
         # Remember an earlier key while it is still a validator's, or while no facts have been gathered.
         former = past.former_id if past.former_id in facts.voters or not facts.now else b""
-        stamp = past.stamp if self._stamper is None else self._stamper.after(self._host.effects.syncs)
+        stamp = past.stamp if self._stamper is None else self._stamper.stamp_after(self._host.effects.syncs)
         # If the database has lost final blocks, the file keeps the height that the folder once had.
         earlier_final = past.final if self._past is None else self._lag.lost_height
         updated = past._replace(final=max(earlier_final, view.finalized.number), former_id=former, stamp=stamp)
         if updated != self._saved_past:
-            write_past(folder, updated)
+            write_metadata(folder, updated)
             self._saved_past = updated
 
     def _load_past_once(self) -> None:
@@ -201,7 +201,7 @@ class HealthMonitor:
     def _load_past(self, view: NodeView) -> FolderMetadata:
         """Read the data folder's metadata, and warn if the node's key has changed."""
         node_id, folder = self._host.node.node_id, self._host.settings.data_dir
-        past = read_past(folder, view.genesis.hash) if folder is not None else None
+        past = read_metadata(folder, view.genesis.hash) if folder is not None else None
         if past is None:
             return FolderMetadata(node_id, view.genesis.hash)
         if past.node_id == node_id:
@@ -245,7 +245,8 @@ class HealthMonitor:
             facts,
             now=now,
             peers_expected=facts.peers + missing,
-            refusals=_most_frequent(obstacles.values()) or _most_frequent([self.parting] if missing else []),
+            refusals=_most_frequent(obstacles.values())
+            or _most_frequent([self.last_disconnect_reason] if missing else []),
             tracker=self._tracker_problem(obstacles),
             names=self._names_of(facts, obstacles),
             former_id=b"" if self._past is None else self._past.former_id,
@@ -262,13 +263,13 @@ class HealthMonitor:
     def _count_sent(self, cast: int) -> int:
         """Return how many of the votes that the engine has `cast` have left the node: others wait for the disk."""
 
-        def on_sent(drained: "asyncio.Future[None]") -> None:
-            if not drained.cancelled():
+        def on_sent(future: "asyncio.Future[None]") -> None:
+            if not future.cancelled():
                 self._votes_sent = max(self._votes_sent, cast)
 
         if len(self._host.effects):
-            # The future of `mark` completes once all that is queued now, including these votes, has been sent.
-            self._host.effects.mark().add_done_callback(on_sent)
+            # The future of `drained` completes once all that is queued now, including these votes, has been sent.
+            self._host.effects.drained().add_done_callback(on_sent)
         else:
             self._votes_sent = cast
         return self._votes_sent
@@ -296,7 +297,7 @@ class HealthMonitor:
             missing -= {handler.tracker_id} if self._has_joined else set()
         # A node that only accepts connections has no list of expected peers. It counts one as missing if its last link
         # has ended other than by a clean shutdown.
-        lost_last_link = not facts.peers and self.parting not in ("", _CLEAN_SHUTDOWN)
+        lost_last_link = not facts.peers and self.last_disconnect_reason not in ("", _CLEAN_SHUTDOWN)
         return len(missing) or int(lost_last_link)
 
     def _tracker_problem(self, obstacles: Mapping[bytes, str]) -> str | None:

@@ -90,7 +90,7 @@ _log = Logger("host")
 # Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000
 # CPU time credited for a new transaction that a block can take: several times the cost of checking one.
-USEFUL_SECONDS = 0.0005
+TRANSACTION_CREDIT_S = 0.0005
 # Maximum of peers, linked or not, whose useful frames are counted.
 USEFUL_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
@@ -337,7 +337,7 @@ class LiveHost:
         try:
             if self.failure is None:
                 await self._drain()
-                self.watch.note()
+                self.watch.save_metadata()
         finally:
             await self.transport.stop()
             self.notices.close()
@@ -351,7 +351,7 @@ class LiveHost:
         self.effects.add((Flush(),))
         try:
             async with asyncio.timeout(DRAIN_SECONDS_MAX):
-                await self.effects.mark()
+                await self.effects.drained()
         except TimeoutError:
             _log.warning("drain-timeout", waiting=len(self.effects))
         except asyncio.CancelledError:
@@ -376,11 +376,11 @@ class LiveHost:
 
     async def submit(self, raw: bytes) -> bytes:
         """Submit a raw transaction; return its hash once it is durable. Raises Refused."""
-        return await self._submissions.one(raw)
+        return await self._submissions.submit(raw)
 
     async def submit_many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
         """Submit raw transactions in order; return each one's hash or refusal."""
-        return await self._submissions.many(raws)
+        return await self._submissions.submit_many(raws)
 
     async def find_peer(self, name: str) -> dict[str, Any] | None:
         """Look up a peer at the tracker: `name`, `node_id`, `host`, `port`, `account`, `account_key`; or None."""
@@ -408,7 +408,7 @@ class LiveHost:
         if not self._alive or not isinstance(self.node, MinesOnRequest):
             raise Refused("node-stopping", "the node is stopping")
         head = self.view.head
-        self.take(self._call_for_client(self.node.request_block))
+        self.apply_effects(self._call_for_client(self.node.request_block))
         return head
 
     async def submit_approvals(self, approvals: Approvals) -> None:
@@ -416,8 +416,8 @@ class LiveHost:
         if not self._alive or not isinstance(self.node, TakesApprovals):
             raise Refused("node-stopping", "the node is stopping")
         effects = self._call_for_client(partial(self.node.submit_approvals, approvals=approvals))
-        self.take((*effects, Flush()))
-        await self.effects.mark()
+        self.apply_effects((*effects, Flush()))
+        await self.effects.drained()
 
     def _call_for_client(self, call: Callable[[int], tuple[HostEffect, ...]]) -> tuple[HostEffect, ...]:
         """Return the effects of a client's `call(now)` to the node. Raises Refused; another error stops the host."""
@@ -463,7 +463,7 @@ class LiveHost:
         self._outdated.forget(peer)
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
-        self.watch.parting = reason  # the health monitor reports why the last link ended
+        self.watch.last_disconnect_reason = reason  # the health monitor reports why the last link ended
         self._handle_event(Disconnected(self.now(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
@@ -472,7 +472,7 @@ class LiveHost:
             if lane is Lane.TRANSACTIONS and self._disk_hangs:
                 return  # the peer repeats them (REP-5)
             if self._alive and not (lane is Lane.CONSENSUS and self._is_put_aside(peer, frame)):
-                self.scheduler.enter(peer, lane, frame)
+                self.scheduler.receive(peer, lane, frame)
             return
         if self.tracker_handler is not None:
             self.tracker_handler.on_tracker_frame(peer, frame)
@@ -512,16 +512,16 @@ class LiveHost:
         except Exception as error:
             self._fail(error)
             return ()
-        self.take(effects)
+        self.apply_effects(effects)
         return effects
 
-    def take(self, effects: tuple[HostEffect, ...]) -> None:
+    def apply_effects(self, effects: tuple[HostEffect, ...]) -> None:
         """Execute a node's effects: timers and nonce searches at once, the others through the queue."""
         if not effects:
             return
         queued = []
         # `Accepted` makes up nearly all effects of a busy node. Without a subscriber, it is counted and not queued.
-        counted_only = None if self.notices.is_heard(Accepted) else Accepted
+        counted_only = None if self.notices.has_subscriber(Accepted) else Accepted
         for effect in effects:
             kind = type(effect)
             if kind is counted_only:
@@ -532,11 +532,11 @@ class LiveHost:
                 handler(effect)
         if queued:
             self.effects.add(queued)
-            # Back-pressure: deliver no frames until the effects queued so far are done, which `mark` signals.
+            # Back-pressure: deliver no frames until the effects queued so far are done, which `drained` signals.
             if len(self.effects) > EFFECTS_WAITING_MAX and not self._held:
                 self._held = True
                 self.scheduler.hold(True)
-                self.effects.mark().add_done_callback(self._resume_frames)
+                self.effects.drained().add_done_callback(self._resume_frames)
 
     def _resume_frames(self, _: "asyncio.Future[None]") -> None:
         self._held = False
@@ -564,7 +564,7 @@ class LiveHost:
     def _fire(self, name: str) -> None:
         del self._timers[name]
         # Name the peers whose frames are still queued here or in transit, since the awaited answer may be among them.
-        self._handle_event(Fired(self.now(), name, self.scheduler.unheard(), self._busy_links()))
+        self._handle_event(Fired(self.now(), name, self.scheduler.peers_with_backlog(), self._busy_links()))
 
     def _on_sealed(self, header: Header) -> None:
         self._handle_event(NonceFound(self.now(), header))
@@ -592,7 +592,7 @@ class LiveHost:
         if after.answers > before.answers:
             return math.inf
         useful = after.transactions - before.transactions
-        worth = math.inf if NewHead in map(type, effects) else useful * USEFUL_SECONDS
+        worth = math.inf if NewHead in map(type, effects) else useful * TRANSACTION_CREDIT_S
         if worth:
             self._useful[peer] = self._useful.pop(peer, 0) + 1
             if len(self._useful) > USEFUL_MAX:
@@ -652,7 +652,7 @@ class LiveHost:
         except Exception as error:
             self._fail(error)
             return [Refused("node-failed", "the node has stopped") for _ in transactions]
-        self.take(effects)
+        self.apply_effects(effects)
         return refusals
 
     def _submit_singly(
@@ -719,8 +719,8 @@ class LiveHost:
             slept_at = loop.time()
             await asyncio.sleep(LAG_INTERVAL_SECONDS)
             self.loop_lag_seconds = max(0.0, loop.time() - slept_at - LAG_INTERVAL_SECONDS)
-            self.watch.lagged(self.loop_lag_seconds)
-            self.watch.look()
+            self.watch.record_lag(self.loop_lag_seconds)
+            self.watch.check()
             if self.watch.facts.is_replaced:
                 # Another machine now runs this validator's key. A link to this node would displace a link to that one.
                 await self.transport.stop()

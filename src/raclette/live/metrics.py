@@ -23,7 +23,7 @@ from prometheus_client.registry import Collector
 
 from raclette.live.addresses import network_of
 from raclette.live.host import LiveHost
-from raclette.live.server_copies import last_copy
+from raclette.live.server_copies import last_copy_time
 from raclette.live.sockets import bind
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport.tls_transport import TlsTransport
@@ -39,7 +39,7 @@ GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05,
 
 REQUEST_BYTES_MAX = 8_192
 REQUEST_SECONDS_MAX = 5.0
-# These connections are within the file descriptors that `process_limits.OWN_FILES` reserves.
+# These connections are within the file descriptors that `process_limits.RESERVED_FILES` reserves.
 CONNECTIONS_MAX = 16
 # Largest share of the loop's time for rendering metrics; more frequent scrapes get the cached page.
 RENDER_SHARE = 0.1
@@ -122,7 +122,7 @@ class HostCollector(Collector):
             yield GaugeMetricFamily(
                 "raclette_backup_timestamp_seconds",
                 "When this database was last backed up, and uploaded if it has a repository; 0 if never",
-                last_copy(folder),
+                last_copy_time(folder),
             )
         if facts.clock_offset is not None:
             offset = facts.clock_offset / SECOND
@@ -230,8 +230,8 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
     gate = Histogram(
         "raclette_gate_seconds", "Duration of a batch of frame checks", buckets=GATE_SECONDS_BUCKETS, registry=registry
     )
-    host.effects.sync_seconds = sync.observe
-    host.scheduler.gate_seconds = gate.observe
+    host.effects.observe_sync_seconds = sync.observe
+    host.scheduler.observe_job_seconds = gate.observe
     registry.register(HostCollector(host, transport, view))
     return registry
 

@@ -81,7 +81,7 @@ class NoticeHub:
             if subscription in listed:
                 listed.remove(subscription)
 
-    def is_heard(self, kind: type) -> bool:
+    def has_subscriber(self, kind: type) -> bool:
         """Return whether this kind of notice has a subscriber."""
         return bool(self._by_kind.get(kind))
 

@@ -29,7 +29,7 @@ from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_stat
 from raclette.ledgers import ledger_of
 from raclette.live.database_swap import remove_leftovers
 from raclette.live.disk import DISK, Disk
-from raclette.live.folder_metadata import has_run, is_in_copy
+from raclette.live.folder_metadata import has_run, is_in_server_backup
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
 from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, keeps_votes, mark_lost, mark_new
@@ -74,13 +74,13 @@ class OpenDatabase:
         return Block(Archive(self.store).need_header(self.chain.genesis_hash))
 
 
-def open_origin(
+def open_database(
     file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN, disk: Disk = DISK
 ) -> OpenDatabase:
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
-    A dry run passes a `disk` that writes nothing (`is_written` is False).
+    A dry run passes a `disk` that writes nothing (`saves_changes` is False).
     """
     data = _read(file)
     digest = sha256(data)
@@ -91,7 +91,7 @@ def open_origin(
             opened = _open_from_file(file, data, digest, database, with_chain, options, disk)
     # We hold the database's lock, so no command is building a replacement for it (`database_swap`). Delete what a
     # killed command has left: its copy of the voting record becomes outdated as soon as this node votes.
-    if disk.is_written:
+    if disk.saves_changes:
         with suppress(OSError):
             remove_leftovers(data_dir)
     if opened.genesis.timestamp > time.time() + AHEAD_SECONDS:
@@ -151,8 +151,8 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
     "New" means that the key has not signed in this folder, although it may have on another machine.
     """
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
-        # `is_in_copy`: the folder is part of a server's backup, so its node has run elsewhere.
-        is_lost = has_run(database.parent, genesis_hash) or is_in_copy(database.parent)
+        # `is_in_server_backup`: the folder is part of a server's backup, so its node has run elsewhere.
+        is_lost = has_run(database.parent, genesis_hash) or is_in_server_backup(database.parent)
         if is_lost and keeps_votes(find_protocol(protocol)):  # nodes that only mine have no voting record
             why = (
                 "a node has run in this folder; after one start without its database, a validator does not sign, "
@@ -198,7 +198,7 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
 
 def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
     """Mark an empty database as this chain's, and return its block 0. Raises StoreRefused for another chain's."""
-    stored = block_as_kept(store, rules, block)
+    stored = prefer_stored_block(store, rules, block)
     if stored.hash != block.hash:
         _log.warning(
             "genesis-spelled-otherwise",
@@ -209,7 +209,7 @@ def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
     return stored
 
 
-def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
+def prefer_stored_block(store: Reader, genesis: Genesis, block: Block) -> Block:
     """Return the database's block 0 if it differs from `block` only in the spelling of accounts; else `block`."""
     row, encoded = store.get_many(Table.META, [FILE_KEY, FIRST_KEY])
     if row is None or encoded is None:

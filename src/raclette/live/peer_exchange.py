@@ -27,7 +27,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Signer
 
 _RANDOM = SystemRandom()
-LOOK_SECONDS = 1.0  # interval of the periodic check, `look`
+CHECK_INTERVAL_S = 1.0  # interval of the periodic check, `announce_and_dial`
 # A peer with LINKS_MAX links dials no further learned address, unless it has opened fewer than DIALLED_MIN of them
 # itself. That keeps an attacker's inbound links from isolating it. Inbound links are still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
@@ -53,7 +53,7 @@ class PeerExchange:
         # Node id -> the peer from which its record came.
         self._sources: dict[bytes, bytes] = {}
         # peer -> signatures of the records that it has had from us or given to us.
-        self._told: dict[bytes, set[bytes]] = {}
+        self._exchanged: dict[bytes, set[bytes]] = {}
         # Peers dialled because of learned records -> when they were last linked.
         self._learned: dict[bytes, float] = {}
         # Node id -> changes of its record since records were last repeated.
@@ -109,9 +109,9 @@ class PeerExchange:
         if known is None and len(self._records) >= RECORDS_MAX and not self._evict_record():
             return
         self._records[node_id], self._sources[node_id] = record, peer
-        self._told.setdefault(peer, set()).add(record.signature)
+        self._exchanged.setdefault(peer, set()).add(record.signature)
 
-    def look(self) -> None:
+    def announce_and_dial(self) -> None:
         """Send linked peers the records that they lack, and dial known peers that are not linked."""
         now, linked = time.monotonic(), self._linked()
         if (elapsed := now - self._checked_at) > PAUSE_SECONDS:
@@ -120,13 +120,13 @@ class PeerExchange:
         self._checked_at = now
         if now - self._repeated_at >= REPEAT_SECONDS:
             self._repeated_at = now
-            self._told.clear()
+            self._exchanged.clear()
             self._changes.clear()
-        # Limit `_told` to linked peers, and to the signatures of records that are still current.
+        # Limit `_exchanged` to linked peers, and to the signatures of records that are still current.
         current = {record.signature for record in self._records.values()}
         if self._own is not None:
             current.add(self._own.signature)
-        self._told = {peer: self._told.get(peer, set()) & current for peer in linked}
+        self._exchanged = {peer: self._exchanged.get(peer, set()) & current for peer in linked}
         for record in [self._own_record(), *(self._records.get(peer) for peer in linked)]:
             if record is not None and record.address is not None:
                 self._announce(record, linked)
@@ -136,17 +136,19 @@ class PeerExchange:
 
     async def _watch(self) -> None:
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
-            self.look()
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            self.announce_and_dial()
 
     def _linked(self) -> tuple[bytes, ...]:
         return tuple(link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE)
 
     def _announce(self, record: PeerRecord, peers: tuple[bytes, ...]) -> None:
         """Send the record to those of `peers` that do not have it yet."""
-        receivers = tuple(peer for peer in peers if peer != record.node_id and record.signature not in self._told[peer])
+        receivers = tuple(
+            peer for peer in peers if peer != record.node_id and record.signature not in self._exchanged[peer]
+        )
         for peer in receivers:
-            self._told[peer].add(record.signature)
+            self._exchanged[peer].add(record.signature)
         if receivers:
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
             # `Lane.BLOCKS` is the send queue of middle priority, and the string is a label for traffic statistics.

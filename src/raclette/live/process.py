@@ -26,21 +26,21 @@ from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.compaction import Compaction
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
-from raclette.live.database_stamp import Stamper, await_renewal, read_stamp, why_outdated
+from raclette.live.database_stamp import Stamper, read_stamp, require_renewal, why_outdated
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
-from raclette.live.folder_metadata import FolderMetadata, has_run, read_past
-from raclette.live.folder_watch import exiting_without
+from raclette.live.folder_metadata import FolderMetadata, has_run, read_metadata
+from raclette.live.folder_watch import exit_if_removed
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.logs import Logger
 from raclette.live.metrics import MetricsServer, make_registry
-from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
+from raclette.live.open_database import chain_identity, load_genesis, open_database, read_genesis
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
 from raclette.live.self_check_file import refuse_if_failed
-from raclette.live.shutdown import end_when_told
+from raclette.live.shutdown import call_on_shutdown
 from raclette.live.snapshots import SnapshotServer
 from raclette.live.sockets import check_addresses
 from raclette.live.systemd import report_ready
@@ -177,25 +177,25 @@ def _warn_if_outdated(store: Store, past: FolderMetadata | None) -> bool:
 def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
     """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
 
-    A validator that lacks some of its stored votes could equivocate. `await_renewal`, which does not block, therefore
+    A validator that lacks some of its stored votes could equivocate. `require_renewal` therefore
     draws a random *salt*, which the operator sees as part of a *code*. The node signs nothing until a validator change
     names that code (a *renewal*). The first start after a loss draws the salt, so that two machines from one image have
     two codes.
     """
-    past, (last_node_id, _) = read_past(data_dir, genesis_hash), read_stamp(store)
+    past, (last_node_id, _) = read_metadata(data_dir, genesis_hash), read_stamp(store)
     if _warn_if_outdated(store, past):
-        await_renewal(store)
+        require_renewal(store)
     node = open_node(config, store)
     # The ids that the database may belong to: by the folder's metadata, or else by the database's own stamp.
     owners = (last_node_id or node.node_id,) if past is None else (past.node_id, past.former_id)
     if node.node_id not in owners and node.node_id in node.engine.validators():
-        await_renewal(store)
+        require_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
         # The record is already marked as lost, but a command or an earlier release drew the salt, so draw a new one. An
         # earlier release that ran here may have shown the old code to the operator, and a renewal that names it may be
         # under way. In that case the old code stays valid too.
         may_be_shown = bool(last_node_id) or has_run(data_dir, genesis_hash)
-        await_renewal(store, node.record.salt if may_be_shown else "")
+        require_renewal(store, node.record.salt if may_be_shown else "")
     else:
         return node
     return open_node(config, store)  # again, so that the node sees the new mark
@@ -207,7 +207,7 @@ async def prepare_process(
 ) -> AsyncIterator[PreparedProcess]:
     """Do every step of a node's start that can refuse it. Nothing listens or dials yet.
 
-    The dry run `node --check` does only this, on a `disk` whose `is_written` is False. Raises ConfigError,
+    The dry run `node --check` does only this, on a `disk` whose `saves_changes` is False. Raises ConfigError,
     StoreRefused, StoreDamaged.
     """
     if config.network.tracker and not config.node.name:
@@ -215,7 +215,7 @@ async def prepare_process(
     refuse_if_failed(config.node.data_dir)  # a node that has failed a safety self-check must not restart
     if not config.node.compiled_code:
         disable_compiled_code()
-    database = open_origin(
+    database = open_database(
         config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options(), disk=disk
     )
     store, chain = database.store, database.chain
@@ -242,15 +242,15 @@ async def prepare_process(
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,
         )
-        if disk.is_written:
+        if disk.saves_changes:
             node = _open_in_folder(core_config, store, config.node.data_dir, chain.genesis_hash)
             # Let the ledger (the chain's application) do slow preparations now, before the node has to vote.
             optional_members(node.ledger).on_node_start()
         else:
             # Skip the check if a running node holds the database. That node keeps updating the folder's metadata, so
             # our read-only view of its database would look outdated.
-            if disk.holder is None:
-                _warn_if_outdated(store, read_past(config.node.data_dir, chain.genesis_hash))
+            if disk.running_pid is None:
+                _warn_if_outdated(store, read_metadata(config.node.data_dir, chain.genesis_hash))
             node = open_node(core_config, store)
         resets = follow_resets(node, config.node.data_dir)  # applies the reset files in the data folder
         transport = TlsTransport(
@@ -270,7 +270,7 @@ async def prepare_process(
             {*map(parse_node_id, config.network.allow)},
         )
         shared_genesis = config.node.genesis if config.network.share_genesis else None
-        watched_dir = config.node.data_dir if disk.is_written else None
+        watched_dir = config.node.data_dir if disk.saves_changes else None
         settings = HostSettings(
             config.node.name,
             config.node.gate_threads,
@@ -301,11 +301,11 @@ async def prepare_process(
         cleanup.push_async_callback(indexing.stop)
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         cleanup.callback(finder.stop)
-        if disk.is_written:
+        if disk.saves_changes:
             # Count each fsync in the database and in the folder, so that a later start can detect an old copy.
             host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, chain.genesis_hash))
         host.start_node()
-        if config.node.keep_blocks and disk.is_written and isinstance(store, RocksStore):
+        if config.node.keep_blocks and disk.saves_changes and isinstance(store, RocksStore):
             compaction = Compaction(host, store)
             cleanup.push_async_callback(compaction.stop)
             compaction.start()
@@ -329,7 +329,7 @@ async def prepare_process(
             cleanup.callback(tracker.stop)
         addresses = addresses_of(config, serves_clients=serves_clients)
         # Only a dry run warns here of an address that the machine lacks. A real start warns when it listens.
-        check_addresses(addresses, are_held=disk.holder is not None, warns=not disk.is_written)
+        check_addresses(addresses, allow_in_use=disk.running_pid is not None, warns=not disk.saves_changes)
         # Warn of unsafe protocol parameters: those of genesis, or the current term's once the term has changed. A term
         # with a `problem` is one that this release cannot follow.
         parameters, terms = database.genesis.protocol_parameters, node.view.terms()
@@ -390,7 +390,7 @@ def _listed_addresses(machine: TrackerMachine) -> list[PeerAddress]:
 @asynccontextmanager
 async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
     """Run a tracker within the block. Raises as `open_process`."""
-    database = open_origin(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
+    database = open_database(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
     store, chain = database.store, database.chain
     try:
         seed = load_or_create_key(config.key_path)
@@ -439,8 +439,8 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
 async def run_node(config: NodeConfigFile) -> None:
     """Run a node until SIGINT or SIGTERM. Raises the error that made it fail; exits if its database is deleted."""
     async with open_process(config) as process:
-        end_when_told(process.host.end)
-        with exiting_without(config.node.data_dir / "db"):
+        call_on_shutdown(process.host.end)
+        with exit_if_removed(config.node.data_dir / "db"):
             report_ready()
             await process.host.wait()
     if process.host.failure is not None:
@@ -455,7 +455,7 @@ async def run_tracker(
     `on_ready` is called once it listens.
     """
     async with open_tracker(config) as host:
-        end_when_told(host.end, with_input=with_input)
+        call_on_shutdown(host.end, with_input=with_input)
         report_ready()
         if on_ready is not None:
             on_ready()

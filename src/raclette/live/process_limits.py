@@ -18,7 +18,7 @@ _log = Logger("process")
 F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 
 # File descriptors reserved for libraries, logs and listening sockets, with some to spare.
-OWN_FILES = 64
+RESERVED_FILES = 64
 # Threads of a node under load: for the database, disk syncs, clients and DNS lookups.
 THREADS = 8
 
@@ -42,7 +42,7 @@ def check_threads(count: int = THREADS) -> None:
             thread.join()
 
 
-def fitted(config: F, files: int) -> F:
+def fit_to_file_limit(config: F, files: int) -> F:
     """Return `config` with fewer connections and downloads if all together could need more than `files` open files.
 
     All such limits shrink by the same factor. `files` is the process's limit of open files.
@@ -54,7 +54,7 @@ def fitted(config: F, files: int) -> F:
         sections["network"] = {"max_peers": config.network.max_peers}
         if config.rpc.files:
             sections["rpc"]["max_downloads"] = config.rpc.max_downloads
-    free = max(1, files - OWN_FILES - open_files_max())  # `open_files_max` is the database's share
+    free = max(1, files - RESERVED_FILES - open_files_max())  # `open_files_max` is the database's share
     needed = sum(sum(values.values()) for values in sections.values())
     # Count downloads of shared files twice: while one client's downloads give way to another's, up to twice
     # `max_downloads` files are open.

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, Self
 
 from raclette.chain.archive import FINALIZED_KEY, GENESIS_KEY, HEAD_KEY, Archive, read_kept
-from raclette.live.folder_metadata import CHAIN_FILE, has_run, is_in_copy, read_past
+from raclette.live.folder_metadata import CHAIN_FILE, has_run, is_in_server_backup, read_metadata
 from raclette.node import snapshot
 from raclette.primitives.errors import StoreRefused
 from raclette.store.contract import Store, Table
@@ -100,9 +100,9 @@ def check_replaced(
 def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
     """Raise StoreRefused if the folder's node may once have had blocks. Call it for a database that has none."""
     # A file beside the database records the last final height. If it is unreadable, any earlier run counts.
-    metadata = read_past(data_dir, genesis_hash)
+    metadata = read_metadata(data_dir, genesis_hash)
     had_blocks = metadata.final > 0 if metadata else has_run(data_dir, genesis_hash)
-    if not had_blocks and is_in_copy(data_dir):  # the folder is part of a whole server's backup
+    if not had_blocks and is_in_server_backup(data_dir):  # the folder is part of a whole server's backup
         copied = extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
         had_blocks = copied is None or copied.head > 0
     if had_blocks:

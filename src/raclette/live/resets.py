@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from raclette.live.open_database import open_origin
+from raclette.live.open_database import open_database
 from raclette.node.node import Node, NodeConfig, open_node
 from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, DecodeError, Refused
 from raclette.primitives.signing import Signer
@@ -101,7 +101,7 @@ def stopped_node(
 
     Raises ConfigError, StoreDamaged, and StoreRefused if the node is running.
     """
-    opened = open_origin(genesis, data_dir, with_chain=True, options=options)  # the database, with block 0
+    opened = open_database(genesis, data_dir, with_chain=True, options=options)
     try:
         # The zero address is the beneficiary of block rewards, which a stopped node does not need.
         config = NodeConfig(opened.genesis, signer, bytes(20), first_block=opened.first_block(), history=history)

@@ -90,7 +90,7 @@ def write_copies(data_dir: Path, copies: Copies) -> None:
     write_file(data_dir / FILE, orjson.dumps({"format": FORMAT, **copies._asdict()}, option=orjson.OPT_INDENT_2))
 
 
-def last_copy(data_dir: Path) -> int:
+def last_copy_time(data_dir: Path) -> int:
     """Return the time of the last complete backup; 0 for none. With a repository, only an uploaded one counts."""
     if (copies := read_copies(data_dir)) is None:
         return last_backup(data_dir / "db")  # no regular backups: use the time of the last manual one
@@ -105,7 +105,7 @@ def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, A
     that the repository has another history of this chain. It is a Boolean: true if `lacks` is set, or if the time
     `Copies.rival` is within a day of our last backup.
     """
-    copies, made_at = read_copies(data_dir), last_copy(data_dir)
+    copies, made_at = read_copies(data_dir), last_copy_time(data_dir)
     if copies is None and not made_at:
         return None
     age = int(time.time()) - made_at if made_at else None

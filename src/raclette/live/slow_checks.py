@@ -47,7 +47,7 @@ class SlowChecks:
         task.add_done_callback(self._running.discard)
         return task
 
-    def carried_by(self, parcel: Parcel) -> Iterable[Transaction]:
+    def txs_in(self, parcel: Parcel) -> Iterable[Transaction]:
         """Return the transactions in a parcel, which is a peer's decoded and verified frame."""
         match parcel.content:
             case Transactions(transactions):  # gossip for the mempool

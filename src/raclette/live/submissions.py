@@ -50,7 +50,7 @@ class Submissions:
     ) -> None:
         """Use `submit` to pass transactions to the node; it returns each one's refusal or None.
 
-        `has_failed` tells whether the node has stopped with an error. With `threaded`, `many` decodes in a thread.
+        `has_failed` tells whether the node has failed. With `threaded`, `submit_many` decodes in a thread.
         """
         self._decode = decode
         self._slow = slow
@@ -58,11 +58,11 @@ class Submissions:
         self._effects = effects
         self._has_failed = has_failed
         self._decoder = ThreadPoolExecutor(1, "decode") if threaded else None
-        self._intake_lock = asyncio.Lock()  # lets only one job of `many` submit its slices at a time
+        self._intake_lock = asyncio.Lock()  # lets only one job of `submit_many` submit its slices at a time
         # Queued single transactions, with the futures of their clients.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
 
-    async def one(self, raw: bytes) -> bytes:
+    async def submit(self, raw: bytes) -> bytes:
         """Submit a transaction and return its hash. Raises Refused. Concurrent calls are batched."""
         loop = asyncio.get_running_loop()
         answer: asyncio.Future[bytes | Refused] = loop.create_future()
@@ -107,7 +107,7 @@ class Submissions:
         for answer, result in zip(answers, results, strict=True):
             _resolve(answer, result)
 
-    async def many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
+    async def submit_many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
         """Submit transactions in order; return each one's hash or refusal."""
         results: list[bytes | Refused] = []
         for start in range(0, len(raws), JOB_TRANSACTIONS):
@@ -173,7 +173,7 @@ class Submissions:
         if not len(self._effects) and not self._has_failed():
             return
         try:
-            await self._effects.mark()  # the queue cancels this future if it fails
+            await self._effects.drained()  # the queue cancels this future if it fails
         except asyncio.CancelledError:
             if not self._has_failed():
                 raise

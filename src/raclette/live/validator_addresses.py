@@ -41,7 +41,7 @@ from raclette.store.contract import Batch, Store, Table
 _log = Logger("transport")
 
 # Interval between checks for missing links and unsent records.
-LOOK_SECONDS = 1.0
+CHECK_INTERVAL_S = 1.0
 # Grace period for missing links: after a start or a peer's restart, most come up without help.
 GRACE_SECONDS = 3.0
 # Interval at which records are resent, since a busy peer may have dropped them. Within it a validator can change its
@@ -93,8 +93,8 @@ class ValidatorAddresses:
 
     async def _watch(self) -> None:
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
-            self.look()
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            self.announce_and_dial()
 
     def on_frame(self, peer: bytes, frame: bytes) -> None:
         """Handle a frame of the tracker service; only linked nodes' announcements count. Raises PeerFault."""
@@ -120,7 +120,7 @@ class ValidatorAddresses:
             self._learn(record)
         exchanged.add(message.signature)
 
-    def look(self) -> None:
+    def announce_and_dial(self) -> None:
         """Dial missing validators with known addresses, and send peers the records that they may lack."""
         now = time.monotonic()
         node = self._node

@@ -16,7 +16,7 @@ from raclette.chain.transaction import sign_transaction
 from raclette.deploy.genesis_defaults import with_common_contracts
 from raclette.engine.contract import Draft
 from raclette.ledgers import ledger_of, traits_of
-from raclette.live.open_database import open_origin
+from raclette.live.open_database import open_database
 from raclette.primitives.hashing import ZERO_HASH, sha256
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.pbft.codec import Codec
@@ -62,7 +62,7 @@ class SignedChain:
 
     def __init__(self, genesis: Path, data_dir: Path, accounts: int, every: int = 1) -> None:
         self._blocks_per_transfer = every
-        origin = open_origin(genesis, data_dir, with_chain=True)
+        origin = open_database(genesis, data_dir, with_chain=True)
         rules, first, self.store, self._accounts = origin.genesis, origin.first_block(), origin.store, accounts
         callbacks = ChainCallbacks(no_reward)
         self.chain = Chain.open(self.store, first, {}, ledger_of(rules), chain_id=rules.chain_id, callbacks=callbacks)

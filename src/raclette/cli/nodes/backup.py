@@ -36,7 +36,7 @@ from raclette.cli.output import Json, console, errors, one_line_errors, print_js
 from raclette.cli.progress_bars import progress_bar
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.traits import CONTRACTS
-from raclette.live.backup import KIND, explained, load_rows, restoring, write_backup, write_row_file
+from raclette.live.backup import KIND, explain_os_errors, load_rows, restoring, write_backup, write_row_file
 from raclette.live.faucet.grants import GrantBook
 from raclette.live.resets import stored_resets, write_reset
 from raclette.node.database_check import CheckedChain, examine
@@ -156,7 +156,7 @@ def snapshot(
     """
     folder = database_folder(path)
     store, identity = open_existing(folder)
-    with closing(store), explained(file), progress_bar(elapsed=True) as progress:
+    with closing(store), explain_os_errors(file), progress_bar(elapsed=True) as progress:
         progress.add_task("writing the snapshot", total=None)
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{folder}: has no chain, so it may be a tracker's database; name a node's database")

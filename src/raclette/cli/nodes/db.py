@@ -29,7 +29,7 @@ from raclette.compiler.machine_code import disable_compiled_code
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.config_environment import EmptyVariable
-from raclette.live.open_database import block_as_kept, read_genesis
+from raclette.live.open_database import prefer_stored_block, read_genesis
 from raclette.node.database_check import CheckedChain, examine, open_subject
 from raclette.primitives.errors import ConfigError, StoreDamaged
 from raclette.store.contract import Table
@@ -306,7 +306,7 @@ def _genesis_files_nearby(database: Path) -> Iterator[Path]:
 def _is_genesis_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
     """Return whether the database was created from this genesis."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
-    block_hash = block_as_kept(store, genesis, block).hash
+    block_hash = prefer_stored_block(store, genesis, block).hash
     return (genesis.chain_id, block_hash) == (identity.chain_id, identity.genesis_hash)
 
 
@@ -347,7 +347,7 @@ def open_chain_with_engine(store: RocksStore, genesis: Genesis) -> CheckedChain:
         return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     try:
-        return open_subject(store, genesis, block_as_kept(store, genesis, block))
+        return open_subject(store, genesis, prefer_stored_block(store, genesis, block))
     except ConfigError:  # a genesis that a user's program has made may lack validators
         return CheckedChain(open_plain_chain(store, genesis), store)
 
@@ -356,7 +356,7 @@ def open_plain_chain(store: RocksStore, genesis: Genesis) -> Chain:
     """Open the stored chain without a consensus engine, and therefore without its rule for block rewards."""
     ledger = ledger_of(genesis)
     block, state = make_genesis_block(genesis, ledger, root_of_state)
-    block = block_as_kept(store, genesis, block)
+    block = prefer_stored_block(store, genesis, block)
     return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 

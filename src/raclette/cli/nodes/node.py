@@ -80,7 +80,7 @@ def node(
     """Run one node until it is interrupted. SIGTERM and Ctrl-C shut it down cleanly."""
     from raclette.live.config import NodeConfigFile, load_config
     from raclette.live.logs import set_up_logs
-    from raclette.live.process_limits import check_threads, fitted
+    from raclette.live.process_limits import check_threads, fit_to_file_limit
     from raclette.node.trusted_block import TrustedBlock
     from raclette.system.limits import raise_limit
     from raclette.system.loop import run_loop
@@ -100,7 +100,7 @@ def node(
     is_quiet = check and settings.log.level in ("debug", "info")  # a check shows warnings, but no events of a node
     set_up_logs("warning" if is_quiet else settings.log.level, settings.log.format)
     # Raise the limit of open files, and lower the connection limits if they still do not fit into it.
-    settings = fitted(settings, raise_limit())
+    settings = fit_to_file_limit(settings, raise_limit())
     with restartable(), profiled(None if check else profile):
         check_threads()
         if check:
@@ -158,19 +158,19 @@ async def run_node(
     import asyncio
 
     from raclette.live.disk import DISK
-    from raclette.live.folder_watch import exiting_without
+    from raclette.live.folder_watch import exit_if_removed
     from raclette.live.logs import Logger
-    from raclette.live.shutdown import end_when_told
+    from raclette.live.shutdown import call_on_shutdown
     from raclette.live.systemd import report_ready
 
     async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as cleanup:
-        cleanup.enter_context(exiting_without(settings.node.data_dir / "db"))
+        cleanup.enter_context(exit_if_removed(settings.node.data_dir / "db"))
         await start()
         if IS_WINDOWS:
             Logger("process").warning("for-study-only", why=_WINDOWS_WARNING)
         if beside is not None:
             cleanup.callback(asyncio.create_task(beside(process.node.view)).cancel)
-        end_when_told(process.host.end, with_input=end_with_input)
+        call_on_shutdown(process.host.end, with_input=end_with_input)
         report_ready()
         await process.host.wait()
     if process.host.failure is not None:
@@ -264,14 +264,14 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
     from raclette.live.config import TrackerConfigFile, load_config
     from raclette.live.logs import set_up_logs
     from raclette.live.process import run_tracker
-    from raclette.live.process_limits import check_threads, fitted
+    from raclette.live.process_limits import check_threads, fit_to_file_limit
     from raclette.system.limits import raise_limit
     from raclette.system.loop import run_loop
 
     settings = load_config(TrackerConfigFile, config)
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")
     set_up_logs(settings.log.level, settings.log.format, for_person=True)
-    settings = fitted(settings, raise_limit())
+    settings = fit_to_file_limit(settings, raise_limit())
 
     def announce() -> None:
         _announce("tracker is listening", settings)

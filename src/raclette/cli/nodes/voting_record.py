@@ -29,9 +29,9 @@ from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.prompts import confirm
 from raclette.deploy.server.giving_up import add_marks, give_up
-from raclette.live.database_stamp import is_outdated, lose_record, read_stamp
-from raclette.live.folder_metadata import accept_database, read_past
-from raclette.live.open_database import chain_identity, open_origin, read_genesis
+from raclette.live.database_stamp import is_outdated, mark_record_lost, read_stamp
+from raclette.live.folder_metadata import accept_database, read_metadata
+from raclette.live.open_database import chain_identity, open_database, read_genesis
 from raclette.live.replaced_backups import refuse_empty_chain
 from raclette.node.consensus.lost_record import keeps_votes, silence_of, waive
 from raclette.primitives.errors import StoreRefused
@@ -84,7 +84,7 @@ def sign_again(
         chain_genesis = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_chain_with_engine(store, chain_genesis)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
-        folder_metadata = read_past(folder.parent, identity.genesis_hash)
+        folder_metadata = read_metadata(folder.parent, identity.genesis_hash)
         # The id of the node that last ran on this database, or else in this folder; empty if it is unknown.
         node_id = read_stamp(store)[0] or (folder_metadata.node_id if folder_metadata else b"")
         silence = silence_of(store, node_id, terms)
@@ -142,7 +142,7 @@ def mark_lost(path: Database, yes: Yes = False, json: bool = Json) -> None:
         say(SILENCE, to=errors if json else console)
         if not yes:
             confirm("Mark the voting record as lost?")
-        lose_record(store)
+        mark_record_lost(store)
     if json:
         print_json({"status": "changed"})
     else:
@@ -175,4 +175,4 @@ def _create_if_deleted(path: Path, *, needs_blocks: bool) -> None:
     if node.data_dir.resolve() == path.resolve() and settings.key_path.exists() and not (path / "db").exists():
         if needs_blocks:  # an empty database would be in the way of the restore
             refuse_empty_chain(path, chain_identity(read_genesis(node.genesis)).genesis_hash)
-        open_origin(node.genesis, path, with_chain=True, options=settings.storage.options()).store.close()
+        open_database(node.genesis, path, with_chain=True, options=settings.storage.options()).store.close()
