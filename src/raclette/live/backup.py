@@ -82,7 +82,7 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
             # The number of the faucet's payment records. Backups of releases up to 0.22 lack this key and those rows.
             "grants": sum(1 for _ in store.scan(Table.META, GRANTS, end_of(GRANTS))),
         }
-        preserved = write_row_file(file, store, manifest, _rows(store, progress))
+        preserved = write_row_file(file, store, manifest, _backup_rows(store, progress))
     note_backup(database)
     return manifest | {"kept": preserved and str(preserved)}
 
@@ -113,7 +113,7 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
     return preserved
 
 
-def _rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
+def _backup_rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
     """Yield the (table, key, value) rows that go into a backup, and report the progress in rows."""
     total = sum(table.keys or 0 for table in table_stats(store))
     rows = ((table, key, value) for table in Table for key, value in store.scan(table) if belongs(table, key))
@@ -134,7 +134,7 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
     """
     database, staging = data_dir / "db", data_dir / STAGING
     with explain_os_errors(data_dir):
-        _check_free(database)
+        _check_no_database(database)
         make_folder(data_dir)
         with folder_locked(data_dir, "another restore or `raclette up` is using this folder"):
             try:
@@ -145,13 +145,13 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
                     mark_lost(store, os.urandom(RANDOM_BYTES))  # the salt of the code that permits signing again
                     store.sync()
                 begin_series(staging)  # tells later backups apart from those before this restore
-                _check_free(database)
+                _check_no_database(database)
                 move_folder(staging, database)  # fails if a node has just put files there
             finally:
                 shutil.rmtree(staging, ignore_errors=True)
 
 
-def _check_free(database: Path) -> None:
+def _check_no_database(database: Path) -> None:
     """Raise StoreRefused unless a restore may create the folder `database`."""
     finish_swap(database.parent)  # an interrupted replacement must not look like a missing database
     if holder := lock_holder(database):

@@ -38,8 +38,8 @@ class NodeClock:
 
 def make_steady_clock() -> Callable[[], int]:
     """Return a clock (ns since 1970) that starts at the system time and ignores later adjustments."""
-    since = time.time_ns() - time.monotonic_ns()
-    return lambda: since + time.monotonic_ns()
+    epoch_offset_ns = time.time_ns() - time.monotonic_ns()
+    return lambda: epoch_offset_ns + time.monotonic_ns()
 
 
 def measure_offset(sent_at: int, now: int, peer_time: int) -> int:

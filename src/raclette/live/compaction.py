@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 TABLES = (Table.BODIES, Table.RECEIPTS, Table.INDEX, Table.CERTIFICATES, Table.HEADERS)
-CHECK_INTERVAL_S = 5.0  # polling interval
+CHECK_INTERVAL_S = 5.0
 # A table is compacted once at most this fraction is live. That rewrites at most two bytes for each pruned byte.
 LIVE_SHARE_MAX = 2 / 3
-# The tables are measured again once pruning has advanced by 1/MEASUREMENTS of the number of retained blocks.
-MEASUREMENTS = 16
+# How often the tables are measured while pruning advances by one window, the number of blocks that the node retains.
+MEASURES_PER_WINDOW = 16
 # The number of data files (of up to 64 MiB) in one step, besides those that RocksDB merges with them. It is small
 # because a node that shuts down must wait for the running step.
 STEP_FILES = 8
@@ -47,7 +47,7 @@ class Compaction:
         self._stopping = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         # The tables whose lack of room has been logged, until they have room again.
-        self._waiting: set[Table] = set()
+        self._logged_no_room: set[Table] = set()
 
     def start(self) -> None:
         """Start the task."""
@@ -64,27 +64,27 @@ class Compaction:
         view, measured_at, retained_before = self._host.view, 0, None
         # The tables to compact, each with its live bytes. A table stays here until its pass is complete.
         due: dict[Table, int] = {}
-        while await self._sleep(CHECK_INTERVAL_S) and self._host.failure is None:
+        while await self._sleep_unless_stopped(CHECK_INTERVAL_S) and self._host.failure is None:
             first = view.first
             retained = view.finalized.number - first
             # While the number of retained blocks falls, pruning is catching up, and a pass would come too early.
             is_steady, retained_before = retained_before is not None and retained >= retained_before, retained
             try:
                 # Measure as soon as anything is pruned, and then whenever pruning has advanced far enough.
-                if is_steady and first > (measured_at + retained // MEASUREMENTS if measured_at else 0):
-                    due, measured_at = await asyncio.to_thread(self._measure), first
+                if is_steady and first > (measured_at + retained // MEASURES_PER_WINDOW if measured_at else 0):
+                    due, measured_at = await asyncio.to_thread(self._tables_to_compact), first
                 due = {table: live for table, live in due.items() if not await self._compact(table, live)}
             except (RacletteError, OSError) as error:
                 _log.error("compaction-stopped", error=str(error))
                 return
 
-    def _measure(self) -> dict[Table, int]:
+    def _tables_to_compact(self) -> dict[Table, int]:
         """Return the tables that are worth a pass, each with its estimated live bytes on disk."""
         # `live_share` estimates the live fraction, and takes a table's first rows as a sample if its keys are hashes.
         # That would mislead for INDEX, which also has the address index's shorter rows, all under one prefix.
         shares = {table: live_share(self._store, table, has_hashed_keys=table is not Table.INDEX) for table in TABLES}
-        worth = (table for table, share in shares.items() if share <= LIVE_SHARE_MAX)
-        return {table: int(shares[table] * bytes_on_disk(self._store, table)) for table in worth}
+        sparse_tables = (table for table, share in shares.items() if share <= LIVE_SHARE_MAX)
+        return {table: int(shares[table] * bytes_on_disk(self._store, table)) for table in sparse_tables}
 
     async def _compact(self, table: Table, live_bytes: int) -> bool:
         """Rewrite a table; return False if the disk lacks room or the task is to stop."""
@@ -105,13 +105,13 @@ class Compaction:
         needed = min(live_bytes, STEP_BYTES_MAX) + RESERVE_BYTES
         free = shutil.disk_usage(self._store.path).free
         if free >= needed:
-            self._waiting.discard(table)
-        elif table not in self._waiting:
-            self._waiting.add(table)
+            self._logged_no_room.discard(table)
+        elif table not in self._logged_no_room:
+            self._logged_no_room.add(table)
             _log.warning("compaction-waits", table=table.value, needed_bytes=needed, free_bytes=free)
         return free >= needed
 
-    async def _sleep(self, seconds: float) -> bool:
+    async def _sleep_unless_stopped(self, seconds: float) -> bool:
         """Wait; return False if the task is to stop."""
         with suppress(TimeoutError):
             await asyncio.wait_for(self._stopping.wait(), seconds)

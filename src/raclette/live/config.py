@@ -142,7 +142,7 @@ OptionalPeer = Annotated[str, AfterValidator(_valid_optional_peer)]
 NodeId = Annotated[str, AfterValidator(_valid_node_id)]
 Name = Annotated[str, AfterValidator(_valid_name)]
 Address = Annotated[str, AfterValidator(_valid_address)]
-Called = Annotated[str, AfterValidator(_valid_named_address)]  # `name=0x…`
+NamedAddress = Annotated[str, AfterValidator(_valid_named_address)]  # `name=0x…`
 AccountKey = Annotated[str, AfterValidator(_valid_account_key)]
 Policy = Annotated[str, AfterValidator(_valid_policy)]
 Amount = Annotated[str, AfterValidator(_valid_amount)]
@@ -231,7 +231,7 @@ class NodeSection(Section):
     )
 
     @model_validator(mode="after")
-    def _keeps_enough(self) -> "NodeSection":
+    def _check_keep_blocks(self) -> "NodeSection":
         check_keep_blocks(self.keep_blocks, self.history_depth)
         return self
 
@@ -296,7 +296,7 @@ class RpcSection(Section):
         description="Serve the files that `raclette file share` has stored on this machine, at `/files/` "
         "and their SHA-256.",
     )
-    names: tuple[Called, ...] = Field(
+    names: tuple[NamedAddress, ...] = Field(
         default=(),
         description='Account names for the explorer, each as `"alice=0x…"`; others have the names of the chain.',
     )
@@ -612,7 +612,8 @@ def load_config(model: type[F], path: Path | None) -> F:
     base = path.parent if path is not None else Path()
     # Key path, such as ("rpc", "listen") -> the name of the environment variable that overrides it.
     variables = dict(variables_for(model, {*NodeConfigFile.model_fields, *TrackerConfigFile.model_fields}))
-    # Write each environment variable over the file's value. Validation reports a table that is no dict.
+    # Write each environment variable over the file's value. If the file has a plain value in place of the
+    # table, skip the variable: validation reports that mistake.
     for (*tables, key), name in variables.items():
         table: Any = values
         for table_name in tables:
@@ -648,13 +649,13 @@ def _explain(model: type[BaseModel], where: str, variables: Mapping[tuple[str, .
     variable = variables.get(tuple(location[:2])) or variables.get(tuple(location[:3]))
     path = f"environment: {variable}" if variable else f"{where}: {'.'.join(location)}"
     if error["type"] == "extra_forbidden":
-        return f"{path}: unknown key; {_known_keys(model, location)}"
+        return f"{path}: unknown key; {_hint_for_unknown_key(model, location)}"
     accepted = accepts(error)  # a text that describes the accepted values
     shown = repr(error["input"])
     return f"{path}: {accepted}" if shown in accepted else f"{path}: {shown[:_SHOWN_MAX]}; {accepted}"
 
 
-def _known_keys(model: type[BaseModel], location: list[str]) -> str:
+def _hint_for_unknown_key(model: type[BaseModel], location: list[str]) -> str:
     """Suggest replacements for an unknown key: a similar name, or the same key in another section."""
     sections = {name: type(field.default) for name, field in model.model_fields.items()}
     parent = model

@@ -30,10 +30,10 @@ class Section(BaseModel):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _as_meant(cls, value: Any, info: ValidationInfo) -> Any:
+    def _coerce_field(cls, value: Any, info: ValidationInfo) -> Any:
         field = cls.model_fields[info.field_name or ""]
         # The validation context is the folder of the configuration file.
-        coerced = as_meant(value, field.annotation, info.context or Path())
+        coerced = coerce_value(value, field.annotation, info.context or Path())
         # A script that expands an unset shell variable passes empty text. That must not clear a list whose default has
         # entries; only an explicit `[]` may.
         if coerced == () and field.default and isinstance(value, str) and "[" not in value:
@@ -41,25 +41,25 @@ class Section(BaseModel):
         return coerced
 
 
-def as_meant(value: Any, wanted: Any, base: Path) -> Any:
-    """Coerce `value` to the type `wanted`; paths are relative to `base`. Raises ValueError."""
+def coerce_value(value: Any, target_type: Any, base: Path) -> Any:
+    """Coerce `value` to the type `target_type`; paths are relative to `base`. Raises ValueError."""
     if isinstance(value, int) and abs(value) > INTEGER_MAX:
         raise ValueError("a number of this size has lost its quotes; accepted: text in quotes, or a smaller number")
-    if get_origin(wanted) is tuple:
+    if get_origin(target_type) is tuple:
         return _to_entries(value)
     if isinstance(value, (list, tuple)) and len(value) == 1:
         value = value[0]
     if isinstance(value, str):
         value = _unquoted(value)
-    if get_origin(wanted) is UnionType:  # an optional value, `X | None`
+    if get_origin(target_type) is UnionType:  # an optional value, `X | None`
         if value == "":
             return None
-        wanted = next(part for part in get_args(wanted) if part is not type(None))
-    if get_origin(wanted) is Literal:
-        return _to_choice(value, get_args(wanted))
-    if wanted is bool:
+        target_type = next(part for part in get_args(target_type) if part is not type(None))
+    if get_origin(target_type) is Literal:
+        return _to_choice(value, get_args(target_type))
+    if target_type is bool:
         return _to_bool(value)
-    if wanted in (int, float):
+    if target_type in (int, float):
         return _to_number(value)
     # Text or a path is wanted from here on, so a number is written out in digits, without an exponent.
     if isinstance(value, (int, float)) and not isinstance(value, bool):
@@ -67,7 +67,7 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
             raise ValueError("accepted: a finite number, or text in quotes")
         value = format(Decimal(repr(value)), "f")
     # `parse_path` expands `~` and the like. A relative path stays relative.
-    return parse_path(value, base) if wanted is Path and isinstance(value, str) else value
+    return parse_path(value, base) if target_type is Path and isinstance(value, str) else value
 
 
 def is_empty(value: Any) -> bool:

@@ -64,18 +64,18 @@ def _without_underscores(name: str) -> str:
     return name.upper().replace("_", "")
 
 
-def read_variable(name: str, replaced: Any = "", where: str = "") -> str:
-    """Return the value of the variable `name`, which overrides the file's value `replaced`.
+def read_variable(name: str, file_value: Any = "", where: str = "") -> str:
+    """Return the value of the variable `name`, which overrides `file_value` from the configuration file.
 
     `where` names the key in error messages. Raises ConfigError if the value is not valid text, and EmptyVariable if it
-    is empty but `replaced` is not. An explicit `[]` may clear a list.
+    is empty but `file_value` is not. An explicit `[]` may clear a list.
     """
     text = os.environ[name]
     try:
         check_typed(text)  # rejects a value that was not valid UTF-8
     except TextError as error:
         raise ConfigError(f"environment: {name}: {error}") from None
-    if is_empty(text) and "".join(text.split()) != "[]" and not is_empty(replaced):
+    if is_empty(text) and "".join(text.split()) != "[]" and not is_empty(file_value):
         raise EmptyVariable(
             f"environment: {name} is empty ({text!r}) and would replace {where}; give it a value ([] clears a list), "
             "unset it, or delete the key"

@@ -38,7 +38,7 @@ class TableSection(Section):
     )
 
 
-def _built_in(table: Table) -> TableSection:
+def _default_section(table: Table) -> TableSection:
     """Return the store's default settings of a table, in the units of the configuration file."""
     options = TABLE_OPTIONS[table]
     return TableSection.model_validate(
@@ -53,7 +53,7 @@ def _built_in(table: Table) -> TableSection:
 
 def _table(table: Table, description: str) -> Any:
     """Return the pydantic field for a table's subsection. `description` says what the table holds."""
-    return Field(default=_built_in(table), description=description)
+    return Field(default=_default_section(table), description=description)
 
 
 class StorageSection(Section):
@@ -86,16 +86,16 @@ class StorageSection(Section):
 
     @model_validator(mode="before")
     @classmethod
-    def _keep_built_in(cls, given: Any) -> Any:
+    def _fill_defaults(cls, values: Any) -> Any:
         """Fill omitted keys with each table's own defaults."""
-        if not isinstance(given, dict):
-            return given
-        built_in = {key: field.default for key, field in cls.model_fields.items() if key in given}
+        if not isinstance(values, dict):
+            return values
+        defaults = {key: field.default for key, field in cls.model_fields.items() if key in values}
         return {
-            key: built_in[key].model_dump() | value
-            if isinstance(value, dict) and isinstance(built_in.get(key), TableSection)
+            key: defaults[key].model_dump() | value
+            if isinstance(value, dict) and isinstance(defaults.get(key), TableSection)
             else value
-            for key, value in given.items()
+            for key, value in values.items()
         }
 
     def options(self) -> StoreOptions:

@@ -33,19 +33,19 @@ def node_admission(
     if not is_on_chain and not allowed:
         return None
 
-    def refusal(peer: bytes, role: Role | None) -> str:
+    def refusal_reason(peer: bytes, role: Role | None) -> str:
         if peer in allowed or node.is_needed(peer) or (role is Role.TRACKER and peer == tracker()):
             return ""
         is_known = peer in configured or peer in _outgoing_validators(node)
         if not is_on_chain:
-            return "" if is_known else _not_allowed(peer, "node")
+            return "" if is_known else _not_listed_message(peer, "node")
         state = node.chain.state(node.chain.head.hash)
         # REVOKED is a second list in the state: the nodes from which `connect` has been withdrawn.
         if is_listed(CONNECT, peer, state) or (is_known and not is_listed(REVOKED, peer, state)):
             return ""
         return explain_refusal(peer, CONNECT)
 
-    return refusal
+    return refusal_reason
 
 
 def _outgoing_validators(node: Node) -> tuple[bytes, ...]:
@@ -67,12 +67,12 @@ def tracker_admission(genesis: Genesis, allowed: Collection[bytes]) -> Admission
     permission, and only refuses to send the genesis file.
     """
     if allowed:
-        return lambda peer, _: "" if peer in allowed else _not_allowed(peer, "tracker")
+        return lambda peer, _: "" if peer in allowed else _not_listed_message(peer, "tracker")
     section = genesis.ledger_parameters.get(PERMISSIONS)
     if isinstance(section, dict) and CONNECT in section:
         return lambda _, role: "" if role is not None else _ASK_A_NODE
     return None
 
 
-def _not_allowed(peer: bytes, process: str) -> str:
+def _not_listed_message(peer: bytes, process: str) -> str:
     return f"the {process} admits listed nodes only; its operator can add 0x{peer.hex()} to network.allow"

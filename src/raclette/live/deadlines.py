@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 # A timeout counts down in steps of this many seconds. If a step's timer fires late, the step counts that much less.
-LOOK_SECONDS = 0.25
+STEP_SECONDS = 0.25
 # The least fraction of a step that counts, so that a timeout also expires under constant lag.
-SLOWEST = 1 / 12
+MIN_STEP_FRACTION = 1 / 12
 # The timeout to give to libraries whose own timers count lag, such as asyncio's TLS handshake. It is so long that an
 # enclosing `patient_timeout` expires first.
 LIBRARY_SECONDS = 3600.0
@@ -25,12 +25,12 @@ async def patient_timeout(seconds: float) -> AsyncIterator[None]:
 
     def schedule_step() -> None:
         nonlocal timer
-        step = min(remaining, LOOK_SECONDS)
+        step = min(remaining, STEP_SECONDS)
         timer = loop.call_later(step, count_step, step, loop.time() + step)
 
     def count_step(step: float, due: float) -> None:
         nonlocal remaining
-        remaining -= max(step * SLOWEST, step - (loop.time() - due))
+        remaining -= max(step * MIN_STEP_FRACTION, step - (loop.time() - due))
         if remaining <= 0.001:
             timeout.reschedule(loop.time())  # expire now
         else:

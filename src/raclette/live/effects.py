@@ -28,12 +28,12 @@ class EffectQueue(Generic[E]):
 
     def __init__(
         self,
-        carry: Callable[[E], None],
+        execute: Callable[[E], None],
         sync: Callable[[], None],
         on_failure: Callable[[BaseException], None],
     ) -> None:
-        """Execute each effect with `carry`, which may queue more. An error goes to `on_failure` and stops the queue."""
-        self._execute = carry
+        """Pass each effect to `execute`, which may queue more. An error goes to `on_failure` and stops the queue."""
+        self._execute = execute
         self._sync = sync
         self._on_failure = on_failure
         self._waiting: deque[_Entry[E]] = deque()
@@ -118,12 +118,12 @@ class EffectQueue(Generic[E]):
         self._syncing = True
         self._flushes_covered = self._flushes_waiting
         if self._thread is None:
-            self._thread = Thread(target=self._work, args=(asyncio.get_running_loop(),), name="disk", daemon=True)
+            self._thread = Thread(target=self._sync_loop, args=(asyncio.get_running_loop(),), name="disk", daemon=True)
             self._thread.start()
         self._sync_began = time.perf_counter()
         self._sync_requests.put(self._sync_began)
 
-    def _work(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _sync_loop(self, loop: asyncio.AbstractEventLoop) -> None:
         """Run the requested syncs in the sync thread, and report each result to the event loop."""
         while (started := self._sync_requests.get()) is not None:
             error: BaseException | None = None

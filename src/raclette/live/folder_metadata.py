@@ -1,6 +1,6 @@
 """Metadata files in a node's data folder, which detect a replaced key or database, and date the last backup.
 
-`past.json` (the *past*, a `FolderMetadata`) lies beside the database and records what last ran in the folder. A start
+`past.json` (a `FolderMetadata`) is stored beside the database and records what last ran in the folder. A start
 compares it with the database, since a validator on an old copy could contradict its own votes (`database_stamp`). A
 *server's copy* is a backup of a whole server folder, including the data folder, by `raclette node backup`.
 
@@ -51,8 +51,8 @@ class FolderMetadata(NamedTuple):
 
 def read_metadata(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
     """Read the folder's metadata; None if there is none for this chain."""
-    past = _read(folder)
-    return past if past is not None and past.genesis_hash == genesis_hash else None
+    metadata = _read(folder)
+    return metadata if metadata is not None and metadata.genesis_hash == genesis_hash else None
 
 
 def _read(folder: Path) -> FolderMetadata | None:
@@ -74,8 +74,8 @@ def has_run(folder: Path, genesis_hash: bytes) -> bool:
 
     A file that exists but is unreadable counts as a run, since a power cut can leave it so.
     """
-    past = _read(folder)
-    return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
+    metadata = _read(folder)
+    return (folder / FILE).exists() if metadata is None else metadata.genesis_hash == genesis_hash
 
 
 def is_in_server_backup(folder: Path) -> bool:
@@ -84,22 +84,22 @@ def is_in_server_backup(folder: Path) -> bool:
     `has_run` does not detect every copy, since those of release 0.17 have no `past.json`.
     """
     parent = folder.absolute().parent
-    # `publish` marks a server's folder, and only a copy of that folder has one of the two files.
+    # Every server's folder has an entry named `publish`, but only a copy also has CHAIN_FILE or OWNER_FILE.
     return (parent / "publish").exists() and any((parent / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
 
 
-def write_metadata(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:
+def write_metadata(folder: Path, metadata: FolderMetadata, *, is_durable: bool = False) -> None:
     """Replace the folder's metadata atomically.
 
-    Only `is_durable` waits for the disk, which a running node must not do between two events.
+    With `is_durable`, the call waits for the disk. A running node must not use that, since it blocks the event loop.
     """
     fields = {
-        "node_id": past.node_id.hex(),
-        "genesis_hash": past.genesis_hash.hex(),
-        "final": past.final,
-        "former_id": past.former_id.hex(),
-        "database": past.stamp.name.hex(),
-        "syncs": past.stamp.syncs,
+        "node_id": metadata.node_id.hex(),
+        "genesis_hash": metadata.genesis_hash.hex(),
+        "final": metadata.final,
+        "former_id": metadata.former_id.hex(),
+        "database": metadata.stamp.name.hex(),
+        "syncs": metadata.stamp.syncs,
     }
     with suppress(OSError):
         write_file(folder / FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2), is_durable=is_durable)
@@ -110,8 +110,8 @@ def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
 
     Call it when the operator has given up any later votes, and the blocks above `final`.
     """
-    if past := read_metadata(folder, genesis_hash):
-        write_metadata(folder, past._replace(final=final, stamp=Stamp()), is_durable=True)
+    if metadata := read_metadata(folder, genesis_hash):
+        write_metadata(folder, metadata._replace(final=final, stamp=Stamp()), is_durable=True)
 
 
 def note_backup(database: Path) -> None:

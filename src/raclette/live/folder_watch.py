@@ -24,10 +24,10 @@ def exit_if_removed(database: Path) -> Iterator[None]:
     The process exits without any cleanup, since closing the database would write into whatever is now at its path.
     """
     lock = database.absolute() / "LOCK"  # RocksDB keeps it open, so no other file gets its inode
-    opened = lock.stat()
+    original_stat = lock.stat()
 
     def check() -> None:
-        if _has_left(lock, opened):
+        if _is_gone_or_replaced(lock, original_stat):
             _log.critical(
                 "node-failed",
                 error=f"{lock.parent}: was deleted, moved or exchanged while the node ran. "
@@ -49,10 +49,10 @@ def exit_if_removed(database: Path) -> Iterator[None]:
         check()
 
 
-def _has_left(path: Path, opened: os.stat_result) -> bool:
-    """Return whether `path` no longer leads to the file whose status was `opened`."""
+def _is_gone_or_replaced(path: Path, original_stat: os.stat_result) -> bool:
+    """Return whether `path` no longer leads to the file whose status was `original_stat`."""
     try:
-        return not os.path.samestat(path.stat(), opened)
+        return not os.path.samestat(path.stat(), original_stat)
     except (FileNotFoundError, NotADirectoryError):
         return True
     except OSError:  # a failing disk, which the database reports itself

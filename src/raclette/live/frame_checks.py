@@ -10,7 +10,7 @@ by lane priority and round-robin among peers. A peer with a full backlog is not 
 also waits for its transactions' *slow checks*, such as ballot proofs (`slow_checks`), and, without threads, while
 `signature_process` verifies the certificates of a long run of headers.
 
-A frame's CPU time, less a credit for useful content (its *worth*), is charged to the sender's IP *network*
+A frame's CPU time, less a credit for useful content, is charged to the sender's IP *network*
 (`peer_budget`). Validators are *exempt*. Frames of a network over its budget wait in the *background*, a throttled
 queue that the loop serves one frame at a time, round-robin among networks.
 """
@@ -48,9 +48,9 @@ BACKLOG_FRAMES_MAX = 4_096
 JOB_BYTES = 32 * KIBIBYTE
 JOB_FRAMES = 32
 # Non-validators' jobs are smaller, since a job's results are delivered together, and votes wait meanwhile.
-LIMITED_JOB_BYTES = 4 * KIBIBYTE
-# Frames in the background are handled for so long before the loop does something else: a pause that a vote hardly
-# notices. One frame may take longer.
+NON_VALIDATOR_JOB_BYTES = 4 * KIBIBYTE
+# The event loop handles background frames for this long at a time, which hardly delays a vote. It always finishes the
+# current frame, even if that takes longer.
 BACKGROUND_SECONDS = 0.001
 # The pause after a background turn grows with the turn's duration, of which at most this much counts. A longer turn
 # means that the process was stalled.
@@ -66,7 +66,7 @@ class _Backlog:
     """One peer's queued frames by lane. `busy` lanes wait for a thread or the signature process."""
 
     peer: bytes
-    network: str  # empty if the peer is exempt
+    network: str  # the IP network that pays for the peer's CPU time; empty for a validator, which is exempt
     lanes: tuple[deque[bytes], ...] = field(default_factory=lambda: tuple(deque() for _ in Lane))
     busy: list[bool] = field(default_factory=lambda: [False for _ in Lane])
     size: int = 0  # bytes in `lanes`
@@ -91,7 +91,7 @@ class PeerView(Protocol):
 class FrameScheduler:
     """Scheduler of all peers' frames. Its callbacks run on the event loop.
 
-    `deliver(peer, parcel)` returns the frame's worth in CPU seconds. `accuse(peer, reason)` reports a bad frame.
+    `deliver(peer, parcel)` returns the frame's credit in CPU seconds. `report_fault(peer, reason)` reports a bad frame.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class FrameScheduler:
         verifier: Verifier,
         transport: Transport,
         deliver: Callable[[bytes, Parcel], float],
-        accuse: Callable[[bytes, str], None],
+        report_fault: Callable[[bytes, str], None],
         peers: PeerView,
         *,
         threads: int,
@@ -113,11 +113,11 @@ class FrameScheduler:
         self._slow = slow
         self._signatures = signatures
         # Some gates can `cut` a large frame into smaller frames, between which the loop can do other work.
-        self._cut = gate.cut if isinstance(gate, SplitsFrames) else None
+        self._split_frame = gate.cut if isinstance(gate, SplitsFrames) else None
         self._verifier = verifier
         self._transport = transport
         self._deliver = deliver
-        self._accuse = accuse
+        self._report_fault = report_fault
         self._peers = peers
         self._budget = PeerBudget(limits or BudgetLimits(), time.monotonic)
         # Network -> its backlogs in the background. The first network is next.
@@ -126,8 +126,8 @@ class FrameScheduler:
         self._threads = threads
         self._executor = ThreadPoolExecutor(threads, "gate") if threads else None
         self._running_jobs = 0
-        self._turn_scheduled = False
-        self._held = False  # see `hold`
+        self._open_scheduled = False
+        self._suspended = False  # see `hold`
         self._backlogs: dict[bytes, _Backlog] = {}
         # For each lane, the backlogs that wait for a job, next first.
         self._ready: tuple[deque[_Backlog], ...] = tuple(deque() for _ in Lane)
@@ -144,14 +144,14 @@ class FrameScheduler:
         if not backlog.network and (now := time.monotonic()) - backlog.looked_up >= EXEMPTION_SECONDS:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
         queue = backlog.lanes[lane]
-        is_idle = not queue and not backlog.busy[lane] and not self._held
-        # The fast path, without a queue. `txs_in` returns a parcel's transactions, which may need slow checks.
+        is_idle = not queue and not backlog.busy[lane] and not self._suspended
+        # The fast path: open a light frame at once if nothing is queued before it.
         if is_idle and not self._gate.is_heavy(frame) and not self._is_over_budget(backlog):
-            if backlog.network:
+            if backlog.network:  # not a validator, so its time is measured and charged
                 self._open_and_deliver(backlog, lane, [frame])
             elif isinstance(item := self._open(peer, frame), PeerFault) or (self._slow and self._slow.txs_in(item)):
                 self._check_and_deliver(backlog, lane, [item], seconds=0.0)
-            else:  # a validator's vote, as nearly always: its time is not measured, since it is not charged
+            else:  # the usual case, a validator's vote, needs neither slow checks nor a time measurement
                 self._deliver(peer, item)
             return
         queue.append(frame)
@@ -187,7 +187,7 @@ class FrameScheduler:
 
     def hold(self, held: bool) -> None:
         """Suspend or resume delivery, as back-pressure from the effect queue."""
-        self._held = held
+        self._suspended = held
         if not held:
             self._dispatch()
             self._schedule_background(0)
@@ -203,7 +203,7 @@ class FrameScheduler:
 
     def close(self) -> None:
         """Discard all frames and stop the threads and the signature process."""
-        self._held = True
+        self._suspended = True
         if self._background_timer is not None:
             self._background_timer.cancel()
         for peer in tuple(self._backlogs):
@@ -216,11 +216,11 @@ class FrameScheduler:
     def _dispatch(self) -> None:
         """Start a job on each free thread; without threads, schedule the next frame on the loop."""
         if self._executor is None:
-            if not self._turn_scheduled and not self._held and any(self._ready):
-                self._turn_scheduled = True
+            if not self._open_scheduled and not self._suspended and any(self._ready):
+                self._open_scheduled = True
                 asyncio.get_running_loop().call_soon(self._open_next_on_loop)
             return
-        while self._running_jobs < self._threads and not self._held:
+        while self._running_jobs < self._threads and not self._suspended:
             job = self._next_job(JOB_FRAMES)
             if job is None:
                 return
@@ -243,23 +243,23 @@ class FrameScheduler:
                     continue
                 queue = backlog.lanes[lane]
                 frames: list[bytes] = []
-                size, size_max = 0, LIMITED_JOB_BYTES if backlog.network else JOB_BYTES
+                size, size_max = 0, NON_VALIDATOR_JOB_BYTES if backlog.network else JOB_BYTES
                 while queue and len(frames) < frames_max and size < size_max:
-                    frames.append(self._take(backlog, lane))
+                    frames.append(self._pop_frame(backlog, lane))
                     size += len(frames[-1])
                 if frames:
                     return backlog, lane, frames
         return None
 
-    def _take(self, backlog: _Backlog, lane: int) -> bytes:
+    def _pop_frame(self, backlog: _Backlog, lane: int) -> bytes:
         """Take the next frame out of a lane. Split a heavy one unless its peer is exempt, and requeue the rest."""
         queue = backlog.lanes[lane]
         frame = queue.popleft()
         backlog.size -= len(frame)
-        if not backlog.network or self._cut is None or not self._gate.is_heavy(frame):
+        if not backlog.network or self._split_frame is None or not self._gate.is_heavy(frame):
             return frame
         started = time.thread_time()
-        frame, *others = self._cut(frame)
+        frame, *others = self._split_frame(frame)
         queue.extendleft(reversed(others))
         backlog.size += sum(map(len, others))
         backlog.count += len(others)
@@ -268,8 +268,8 @@ class FrameScheduler:
 
     def _open_next_on_loop(self) -> None:
         """Open one queued frame. If the signature process is free, the gate may defer certificates to it."""
-        self._turn_scheduled = False
-        job = self._next_job(frames_max=1) if not self._held else None
+        self._open_scheduled = False
+        job = self._next_job(frames_max=1) if not self._suspended else None
         if job is None:
             return
         backlog, lane, (frame,) = job
@@ -285,7 +285,7 @@ class FrameScheduler:
             task.add_done_callback(partial(self._on_verified, backlog, lane, opened, seconds))
             self._dispatch()
         else:
-            self._finish(backlog, lane, [opened], seconds)
+            self._finish_job(backlog, lane, [opened], seconds)
 
     def _on_verified(
         self, backlog: _Backlog, lane: int, parcel: Parcel, seconds: float, done: "asyncio.Task[tuple[bool, float]]"
@@ -299,17 +299,17 @@ class FrameScheduler:
             if backlog.network:
                 self._budget.charge(backlog.network, seconds + verify_s)
             if not is_valid:
-                self._accuse(backlog.peer, "bad-signature")
+                self._report_fault(backlog.peer, "bad-signature")
         else:
-            self._finish(backlog, lane, [parcel if is_valid else PeerFault("bad-signature")], seconds + verify_s)
+            self._finish_job(backlog, lane, [parcel if is_valid else PeerFault("bad-signature")], seconds + verify_s)
 
     def _on_opened(self, backlog: _Backlog, lane: int, done: "asyncio.Future[tuple[list[Opened], float]]") -> None:
         self._running_jobs -= 1
         backlog.busy[lane] = False
         if not done.cancelled():
-            self._finish(backlog, lane, *done.result())
+            self._finish_job(backlog, lane, *done.result())
 
-    def _finish(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
+    def _finish_job(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
         """Deliver the results of a job that took `seconds`, and schedule the next."""
         self.observe_job_seconds(seconds)
         self._check_and_deliver(backlog, lane, opened, seconds)
@@ -330,9 +330,9 @@ class FrameScheduler:
             return
         backlog.busy[lane] = True
         backlog.count += len(opened)
-        task.add_done_callback(partial(self._on_checked, backlog, lane, opened, seconds))
+        task.add_done_callback(partial(self._on_slow_checks_done, backlog, lane, opened, seconds))
 
-    def _on_checked(
+    def _on_slow_checks_done(
         self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float, done: "asyncio.Task[float]"
     ) -> None:
         """Deliver frames whose slow checks have ended. The result of `done` is the checks' CPU seconds."""
@@ -343,31 +343,31 @@ class FrameScheduler:
 
     def _advance_lane(self, backlog: _Backlog, lane: int, count: int) -> None:
         """Account for `count` finished frames of a lane and schedule the next."""
-        self._shrink(backlog, count)
+        self._deduct_finished(backlog, count)
         if backlog.lanes[lane] and not backlog.in_background:
             self._schedule_lane(backlog, lane)
         self._dispatch()
 
-    def _shrink(self, backlog: _Backlog, count: int) -> None:
+    def _deduct_finished(self, backlog: _Backlog, count: int) -> None:
         """Deduct `count` finished frames, and resume reading from the peer once its backlog is down to half."""
         backlog.count -= count
-        small = backlog.size <= BACKLOG_BYTES_MAX // 2 and backlog.count <= BACKLOG_FRAMES_MAX // 2
-        if backlog.paused and small and not backlog.gone:
+        is_half_empty = backlog.size <= BACKLOG_BYTES_MAX // 2 and backlog.count <= BACKLOG_FRAMES_MAX // 2
+        if backlog.paused and is_half_empty and not backlog.gone:
             backlog.paused = False
             self._transport.resume(backlog.peer)
 
     def _deliver_and_charge(self, backlog: _Backlog, opened: list[Opened], seconds: float) -> None:
-        """Deliver opened frames. Charge the sender the `seconds` of opening plus the node's time, less their worth."""
-        started, worth = time.thread_time(), 0.0
+        """Deliver opened frames. Charge the sender the `seconds` of opening plus the node's time, less any credit."""
+        started, credit_s = time.thread_time(), 0.0
         for item in opened:
             if backlog.gone:
                 break  # its network still pays for the work
             if isinstance(item, PeerFault):
-                self._accuse(backlog.peer, item.reason)
+                self._report_fault(backlog.peer, item.reason)
             else:
-                worth += self._deliver(backlog.peer, item)
+                credit_s += self._deliver(backlog.peer, item)
         if backlog.network and not backlog.in_background:  # the background is throttled instead of charged
-            seconds += time.thread_time() - started - worth
+            seconds += time.thread_time() - started - credit_s
             if seconds > 0:
                 self._budget.charge(backlog.network, seconds)
 
@@ -390,6 +390,7 @@ class FrameScheduler:
     # The background
 
     def _is_over_budget(self, backlog: _Backlog) -> bool:
+        """Return whether the peer's frames belong in the background. May update `backlog.network`."""
         if backlog.in_background:
             return True
         if not backlog.network or not self._budget.is_spent(backlog.network):
@@ -406,19 +407,19 @@ class FrameScheduler:
             self._background.setdefault(backlog.network, deque()).append(backlog)
             self._schedule_background(0)
 
-    def _schedule_background(self, seconds: float) -> None:
-        if self._background and self._background_timer is None and not self._held:
-            self._background_timer = asyncio.get_running_loop().call_later(seconds, self._work_in_background)
+    def _schedule_background(self, delay_s: float) -> None:
+        if self._background and self._background_timer is None and not self._suspended:
+            self._background_timer = asyncio.get_running_loop().call_later(delay_s, self._work_in_background)
 
     def _work_in_background(self) -> None:
         """Handle frames for BACKGROUND_SECONDS of wall time, then pause to keep to the background share."""
         self._background_timer = None
         started = time.perf_counter()
         seconds = 0.0
-        while self._background and not self._held and seconds < BACKGROUND_SECONDS:
+        while self._background and not self._suspended and seconds < BACKGROUND_SECONDS:
             network, waiting = self._background.popitem(last=False)
             if waiting:
-                self._background[network] = waiting
+                self._background[network] = waiting  # moves the network to the end of the round
                 self._serve_next_peer(waiting)
             seconds = time.perf_counter() - started
         share = self._budget.limits.background_share
@@ -433,8 +434,8 @@ class FrameScheduler:
         backlog = waiting.popleft()
         ready = [lane for lane in next(self._lane_orders) if backlog.lanes[lane] and not backlog.busy[lane]]
         if ready:
-            self._open_and_deliver(backlog, ready[0], [self._take(backlog, ready[0])])
-            self._shrink(backlog, 1)
+            self._open_and_deliver(backlog, ready[0], [self._pop_frame(backlog, ready[0])])
+            self._deduct_finished(backlog, 1)
         if backlog.gone:
             return
         if any(backlog.lanes) and self._budget.is_spent(backlog.network):

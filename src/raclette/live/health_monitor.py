@@ -5,7 +5,7 @@ the host knows: links, disk and clocks. `node/health/conditions.py` turns them i
 active ones are `standing`, and the most severe one's name is the health state (`word`). An *obstacle* is the
 transport's reason why a peer has no link. The *tracker* is the directory server that lists peers.
 
-The same periodic check updates the data folder's metadata (`past`, see `folder_metadata`). That includes the database's
+The same periodic check updates the data folder's metadata (see `folder_metadata`). That includes the database's
 *stamp*, a count of syncs by which the next start detects an old copy.
 """
 
@@ -37,13 +37,13 @@ if TYPE_CHECKING:
 _log = Logger("watch")
 
 # Interval between health checks: short enough for an alarm, long enough to cost nothing.
-LOOK_INTERVAL = 1 * SECOND
+CHECK_INTERVAL_NS = 1 * SECOND
 # Interval at which the database saves its statistics of reads and writes.
-COUNTS_INTERVAL = 10 * SECOND
+STATISTICS_INTERVAL_NS = 10 * SECOND
 # Seconds after which an idle node syncs its database, to learn whether the disk still answers.
 PROBE_SECONDS = 10.0
 # Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
-STANDSTILL_SECONDS = 0.1
+STALL_SECONDS = 0.1
 # Maximum of reasons for missing links, and of the tracker's peers, that one message names.
 REASONS_MAX = 3
 # Hexadecimal digits of a node id that messages show.
@@ -71,17 +71,17 @@ class HealthMonitor:
         self._view = view
         self.conditions = Conditions(RULES)
         self.facts = Facts()
-        self._lag = LagWatch()  # tracks how far the node is behind the chain
+        self._chain_lag = LagWatch()  # tracks how far the node is behind the chain
         self._stalled_ns = 0  # total stall time of the event loop
         # The transport's reason for the end of the last link, such as "silent"; empty if no link has ended.
-        self.last_disconnect_reason = ""
+        self.disconnect_reason = ""
         # Leaders that consensus has abandoned for lack of progress since the start.
         self.view_changes = 0
         self._stamper: Stamper | None = None
-        self._past: FolderMetadata | None = None  # as loaded at the start
-        self._names: dict[bytes, str] = {}  # of validators and forked peers, as they last reported them
-        self._has_joined = False  # whether the tracker has ever accepted this node
-        self._saved_past: FolderMetadata | None = None  # as last written to the file, or found there
+        self._initial_metadata: FolderMetadata | None = None
+        self._names: dict[bytes, str] = {}  # the last reported names of validators and of peers on a fork
+        self._has_joined_tracker = False  # whether the tracker has ever accepted this node
+        self._saved_metadata: FolderMetadata | None = None  # what the file has now
         self._counts_saved_at = 0
         self._votes_sent = 0
         self._has_logged_bug = False
@@ -89,10 +89,10 @@ class HealthMonitor:
     def check(self) -> None:
         """Run the health checks, at most once a second. A bug here is logged once and does not affect the node."""
         now = self._host.now()
-        if self.facts.now and now - self.facts.now < LOOK_INTERVAL:
+        if self.facts.now and now - self.facts.now < CHECK_INTERVAL_NS:
             return
         try:
-            self._look(now)
+            self._run_checks(now)
         except Exception:
             if not self._has_logged_bug:
                 _log.exception("watch-failed")
@@ -104,7 +104,7 @@ class HealthMonitor:
 
     def record_lag(self, seconds: float) -> None:
         """Record a lag of the event loop."""
-        if seconds >= STANDSTILL_SECONDS:
+        if seconds >= STALL_SECONDS:
             self._stalled_ns += int(seconds * SECOND)
 
     def fail(self, error: BaseException) -> None:
@@ -126,12 +126,12 @@ class HealthMonitor:
         """Return the part of the chain that the node's answers cover now; None for a host without a chain."""
         if self._view is None:
             return None
-        self._load_past_once()
+        self._load_metadata_once()
         standing = self.conditions.standing
         # Before the first check, and while the node is still JOINING its network, it cannot know the chain's height.
         awaits_peers = not self.facts.now or any(condition.name == JOINING for condition in standing)
         # `height_evidence` is what the node knows of blocks beyond its own head.
-        return self._lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
+        return self._chain_lag.look(self._view.height_evidence(), standing, awaits_peers=awaits_peers)
 
     def readiness(self) -> tuple[bool, str]:
         """Return whether the node can serve clients, with its health state or the blocking condition."""
@@ -143,18 +143,18 @@ class HealthMonitor:
         """Return cause and remedy if the node has no link now, although its tracker lists peers; else ""."""
         return explain_isolation(self._gather(self._host.now()))
 
-    def _look(self, now: int) -> None:
+    def _run_checks(self, now: int) -> None:
         """Gather facts, update conditions, and do the periodic writes. `Facts.now` is 0 before the first call."""
         before, self.facts = self.facts, self._gather(now)
         if before.now:
-            self._count_view_changes(before.turn, self.facts.turn)  # `turn` counts abandoned leaders
+            self._count_view_changes(before.turn, self.facts.turn)  # `turn` is a `LeaderChanges`
         self._update_conditions()
-        self.horizon()  # updates `_lag`, also while no client asks
+        self.horizon()  # updates `_chain_lag`, also while no client asks
         self.save_metadata()
-        # `probe` syncs the database of an idle node. Only with a stamper does that sync have something to write.
+        # `probe` syncs the database of an idle node. Without a stamper, that sync would have nothing to write.
         if self._stamper is not None:
             self._host.effects.probe(PROBE_SECONDS)
-        if now - self._counts_saved_at >= COUNTS_INTERVAL:
+        if now - self._counts_saved_at >= STATISTICS_INTERVAL_NS:
             if isinstance(self._host.store, RocksStore):
                 self._host.store.save_counts()
                 # By default every sync saves the statistics too, which would slow down each vote.
@@ -179,36 +179,36 @@ class HealthMonitor:
         folder, facts, view = self._host.settings.data_dir, self.facts, self._view
         if folder is None or view is None:
             return
-        past = self._past or read_metadata(folder, view.genesis.hash)
-        if past is None:
+        metadata = self._initial_metadata or read_metadata(folder, view.genesis.hash)
+        if metadata is None:
             return
         # Remember an earlier key while it is still a validator's, or while no facts have been gathered.
-        former = past.former_id if past.former_id in facts.voters or not facts.now else b""
-        stamp = past.stamp if self._stamper is None else self._stamper.stamp_after(self._host.effects.syncs)
+        former = metadata.former_id if metadata.former_id in facts.voters or not facts.now else b""
+        stamp = metadata.stamp if self._stamper is None else self._stamper.stamp_after(self._host.effects.syncs)
         # If the database has lost final blocks, the file keeps the height that the folder once had.
-        earlier_final = past.final if self._past is None else self._lag.lost_height
-        updated = past._replace(final=max(earlier_final, view.finalized.number), former_id=former, stamp=stamp)
-        if updated != self._saved_past:
+        earlier_final = metadata.final if self._initial_metadata is None else self._chain_lag.lost_height
+        updated = metadata._replace(final=max(earlier_final, view.finalized.number), former_id=former, stamp=stamp)
+        if updated != self._saved_metadata:
             write_metadata(folder, updated)
-            self._saved_past = updated
+            self._saved_metadata = updated
 
-    def _load_past_once(self) -> None:
-        if self._past is None and self._view is not None:
-            self._past = self._load_past(self._view)
-            # Tell `_lag` the final height of the previous run. If the database has less, that becomes `lost_height`.
-            self._lag.recall(self._past.final, self._view.height_evidence())
+    def _load_metadata_once(self) -> None:
+        if self._initial_metadata is None and self._view is not None:
+            self._initial_metadata = self._load_metadata(self._view)
+            # If the database ends below the previous run's final height, `recall` stores that height as `lost_height`.
+            self._chain_lag.recall(self._initial_metadata.final, self._view.height_evidence())
 
-    def _load_past(self, view: NodeView) -> FolderMetadata:
+    def _load_metadata(self, view: NodeView) -> FolderMetadata:
         """Read the data folder's metadata, and warn if the node's key has changed."""
         node_id, folder = self._host.node.node_id, self._host.settings.data_dir
-        past = read_metadata(folder, view.genesis.hash) if folder is not None else None
-        if past is None:
+        metadata = read_metadata(folder, view.genesis.hash) if folder is not None else None
+        if metadata is None:
             return FolderMetadata(node_id, view.genesis.hash)
-        if past.node_id == node_id:
-            self._saved_past = past
-            return past
-        _log.warning("key-changed", was=past.node_id.hex()[:ID_DIGITS], now=node_id.hex()[:ID_DIGITS])
-        return past._replace(node_id=node_id, former_id=past.node_id)
+        if metadata.node_id == node_id:
+            self._saved_metadata = metadata
+            return metadata
+        _log.warning("key-changed", was=metadata.node_id.hex()[:ID_DIGITS], now=node_id.hex()[:ID_DIGITS])
+        return metadata._replace(node_id=node_id, former_id=metadata.node_id)
 
     def _count_view_changes(self, before: LeaderChanges, now: LeaderChanges) -> None:
         """Count and log newly abandoned leaders. `given_up` restarts at 0 in each term (period of a validator set)."""
@@ -220,9 +220,10 @@ class HealthMonitor:
     # -- facts
 
     def _gather(self, now: int) -> Facts:
+        """Return the node's own facts, extended by the host's facts about links, tracker, disk and clocks."""
         host = self._host
         facts = Facts(peers=len(host.transport.links())) if self._view is None else self._view.facts()
-        self._load_past_once()
+        self._load_metadata_once()
         # Node id -> obstacle, for unlinked validators and for each peer or tracker that is dialled without success.
         obstacles = {}
         if isinstance(host.transport, TlsTransport):
@@ -240,27 +241,26 @@ class HealthMonitor:
             )
         unreached = None if facts.peers else self._unreached()
         missing = max(self._count_missing(facts, obstacles), 0 if unreached is None else unreached.listed)
-        free, size = _disk_of(host.settings.data_dir)
+        free, size = _disk_space(host.settings.data_dir)
         return replace(
             facts,
             now=now,
             peers_expected=facts.peers + missing,
-            refusals=_most_frequent(obstacles.values())
-            or _most_frequent([self.last_disconnect_reason] if missing else []),
+            refusals=_most_frequent(obstacles.values()) or _most_frequent([self.disconnect_reason] if missing else []),
             tracker=self._tracker_problem(obstacles),
             names=self._names_of(facts, obstacles),
-            former_id=b"" if self._past is None else self._past.former_id,
-            height_before=self._lag.lost_height,
+            former_id=b"" if self._initial_metadata is None else self._initial_metadata.former_id,
+            height_before=self._chain_lag.lost_height,
             disk_free=free,
             disk_size=size,
             stood_still=self._stalled_ns,
             unreached=unreached,
-            votes_cast=self._count_sent(facts.votes_cast),
+            votes_cast=self._count_sent_votes(facts.votes_cast),
             sync_age=int(host.effects.sync_age * SECOND),
             data_folder=str(host.settings.data_dir or ""),
         )
 
-    def _count_sent(self, cast: int) -> int:
+    def _count_sent_votes(self, cast: int) -> int:
         """Return how many of the votes that the engine has `cast` have left the node: others wait for the disk."""
 
         def on_sent(future: "asyncio.Future[None]") -> None:
@@ -280,7 +280,7 @@ class HealthMonitor:
         if handler is None or not isinstance(transport, TlsTransport):
             return None
         link = transport.live_link(handler.tracker_id)
-        # `online` is the number of listed peers, and the name and address of some.
+        # `online` is a pair: the number of listed peers, and the names and addresses of a few of them.
         if link is None or not (online := handler.online(REASONS_MAX))[0]:
             return None
         # Name the configured address only if it differs from the one from which this node reaches the tracker.
@@ -293,11 +293,11 @@ class HealthMonitor:
         missing, handler = obstacles.keys() | set(facts.unlinked), self._host.tracker_handler
         if handler is not None:
             # The tracker counts as a missing peer until it has once accepted us: before that, other peers are unknown.
-            self._has_joined = self._has_joined or handler.joined
-            missing -= {handler.tracker_id} if self._has_joined else set()
+            self._has_joined_tracker = self._has_joined_tracker or handler.joined
+            missing -= {handler.tracker_id} if self._has_joined_tracker else set()
         # A node that only accepts connections has no list of expected peers. It counts one as missing if its last link
         # has ended other than by a clean shutdown.
-        lost_last_link = not facts.peers and self.last_disconnect_reason not in ("", _CLEAN_SHUTDOWN)
+        lost_last_link = not facts.peers and self.disconnect_reason not in ("", _CLEAN_SHUTDOWN)
         return len(missing) or int(lost_last_link)
 
     def _tracker_problem(self, obstacles: Mapping[bytes, str]) -> str | None:
@@ -335,7 +335,7 @@ def _most_frequent(reasons: Iterable[str]) -> tuple[str, ...]:
     return tuple(reason for reason, _ in counted.most_common(REASONS_MAX))
 
 
-def _disk_of(folder: Path | None) -> tuple[int | None, int]:
+def _disk_space(folder: Path | None) -> tuple[int | None, int]:
     """Return the disk's free and total bytes; None and 0 without a folder."""
     if folder is None:
         return None, 0

@@ -87,12 +87,12 @@ from raclette.store.stats import describe_storage
 
 _log = Logger("host")
 
-# Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
+# If more effects than this wait for the disk, received frames are held back. Full load produces them in about a second.
 EFFECTS_WAITING_MAX = 20_000
 # CPU time credited for a new transaction that a block can take: several times the cost of checking one.
 TRANSACTION_CREDIT_S = 0.0005
 # Maximum of peers, linked or not, whose useful frames are counted.
-USEFUL_MAX = 4_096
+RATED_PEERS_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
 LAG_INTERVAL_SECONDS = 0.25
 LAG_SECONDS_NOTABLE = 0.5
@@ -206,7 +206,7 @@ class LiveHost:
         verifier: Verifier | None = None,
         clock: Callable[[], int] | None = None,
     ) -> None:
-        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
+        """Host `node`; the caller closes the store. `view` serves RPC. `make_searcher` creates the miner, if any."""
         self.node = node
         self.transport = transport
         # Returns the peers whose link is busy with a slow transfer; none if the transport cannot tell.
@@ -234,56 +234,56 @@ class LiveHost:
         if isinstance(view, NodeReads):
             view.clock = self.now
         self._outdated = OutdatedPeers(view, transport)  # handles peers that run an older or newer release
-        # Peer -> number of its useful frames. The peer whose last one is oldest comes first.
-        self._useful: dict[bytes, int] = {}
+        # Peer -> number of its useful frames. The least recently useful peer comes first.
+        self._useful_frames: dict[bytes, int] = {}
         # Optional abilities of the node. A rater knows which peers are validators (`is_needed`), and `gains()` counts
         # the new transactions and the useful answers that all peers have sent so far.
         self._rater = node if isinstance(node, RatesPeers) else None
-        self._gains = self._rater.gains if self._rater is not None else lambda: Gains(transactions=0, answers=0)
-        self._put_aside = node.put_aside if isinstance(node, DefersVotes) else None
+        self._useful_totals = self._rater.gains if self._rater is not None else lambda: Gains(transactions=0, answers=0)
+        self._defer_vote = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0
         # The lead (ns) of the node's time over the system clock, as last reported to the node.
-        self._reported_lead = 0
+        self._reported_lead_ns = 0
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._sealer = Sealer(make_searcher, self._on_sealed) if make_searcher is not None else None
         self._ended = asyncio.Event()
         self._alive = False
-        self._held = False  # frames are held back because too many effects wait
+        self._frames_suspended = False  # frames are held back because too many effects wait
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
         self.effects: EffectQueue[HostEffect] = EffectQueue(self._execute_queued, store.sync, self._fail)
         # Runs expensive checks of transactions, such as proofs, in a thread, if the chain's application has any.
-        self._slow: SlowChecks | None = None
+        self._slow_checks: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
-            self._slow = SlowChecks(view.ledger, view, decode)
+            self._slow_checks = SlowChecks(view.ledger, view, decode)
         self.scheduler = FrameScheduler(
             node.gate,
             verifier or Ed25519Verifier(),
             transport,
-            self._on_parcel,
-            self._on_refused_frame,
-            self,
+            deliver=self._on_parcel,
+            report_fault=self._on_refused_frame,
+            peers=self,
             threads=self.settings.gate_threads,
             limits=self.settings.peer_budget,
-            slow=self._slow,
+            slow=self._slow_checks,
             signatures=SignatureProcess(_warn_of_signature_process) if self.settings.signature_process else None,
         )
         self._submissions = Submissions(
             decode,
             self._submit,
             self.effects,
-            lambda: self.failure is not None,
+            has_failed=lambda: self.failure is not None,
             threaded=self.settings.gate_threads > 0,
-            slow=self._slow,
+            slow=self._slow_checks,
         )
         self._queued_handlers: dict[type, Callable[[Any], None]] = {
             Transmit: self._transmit,
             Drop: self._drop,
-            NewHead: self._new_head,
+            NewHead: self._publish_head,
             NewFinal: self.notices.publish,
-            Accepted: self._accepted,
-            Noted: self._note,
+            Accepted: self._publish_accepted,
+            Noted: self._publish_log_event,
         }
         self._immediate_handlers: dict[type, Callable[[Any], None]] = {
             SetTimer: self._set_timer,
@@ -304,7 +304,7 @@ class LiveHost:
         """Start the node alone, without links. Raises its failure."""
         self._alive = True
         self.started_at = self.now()
-        self._lag_task = asyncio.get_running_loop().create_task(self._watch_lag())
+        self._lag_task = asyncio.get_running_loop().create_task(self._run_periodic_checks())
         self._handle_event(NodeStarted(self.now()))
         if self.failure is not None:
             raise self.failure
@@ -318,9 +318,9 @@ class LiveHost:
         await self._ended.wait()
 
     async def stop(self) -> None:
-        """Drain effects and sync (unless failed), then close links and threads.
+        """Finish the queued effects and sync the database, unless the node has failed; then close links and threads.
 
-        Idempotent; needed even if unstarted.
+        Call it even if the host was never started. Further calls do nothing.
         """
         if self._has_stopped:
             return
@@ -343,8 +343,8 @@ class LiveHost:
             self.notices.close()
             self.effects.close()
             self._submissions.close()
-            if self._slow is not None:
-                self._slow.close()
+            if self._slow_checks is not None:
+                self._slow_checks.close()
             self._ended.set()
 
     async def _drain(self) -> None:
@@ -355,7 +355,8 @@ class LiveHost:
         except TimeoutError:
             _log.warning("drain-timeout", waiting=len(self.effects))
         except asyncio.CancelledError:
-            if self.failure is None:  # this task was cancelled; after a failure, only the awaited future was
+            # A failing queue cancels the awaited future. Without a failure, this task itself was cancelled.
+            if self.failure is None:
                 raise
 
     # -- for clients of the process (RPC, CLI)
@@ -463,15 +464,15 @@ class LiveHost:
         self._outdated.forget(peer)
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
-        self.watch.last_disconnect_reason = reason  # the health monitor reports why the last link ended
+        self.watch.disconnect_reason = reason
         self._handle_event(Disconnected(self.now(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
         """Route a frame to the gate, or to the tracker client and address discovery."""
         if service is Service.NODE:
             if lane is Lane.TRANSACTIONS and self._disk_hangs:
-                return  # the peer repeats them (REP-5)
-            if self._alive and not (lane is Lane.CONSENSUS and self._is_put_aside(peer, frame)):
+                return  # safe to drop, since the peer resends its transactions (REP-5)
+            if self._alive and not (lane is Lane.CONSENSUS and self._try_defer(peer, frame)):
                 self.scheduler.receive(peer, lane, frame)
             return
         if self.tracker_handler is not None:
@@ -499,8 +500,8 @@ class LiveHost:
         """
         now = self.now()
         ahead = self._clock.ahead if isinstance(self._clock, NodeClock) else 0
-        if ClockSet.is_due(ahead, self._reported_lead):
-            self._reported_lead = ahead
+        if ClockSet.is_due(ahead, self._reported_lead_ns):
+            self._reported_lead_ns = ahead
             self._handle_event(ClockSet(now, ahead))
 
     def _handle_event(self, event: NodeEvent) -> tuple[HostEffect, ...]:
@@ -532,21 +533,21 @@ class LiveHost:
                 handler(effect)
         if queued:
             self.effects.add(queued)
-            # Back-pressure: deliver no frames until the effects queued so far are done, which `drained` signals.
-            if len(self.effects) > EFFECTS_WAITING_MAX and not self._held:
-                self._held = True
+            # Back-pressure: deliver no frames until the effects queued so far are done.
+            if len(self.effects) > EFFECTS_WAITING_MAX and not self._frames_suspended:
+                self._frames_suspended = True
                 self.scheduler.hold(True)
                 self.effects.drained().add_done_callback(self._resume_frames)
 
     def _resume_frames(self, _: "asyncio.Future[None]") -> None:
-        self._held = False
+        self._frames_suspended = False
         if self._alive:
             self.scheduler.hold(False)
 
     def _set_timer(self, effect: SetTimer) -> None:
         self._cancel_timer(effect)
         delay = max(0, effect.delay) / SECOND
-        self._timers[effect.name] = asyncio.get_running_loop().call_later(delay, self._fire, effect.name)
+        self._timers[effect.name] = asyncio.get_running_loop().call_later(delay, self._on_timer, effect.name)
 
     def _cancel_timer(self, effect: SetTimer | CancelTimer) -> None:
         timer = self._timers.pop(effect.name, None)
@@ -561,7 +562,7 @@ class LiveHost:
         else:
             self._sealer.stop()
 
-    def _fire(self, name: str) -> None:
+    def _on_timer(self, name: str) -> None:
         del self._timers[name]
         # Name the peers whose frames are still queued here or in transit, since the awaited answer may be among them.
         self._handle_event(Fired(self.now(), name, self.scheduler.peers_with_backlog(), self._busy_links()))
@@ -569,35 +570,35 @@ class LiveHost:
     def _on_sealed(self, header: Header) -> None:
         self._handle_event(NonceFound(self.now(), header))
 
-    def _is_put_aside(self, peer: bytes, frame: bytes) -> bool:
+    def _try_defer(self, peer: bytes, frame: bytes) -> bool:
         """Offer a consensus frame to the node; return True if it keeps the frame, and defers its verification."""
-        kind = self._put_aside(peer, frame) if self._put_aside is not None else ""
+        kind = self._defer_vote(peer, frame) if self._defer_vote is not None else ""
         if kind:
-            self._count(kind, len(frame))
+            self._count_received(kind, len(frame))
         return bool(kind)
 
-    def _count(self, kind: str, size: int) -> None:
+    def _count_received(self, kind: str, size: int) -> None:
         self.received[kind] += 1
         self.received_bytes[kind] += size
 
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
-        """Deliver a parcel; return its worth, the CPU seconds that are not charged to the peer's budget.
+        """Deliver a parcel; return its credit, the CPU seconds that are not charged to the peer's budget.
 
-        The worth is infinite if the parcel moves the head, or answers a request with new data.
+        The credit is infinite if the parcel moves the head, or answers a request with new data.
         """
-        before = self._gains()
-        self._count(parcel.kind, parcel.size)
+        before = self._useful_totals()
+        self._count_received(parcel.kind, parcel.size)
         effects = self._handle_event(Delivered(self.now(), peer, parcel))
-        after = self._gains()
+        after = self._useful_totals()
         if after.answers > before.answers:
             return math.inf
-        useful = after.transactions - before.transactions
-        worth = math.inf if NewHead in map(type, effects) else useful * TRANSACTION_CREDIT_S
-        if worth:
-            self._useful[peer] = self._useful.pop(peer, 0) + 1
-            if len(self._useful) > USEFUL_MAX:
-                del self._useful[next(iter(self._useful))]
-        return worth
+        new_transactions = after.transactions - before.transactions
+        credit_s = math.inf if NewHead in map(type, effects) else new_transactions * TRANSACTION_CREDIT_S
+        if credit_s:
+            self._useful_frames[peer] = self._useful_frames.pop(peer, 0) + 1
+            if len(self._useful_frames) > RATED_PEERS_MAX:
+                del self._useful_frames[next(iter(self._useful_frames))]
+        return credit_s
 
     # -- ValuesPeers: what the transport asks about peers
 
@@ -607,7 +608,7 @@ class LiveHost:
 
     def usefulness(self, peer: bytes) -> int:
         """Return how many useful frames the peer has sent."""
-        return self._useful.get(peer, 0)
+        return self._useful_frames.get(peer, 0)
 
     # -- PeerView: what the frame scheduler asks about peers
 
@@ -680,7 +681,7 @@ class LiveHost:
         _log.warning("peer-dropped", peer=effect.peer.hex()[:16], reason=effect.reason, ban_s=effect.ban // SECOND)
         self.transport.drop(effect.peer, effect.reason, effect.ban)
 
-    def _new_head(self, effect: NewHead) -> None:
+    def _publish_head(self, effect: NewHead) -> None:
         self.notices.publish(effect)
         if not effect.added:
             return
@@ -690,11 +691,11 @@ class LiveHost:
         if effect.removed or not is_far_behind or head.number % FETCHED_HEADS_PER_LINE == 0:
             _log.info("new-head", number=head.number, hash=head.hash.hex()[:16], removed=len(effect.removed))
 
-    def _accepted(self, effect: Accepted) -> None:
+    def _publish_accepted(self, effect: Accepted) -> None:
         self.accepted += 1
         self.notices.publish(effect)
 
-    def _note(self, effect: Noted) -> None:
+    def _publish_log_event(self, effect: Noted) -> None:
         self.noted[effect.what] += 1
         _log.info(effect.what, **{key: value for key, value in effect.detail.items() if key != "event"})
         self.notices.publish(effect)
@@ -712,7 +713,7 @@ class LiveHost:
             if isinstance(error, SelfCheckFailed) and self.settings.data_dir is not None:
                 record_failure(self.settings.data_dir, error)
 
-    async def _watch_lag(self) -> None:
+    async def _run_periodic_checks(self) -> None:
         """Measure the event loop's lag periodically, and run the checks of health and clock."""
         loop = asyncio.get_running_loop()
         while True:

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 # Seconds of pause when the index has reached the head, or the loop lags.
-IDLE_S = 0.5
+IDLE_PAUSE_S = 0.5
 # The pause after a turn, as a multiple of the turn's duration. Indexing thus takes at most a tenth of a core, and a
 # hundredth while the mempool has transactions.
-REST = 9
-REST_BUSY = 99
+PAUSE_FACTOR = 9
+BUSY_PAUSE_FACTOR = 99
 # Event loop lag (s) from which indexing yields to the node.
 LAG_S_MAX = 0.1
 
@@ -54,5 +54,5 @@ class Indexing:
             except Exception as error:  # indexing calls the ledger, which may be a user's code
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
-            pause_factor = REST_BUSY if len(host.view.pool) else REST  # `pool` is the mempool
-            await asyncio.sleep(pause_factor * (time.perf_counter() - began) if has_more else IDLE_S)
+            pause_factor = BUSY_PAUSE_FACTOR if len(host.view.pool) else PAUSE_FACTOR  # `pool` is the mempool
+            await asyncio.sleep(pause_factor * (time.perf_counter() - began) if has_more else IDLE_PAUSE_S)

@@ -43,21 +43,21 @@ _SENTENCES = {
     "unsafe-genesis": "{what}",
 }
 # This warning of event loop lag is never shown: the health state `slow` reports a stall that matters.
-_OMITTED = "slow-loop"
+_OMITTED_EVENT = "slow-loop"
 # Fields that are left out when an event has no template, and is shown as a list of its fields.
-_CONTEXT = ("event", "level", "timestamp", "component", "exception")
+_OMITTED_FIELDS = ("event", "level", "timestamp", "component", "exception")
 
 
 def as_sentence(logger: Any, method: str, event: structlog.typing.EventDict) -> str:
     """Render an event for structlog. Raises DropEvent for one that does not concern a person."""
     name, level = str(event["event"]), event["level"]
     is_trouble = level not in ("debug", "info")
-    if name == _OMITTED or not (is_trouble or name in _SENTENCES):
+    if name == _OMITTED_EVENT or not (is_trouble or name in _SENTENCES):
         raise structlog.DropEvent
     try:
         text = _SENTENCES[name].format_map(event)
     except KeyError:
-        fields = "; ".join(f"{key}: {value}" for key, value in event.items() if key not in _CONTEXT)
+        fields = "; ".join(f"{key}: {value}" for key, value in event.items() if key not in _OMITTED_FIELDS)
         text = f"{name} ({fields})" if fields else name
     # Escape control characters, since some fields come from untrusted peers.
     text = "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)

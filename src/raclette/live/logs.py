@@ -37,12 +37,12 @@ def _add_former_keys(logger: Any, method: str, event: structlog.typing.EventDict
 
 def _to_json(value: Any, default: Any = None, **_: Any) -> str:
     try:
-        return orjson.dumps(value, default=_show).decode()
+        return orjson.dumps(value, default=_json_fallback).decode()
     except TypeError:  # a lone surrogate, or an integer beyond 64 bits
-        return json.dumps(value, default=_show, skipkeys=True)
+        return json.dumps(value, default=_json_fallback, skipkeys=True)
 
 
-def _show(value: Any) -> str:
+def _json_fallback(value: Any) -> str:
     return "0x" + value.hex() if isinstance(value, (bytes, bytearray)) else str(value)
 
 
@@ -82,25 +82,25 @@ def _for_journal(logger: Any, method: str, text: Any) -> str:
     return prefix + str(body).replace("\n", "\n" + prefix)
 
 
-class SteadyStream:
+class LossyStream:
     """A stream wrapper that swallows write errors and counts the lost lines."""
 
     def __init__(self, stream: TextIO, *, is_json: bool = False) -> None:
         self._stream = stream
         self._is_json = is_json
-        self._lost = 0
+        self._lost_lines = 0
 
     def write(self, text: str) -> None:
         """Write one line, or count it as lost."""
         try:
-            if self._lost:
-                notice = f"{self._lost} lines of this log could not be written"
+            if self._lost_lines:
+                notice = f"{self._lost_lines} lines of this log could not be written"
                 self._stream.write((_to_json({"event": notice, "level": "error"}) if self._is_json else notice) + "\n")
                 self._stream.flush()
-                self._lost = 0
+                self._lost_lines = 0
             self._stream.write(text)
         except (OSError, ValueError):  # ValueError: it was closed
-            self._lost += 1
+            self._lost_lines += 1
 
     def flush(self) -> None:
         """Flush, ignoring errors."""
@@ -158,9 +158,9 @@ def set_up_logs(
     stream: TextIO | None = None,
     *,
     for_person: bool = False,
-    **always: Any,
+    **common_fields: Any,
 ) -> None:
-    """Call once, before anything logs. `always` is part of every line (the node's name). Raises ConfigError.
+    """Call once, before anything logs. Every line gets the `common_fields`. Raises ConfigError.
 
     On a terminal, a console log `for_person` has sentences instead of events, except at the level `debug`.
     """
@@ -172,7 +172,7 @@ def set_up_logs(
     disable_notice()  # the database's plain-text notice of slow work does not belong in a structured log
     processors: list[structlog.typing.Processor] = [
         structlog.contextvars.merge_contextvars,
-        lambda logger, method, event: {**always, **event},
+        lambda logger, method, event: {**common_fields, **event},
         structlog.processors.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
     ]
@@ -193,7 +193,7 @@ def set_up_logs(
     structlog.configure(
         processors=processors,
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
-        logger_factory=structlog.WriteLoggerFactory(cast(TextIO, SteadyStream(stream, is_json=style == "json"))),
+        logger_factory=structlog.WriteLoggerFactory(cast(TextIO, LossyStream(stream, is_json=style == "json"))),
         cache_logger_on_first_use=True,
     )
     if style == "json":

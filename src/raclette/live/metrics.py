@@ -56,15 +56,15 @@ class HostCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """Yield all metrics of the host."""
-        yield from self._traffic()
-        yield from _of_links(self._transport)
-        yield from self._process()
-        yield from self._condition()
-        yield from _of_tables(self._host.storage()["tables"])
+        yield from self._traffic_metrics()
+        yield from _link_metrics(self._transport)
+        yield from self._process_metrics()
+        yield from self._health_metrics()
+        yield from _table_metrics(self._host.storage()["tables"])
         if self._view is not None:
-            yield from self._chain(self._view)
+            yield from self._chain_metrics(self._view)
 
-    def _traffic(self) -> Iterator[Metric]:
+    def _traffic_metrics(self) -> Iterator[Metric]:
         counters = self._transport.counters
         frames = CounterMetricFamily("raclette_frames", "Frames by kind and direction", labels=["kind", "direction"])
         size = CounterMetricFamily("raclette_frame_bytes", "Payload bytes of frames", labels=["kind", "direction"])
@@ -79,9 +79,9 @@ class HostCollector(Collector):
         )
         for (lane, kind), count in sorted(counters.frames_dropped.items()):
             dropped.add_metric([lane, kind], count)
-        yield from (frames, size, dropped, _of_faults(self._host.faults))
+        yield from (frames, size, dropped, _fault_metric(self._host.faults))
 
-    def _process(self) -> Iterator[Metric]:
+    def _process_metrics(self) -> Iterator[Metric]:
         host = self._host
         yield GaugeMetricFamily("raclette_loop_lag_seconds", "How late the event loop last was", host.loop_lag_seconds)
         yield GaugeMetricFamily("raclette_effects_waiting", "Actions that wait for an fsync", len(host.effects))
@@ -95,7 +95,7 @@ class HostCollector(Collector):
             noted.add_metric([what], count)
         yield noted
 
-    def _condition(self) -> Iterator[Metric]:
+    def _health_metrics(self) -> Iterator[Metric]:
         monitor = self._host.watch
         # `facts` is the health monitor's latest snapshot of the node, and `standing` lists the active conditions.
         facts, active = monitor.facts, {condition.name for condition in monitor.conditions.standing}
@@ -130,14 +130,14 @@ class HostCollector(Collector):
                 "raclette_clock_offset_seconds", "Lead of this clock over the peers' clocks", offset
             )
 
-    def _chain(self, view: NodeView) -> Iterator[Metric]:
+    def _chain_metrics(self, view: NodeView) -> Iterator[Metric]:
         yield GaugeMetricFamily("raclette_head_number", "Height of the head", view.head.number)
         yield GaugeMetricFamily("raclette_final_number", "Height of the last final block", view.finalized.number)
         yield GaugeMetricFamily("raclette_first_number", "Height of the first block that is not pruned", view.first)
         timestamp = view.finalized.timestamp
         yield GaugeMetricFamily("raclette_final_timestamp_seconds", "When the last final block was made", timestamp)
         yield GaugeMetricFamily("raclette_peers", "Peers of the node", len(view.peers()))
-        yield from _of_mempool(view.mempool())
+        yield from _mempool_metrics(view.mempool())
 
 
 class TrackerCollector(Collector):
@@ -153,18 +153,18 @@ class TrackerCollector(Collector):
         yield GaugeMetricFamily("raclette_tracker_peers", "Peers on the tracker's list", status["listed"])
         yield GaugeMetricFamily("raclette_tracker_records", "Peer records, also of unlisted peers", status["records"])
         yield GaugeMetricFamily("raclette_tracker_undelivered", "Announcements in the outbox", status["undelivered"])
-        yield _of_faults(self._host.faults)
-        yield from _of_links(self._transport)
+        yield _fault_metric(self._host.faults)
+        yield from _link_metrics(self._transport)
 
 
-def _of_faults(counts: Mapping[str, int]) -> Metric:
+def _fault_metric(counts: Mapping[str, int]) -> Metric:
     faults = CounterMetricFamily("raclette_faults", "Rules broken by peers", labels=["reason"])
     for reason, count in sorted(counts.items()):
         faults.add_metric([reason], count)
     return faults
 
 
-def _of_links(transport: TlsTransport) -> Iterator[Metric]:
+def _link_metrics(transport: TlsTransport) -> Iterator[Metric]:
     links = transport.links()
     yield GaugeMetricFamily("raclette_links", "Links that are up", len(links))
     waiting = GaugeMetricFamily("raclette_lane_bytes", "Bytes in the send queues of all links", labels=["lane"])
@@ -179,7 +179,7 @@ def _of_links(transport: TlsTransport) -> Iterator[Metric]:
     yield from (waiting, refused, lost)
 
 
-def _of_mempool(stats: Mapping[str, int]) -> Iterator[Metric]:
+def _mempool_metrics(stats: Mapping[str, int]) -> Iterator[Metric]:
     waiting = GaugeMetricFamily("raclette_mempool_transactions", "Transactions in the mempool", labels=["state"])
     for state in ("pending", "queued"):
         waiting.add_metric([state], stats[state])
@@ -211,7 +211,7 @@ _TABLE_SIZES = (
 )
 
 
-def _of_tables(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
+def _table_metrics(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
     """Yield the metrics of each database table; an in-memory store has none."""
     kinds = ((CounterMetricFamily, _TABLE_COUNTERS), (GaugeMetricFamily, _TABLE_SIZES))
     for kind, rows in kinds if tables else ():
@@ -315,7 +315,7 @@ class MetricsServer:
         """Return status, content type and body."""
         if method in (b"GET", b"HEAD"):
             if path == b"/metrics":
-                return "200 OK", CONTENT_TYPE_LATEST, self._metrics()
+                return "200 OK", CONTENT_TYPE_LATEST, self._render_cached()
             if path == b"/live":
                 return "200 OK", _TEXT, b"alive\n"
             if path == b"/ready" and self._readiness is not None:
@@ -323,7 +323,7 @@ class MetricsServer:
                 return "200 OK" if is_ready else "503 Service Unavailable", _TEXT, f"{state}\n".encode()
         return "404 Not Found", _TEXT, b"GET /metrics, /live or /ready\n"
 
-    def _metrics(self) -> bytes:
+    def _render_cached(self) -> bytes:
         began = time.monotonic()
         if began >= self._fresh_until:
             self._cached_page = self._render()

@@ -96,14 +96,18 @@ def open_database(
             remove_leftovers(data_dir)
     if opened.genesis.timestamp > time.time() + AHEAD_SECONDS:
         why = "no block can have an earlier time; if this machine's clock is right, the genesis file is wrong"
-        _log.warning("genesis-ahead", begins=_date(opened.genesis.timestamp), why=why)
+        _log.warning("genesis-ahead", begins=_as_date(opened.genesis.timestamp), why=why)
     return opened
 
 
 def _open_from_file(
     file: Path, data: bytes, digest: bytes, database: Path, with_chain: bool, options: StoreOptions, disk: Disk
 ) -> OpenDatabase:
-    """Build block 0 from the file's accounts and cache the result in the database."""
+    """Build block 0 from the file's accounts and cache the result in the database.
+
+    The file is validated before anything is created. Then the database is opened, and refused if it belongs to another
+    chain. Last, block 0 (if `with_chain` is set) and the cache rows are stored.
+    """
     if len(data) >= LARGE_BYTES:
         from raclette.chain.compiled_functions import (
             enable_compiled_functions,  # loads a compiler, which costs more than a small file
@@ -121,7 +125,7 @@ def _open_from_file(
     # Only a new database is refused. RocksDB's file CURRENT marks an existing one.
     if genesis.timestamp >= TIMESTAMP_END and not (database / "CURRENT").exists():
         raise ConfigError(
-            f"genesis file {file}: timestamp is {genesis.timestamp}, {_date(genesis.timestamp)}; accepted: seconds "
+            f"genesis file {file}: timestamp is {genesis.timestamp}, {_as_date(genesis.timestamp)}; accepted: seconds "
             "since 1970, where JavaScript's Date.now() has milliseconds"
         )
     if genesis.unused:  # keys that only other Ethereum clients use
@@ -151,7 +155,7 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
     "New" means that the key has not signed in this folder, although it may have on another machine.
     """
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
-        # `is_in_server_backup`: the folder is part of a server's backup, so its node has run elsewhere.
+        # If the folder is part of a server's backup, its node has run elsewhere.
         is_lost = has_run(database.parent, genesis_hash) or is_in_server_backup(database.parent)
         if is_lost and keeps_votes(find_protocol(protocol)):  # nodes that only mine have no voting record
             why = (
@@ -164,8 +168,8 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
         store.sync()
 
 
-def _date(timestamp: int) -> str:
-    """Format seconds since 1970; only the year from TIMESTAMP_END on."""
+def _as_date(timestamp: int) -> str:
+    """Format seconds since 1970 as date and time. From TIMESTAMP_END on, give only the year."""
     if timestamp < TIMESTAMP_END:
         return format_time(timestamp, "%Y-%m-%dT%H:%M+00:00")
     return f"the year {1970 + timestamp * 400 // _SECONDS_IN_400_YEARS:,}"
@@ -182,10 +186,10 @@ def _validate(
         genesis = Genesis.examine(data, mistakes)
         if genesis.protocol:
             mistakes.attempt(_check_protocol, genesis)
-        made = mistakes.attempt(_make_block, genesis, root_of) if genesis.ledger else None
-        if made is None or mistakes:
+        block_and_state = mistakes.attempt(_make_block, genesis, root_of) if genesis.ledger else None
+        if block_and_state is None or mistakes:
             raise mistakes.error()
-    return genesis, *made
+    return genesis, *block_and_state
 
 
 def _check_protocol(genesis: Genesis) -> None:

@@ -34,7 +34,7 @@ class OutdatedPeers:
         self._outdated: set[bytes] = set()
         self._newer: set[bytes] = set()
 
-    def _term(self) -> int | None:
+    def _current_term(self) -> int | None:
         """Return the current term's number; None on a chain without terms."""
         terms = None if self._view is None else self._view.terms()
         return None if terms is None else terms.current.number
@@ -44,10 +44,10 @@ class OutdatedPeers:
 
         `hello` is the peer's first message, and RULES_KNOWN is the version that our own hello announces.
         """
-        if hello.rules > RULES_KNOWN and self._term() is not None:
+        if hello.rules > RULES_KNOWN and self._current_term() is not None:
             self._newer.add(hello.node_id)
         # None: the peer needs no special handling. 0: it is outdated, but can still follow. Above 0: it cannot.
-        term = None if hello.rules else self._term()
+        term = None if hello.rules else self._current_term()
         if term:
             self._close(hello.node_id)
         elif term is not None:
@@ -71,7 +71,7 @@ class OutdatedPeers:
         if not self._outdated or self._outdated.isdisjoint(effect.peers):
             return effect.peers
         up_to_date = tuple(peer for peer in effect.peers if peer not in self._outdated)
-        if self._term():
+        if self._current_term():
             for peer in sorted(self._outdated):
                 self._close(peer)
             return up_to_date

@@ -76,15 +76,15 @@ def host_as_seen(own_end: str, far_end: str) -> str:
     return LOOPBACK if own_end == far_end or is_loopback(far_end) else far_end
 
 
-def hosts_to_dial(announced: str, seen: str, teller: str) -> tuple[str, ...]:
+def hosts_to_dial(announced: str, seen: str, source_host: str) -> tuple[str, ...]:
     """Return the hosts at which to dial a listed peer, the likeliest first.
 
     `announced` is the host that the peer gives, and `seen` the one from which the tracker saw it connect, or "".
-    `teller` is the host at which the reader reaches the list's source. The announced host is always included: a peer
-    that listens only on loopback may be on the reader's own machine.
+    `source_host` is the host at which the reader reaches the list's source. The announced host is always included: a
+    peer that listens only on loopback may be on the reader's own machine.
     """
     if is_loopback(seen or announced):  # the peer is on the machine of the list's source
-        hosts = (announced,) if is_loopback(teller) else (teller, announced)
+        hosts = (announced,) if is_loopback(source_host) else (source_host, announced)
     else:
         hosts = (announced, seen)
     return tuple(dict.fromkeys(filter(None, hosts)))

@@ -5,8 +5,8 @@ signed record of its own address to its links, and passes on the records of peer
 dials those that it hears of until it has `LINKS_MAX` links.
 
 Records and frames are those of the tracker's service; peers of older versions do not read them from a peer. A record is
-signed by the node whose address it has, so no peer can invent one for another. Which records are kept and dialled is
-drawn at random, and links that others opened do not stop a peer from dialling: keys cost an attacker nothing.
+signed by the node whose address it has, so no peer can invent one for another. An attacker can make any number of keys,
+so records are evicted and dialled at random, and inbound links alone never stop a peer from dialling.
 
 The peers of `raclette.library` use this module. A *tracker* is a directory server of peers. Of two records of one node,
 the one with the higher `sequence` is newer. The transport keeps dialling a peer from `want` until `unwant`.
@@ -27,7 +27,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Signer
 
 _RANDOM = SystemRandom()
-CHECK_INTERVAL_S = 1.0  # interval of the periodic check, `announce_and_dial`
+CHECK_INTERVAL_S = 1.0  # between two calls of `announce_and_dial`
 # A peer with LINKS_MAX links dials no further learned address, unless it has opened fewer than DIALLED_MIN of them
 # itself. That keeps an attacker's inbound links from isolating it. Inbound links are still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
@@ -36,7 +36,7 @@ RECORDS_MAX, RECORDS_PER_PEER = 256, 64
 # A learned peer that is unreachable for this long is forgotten.
 GIVE_UP_SECONDS = 300.0
 # A check that is this late means that this process was stalled, not that its peers were away.
-PAUSE_SECONDS = 10.0
+STALL_SECONDS = 10.0
 # Records are resent at this interval, since a busy peer may have dropped them. Within one interval, only CHANGES_MAX
 # new records of a node are accepted, since it could otherwise flood the network with them.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
@@ -60,12 +60,12 @@ class PeerExchange:
         self._changes: Counter[bytes] = Counter()
         self._repeated_at = self._checked_at = time.monotonic()
         self._avoided: set[bytes] = set()
-        self._own: PeerRecord | None = None
+        self._own: PeerRecord | None = None  # the cached result of `_own_record`
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         """Start announcing and dialling."""
-        self._task = asyncio.get_running_loop().create_task(self._watch())
+        self._task = asyncio.get_running_loop().create_task(self._run_periodically())
 
     def stop(self) -> None:
         """Stop announcing and dialling."""
@@ -114,7 +114,7 @@ class PeerExchange:
     def announce_and_dial(self) -> None:
         """Send linked peers the records that they lack, and dial known peers that are not linked."""
         now, linked = time.monotonic(), self._linked()
-        if (elapsed := now - self._checked_at) > PAUSE_SECONDS:
+        if (elapsed := now - self._checked_at) > STALL_SECONDS:
             # Do not count our own stall towards GIVE_UP_SECONDS.
             self._learned = {peer: since + elapsed for peer, since in self._learned.items()}
         self._checked_at = now
@@ -134,7 +134,7 @@ class PeerExchange:
 
     # -- inside
 
-    async def _watch(self) -> None:
+    async def _run_periodically(self) -> None:
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             self.announce_and_dial()

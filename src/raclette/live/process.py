@@ -99,7 +99,7 @@ class PreparedProcess(NamedTuple):
 
 
 def addresses_of(config: NodeConfigFile, *, serves_clients: bool) -> dict[str, tuple[str, int]]:
-    """Return the listening addresses by their keys; with those of RPC and wallet page if it `serves_clients`."""
+    """Return (host, port) for each `listen` setting. RPC and the wallet page count only if `serves_clients`."""
     listens = {"network.listen": config.network.listen, "metrics.listen": config.metrics.listen}
     if serves_clients:
         listens |= {f"wallet_page.listen[{index}]": listen for index, listen in enumerate(config.wallet_page.listen)}
@@ -167,27 +167,27 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         yield prepared.process
 
 
-def _warn_if_outdated(store: Store, past: FolderMetadata | None) -> bool:
+def _warn_if_outdated(store: Store, metadata: FolderMetadata | None) -> bool:
     """Return whether the database is not the one that last ran in the folder (TERM-56), and log the reason."""
-    if reason := why_outdated(store, past):
+    if reason := why_outdated(store, metadata):
         _log.warning("database-exchanged", why=f"{reason}; a validator that starts on it does not sign")
     return bool(reason)
 
 
-def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
+def _open_checking_votes(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
     """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
 
     A validator that lacks some of its stored votes could equivocate. `require_renewal` therefore
     draws a random *salt*, which the operator sees as part of a *code*. The node signs nothing until a validator change
-    names that code (a *renewal*). The first start after a loss draws the salt, so that two machines from one image have
-    two codes.
+    names that code (a *renewal*). The first start after a loss draws the salt, so that two machines cloned from one
+    disk image get different codes.
     """
-    past, (last_node_id, _) = read_metadata(data_dir, genesis_hash), read_stamp(store)
-    if _warn_if_outdated(store, past):
+    metadata, (last_node_id, _) = read_metadata(data_dir, genesis_hash), read_stamp(store)
+    if _warn_if_outdated(store, metadata):
         require_renewal(store)
     node = open_node(config, store)
     # The ids that the database may belong to: by the folder's metadata, or else by the database's own stamp.
-    owners = (last_node_id or node.node_id,) if past is None else (past.node_id, past.former_id)
+    owners = (last_node_id or node.node_id,) if metadata is None else (metadata.node_id, metadata.former_id)
     if node.node_id not in owners and node.node_id in node.engine.validators():
         require_renewal(store)
     elif node.record.salt and not is_drawn_by_node(store):
@@ -207,6 +207,9 @@ async def prepare_process(
 ) -> AsyncIterator[PreparedProcess]:
     """Do every step of a node's start that can refuse it. Nothing listens or dials yet.
 
+    The steps are: open the database and the key, open the node, build transport and host, attach the services (index,
+    faucet, metrics, snapshots, tracker client), and test the ports. `cleanup` stops them in reverse order.
+
     The dry run `node --check` does only this, on a `disk` whose `saves_changes` is False. Raises ConfigError,
     StoreRefused, StoreDamaged.
     """
@@ -224,8 +227,8 @@ async def prepare_process(
         if isinstance(store, RocksStore) and store.dropped_bytes:
             why = "a power cut; all that was synced is there"
             _log.warning("database-end-dropped", bytes=store.dropped_bytes, why=why)
-        seed = disk.node_key(config.key_path)  # the 32 bytes of the node's private key
-        signer = Ed25519Signer(seed)
+        secret_key = disk.node_key(config.key_path)
+        signer = Ed25519Signer(secret_key)
         beneficiary, active = parse_address(config.node.beneficiary), config.node.active
         core_config = node_config(
             database.genesis,
@@ -243,7 +246,7 @@ async def prepare_process(
             joined=config.node.joined,
         )
         if disk.saves_changes:
-            node = _open_in_folder(core_config, store, config.node.data_dir, chain.genesis_hash)
+            node = _open_checking_votes(core_config, store, config.node.data_dir, chain.genesis_hash)
             # Let the ledger (the chain's application) do slow preparations now, before the node has to vote.
             optional_members(node.ledger).on_node_start()
         else:
@@ -254,7 +257,7 @@ async def prepare_process(
             node = open_node(core_config, store)
         resets = follow_resets(node, config.node.data_dir)  # applies the reset files in the data folder
         transport = TlsTransport(
-            seed,
+            secret_key,
             chain,
             listen=parse_host_port(config.network.listen),
             advertise=_advertised(config),
@@ -265,18 +268,18 @@ async def prepare_process(
         tracker_id = parse_peer(config.network.tracker).node_id if config.network.tracker else None
         transport.admission = node_admission(
             node,
-            {peer.node_id for peer in config.peers},
-            lambda: tracker_id,
-            {*map(parse_node_id, config.network.allow)},
+            configured={peer.node_id for peer in config.peers},
+            tracker=lambda: tracker_id,
+            allowed={*map(parse_node_id, config.network.allow)},
         )
         shared_genesis = config.node.genesis if config.network.share_genesis else None
         watched_dir = config.node.data_dir if disk.saves_changes else None
         settings = HostSettings(
             config.node.name,
             config.node.gate_threads,
-            watched_dir,
-            config.limits.peer_budget(),
-            shared_genesis,
+            data_dir=watched_dir,
+            peer_budget=config.limits.peer_budget(),
+            shared_genesis=shared_genesis,
             signature_process=CAN_PASS_SOCKETS and usable_cores() > 1,
         )
         host = LiveHost(
@@ -365,8 +368,8 @@ def _was_validator(node: Node, node_id: bytes) -> bool:
 
 def _dial_limit(config: NodeConfigFile) -> int:
     """Return the maximum of peers to dial, which always suffices for the configured peers and the tracker."""
-    named = {peer.node_id for peer in config.peers}
-    return max(config.network.max_peers, len(named)) + bool(config.network.tracker)
+    configured = {peer.node_id for peer in config.peers}
+    return max(config.network.max_peers, len(configured)) + bool(config.network.tracker)
 
 
 def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tracker: TrackerClient | None) -> None:
@@ -393,7 +396,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
     database = open_database(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
     store, chain = database.store, database.chain
     try:
-        seed = load_or_create_key(config.key_path)
+        secret_key = load_or_create_key(config.key_path)
         limits = TrackerLimits(
             ping_interval=int(config.tracker.ping_interval_s * SECOND), records_max=config.tracker.records_max
         )
@@ -402,7 +405,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
         random = Random(secrets.randbits(64))
         machine = TrackerMachine(store, chain.chain_id, policy, random, limits)
         transport = TlsTransport(
-            seed,
+            secret_key,
             chain,
             listen=parse_host_port(config.network.listen),
             name=config.tracker.name,

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     import httpx
 
 # Domains of one machine or one local network: RFC 6761, RFC 6762, and ICANN's for private use.
-_OWN_DOMAINS = ("localhost", "local", "internal")
+_LOCAL_DOMAINS = ("localhost", "local", "internal")
 
 
 def http_client(url: str, **options: Any) -> "httpx.AsyncClient":
@@ -44,20 +44,20 @@ def may_use_proxy(url: str) -> bool:
 @cache
 def _is_own(host: str) -> bool:
     """Return whether the host is local or private. Resolves the name only as a last resort."""
-    address = _address_in(host)
+    address = _parse_ip(host)
     if address is not None:
         return not address.is_global
-    if "." not in host or host.rpartition(".")[2] in _OWN_DOMAINS:
+    if "." not in host or host.rpartition(".")[2] in _LOCAL_DOMAINS:
         return True
     try:
         resolved = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
         return False  # behind a proxy, external names may not resolve
-    addresses = [_address_in(str(sockaddr[0])) for *_, sockaddr in resolved]
+    addresses = [_parse_ip(str(sockaddr[0])) for *_, sockaddr in resolved]
     return all(address is not None and not address.is_global for address in addresses)
 
 
-def _address_in(text: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
     """Parse an IP address, without its `%` zone and with IPv4-mapped ones unwrapped; None for a host name."""
     try:
         address = ip_address(text.partition("%")[0])

@@ -40,14 +40,14 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
     """Read a reset of the chain with this block 0. Raises ConfigError, OSError."""
     content = read_json(file)
     try:
-        is_valid, chain = content["format"] == FORMAT, content["genesis"]
+        is_valid, file_genesis = content["format"] == FORMAT, content["genesis"]
         reset = Border.decode(bytes.fromhex(content["reset"].removeprefix("0x")))
     except (DecodeError, LookupError, TypeError, ValueError, AttributeError):
         is_valid = False
     if not is_valid or not reset.is_reset:
         raise ConfigError(f"{file} is no reset file; accepted: {FOLDER}/term-N.json of `raclette validators reset`")
-    if chain != "0x" + genesis_hash.hex():
-        raise ConfigError(f"{file} is a reset of another chain, whose block 0 is {chain!s:.66}")
+    if file_genesis != "0x" + genesis_hash.hex():
+        raise ConfigError(f"{file} is a reset of another chain, whose block 0 is {file_genesis!s:.66}")
     return reset
 
 

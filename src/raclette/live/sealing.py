@@ -38,29 +38,29 @@ class Sealer:
     def __init__(self, make_searcher: SearcherFactory, on_sealed: Callable[[Header], None]) -> None:
         """Create the miner; `on_sealed` is called on the event loop."""
         self._loop = asyncio.get_running_loop()
-        self._searcher = make_searcher(self._from_thread)
+        self._searcher = make_searcher(self._on_found_in_thread)
         self._on_sealed = on_sealed
-        self._wanted: bytes | None = None  # prehash of the header being searched
+        self._current_prehash: bytes | None = None  # None while no search runs
 
     def start(self, seal: Seal) -> None:
         """Start a search, replacing a running one."""
-        self._wanted = seal.header.prehash
+        self._current_prehash = seal.header.prehash
         self._searcher.start(seal.header, seal.target)
 
     def stop(self) -> None:
         """Cancel the search."""
-        self._wanted = None
+        self._current_prehash = None
         self._searcher.stop()
 
     def close(self) -> None:
         """End the threads."""
-        self._wanted = None
+        self._current_prehash = None
         self._searcher.close()
 
-    def _from_thread(self, header: Header) -> None:
-        self._loop.call_soon_threadsafe(self._found, header)
+    def _on_found_in_thread(self, header: Header) -> None:
+        self._loop.call_soon_threadsafe(self._on_found, header)
 
-    def _found(self, header: Header) -> None:
-        if header.prehash == self._wanted:
-            self._wanted = None
+    def _on_found(self, header: Header) -> None:
+        if header.prehash == self._current_prehash:
+            self._current_prehash = None
             self._on_sealed(header)

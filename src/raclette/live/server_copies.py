@@ -37,8 +37,10 @@ class Copies(NamedTuple):
     thinned: int = 0  # time at which old uploads were last deleted; until then, the time of the first upload
     problem: str = ""  # why the last attempt failed; it names paths and hosts, so it is only for the operator
     read_back: int = 0  # time at which an upload was last verified by reading it
-    # A *rival* is another server that uploads this chain to the same repository. This is the time of its latest upload
-    # that names no final block and is within a day of ours, or when we last saw that it has replaced us; 0 for neither.
+    # A *rival* is another server that uploads this chain to the same repository. The field has one of two times:
+    # - that of the rival's latest upload, if the upload names no final block and is within a day of ours;
+    # - that at which we last saw that the rival has replaced this server.
+    # It is 0 if neither applies.
     rival: int = 0
     since: int = 0  # time since which there is a repository
     own: tuple[str, ...] = ()  # ids of this server's snapshots in the repository, in order of upload
@@ -111,11 +113,11 @@ def describe_backup(data_dir: Path, view: NodeView | None = None) -> dict[str, A
     age = int(time.time()) - made_at if made_at else None
     record = copies or Copies()
     # Without a backup, count from when the repository was set up. With `abs`, a time far ahead is overdue too.
-    waited = abs(time.time() - (made_at or record.since))
+    gap_s = abs(time.time() - (made_at or record.since))
     lacks = record.lacks if record.lacks and not (view and _has_or_fetches(view, record)) else None
     return {
         "age_s": age,
-        "overdue": waited > (UPLOAD_OVERDUE_SECONDS if record.has_repository else OVERDUE_SECONDS),
+        "overdue": gap_s > (UPLOAD_OVERDUE_SECONDS if record.has_repository else OVERDUE_SECONDS),
         "failed": bool(record.problem),
         "lacks": lacks,
         "rival": bool(lacks or (record.rival and abs(made_at - record.rival) <= OVERDUE_SECONDS)),

@@ -42,7 +42,7 @@ class SlowChecks:
         checks, is_last = self._select(remaining)
         if is_last and not checks:
             return None
-        task = asyncio.create_task(self._finish(checks, is_last, remaining))
+        task = asyncio.create_task(self._run_batches(checks, is_last, remaining))
         self._running.add(task)
         task.add_done_callback(self._running.discard)
         return task
@@ -75,13 +75,13 @@ class SlowChecks:
             _log.exception("ledger-failed")
         return checks, True
 
-    async def _finish(
+    async def _run_batches(
         self, checks: Sequence[Callable[[], object]], is_last: bool, remaining: Iterable[Transaction]
     ) -> float:
         """Run `checks` in the thread, then select and run further batches; return the thread's CPU seconds."""
         seconds = 0.0
         while True:
-            seconds += await asyncio.get_running_loop().run_in_executor(self._thread, _run, checks)
+            seconds += await asyncio.get_running_loop().run_in_executor(self._thread, _run_checks, checks)
             if is_last:
                 return seconds
             checks, is_last = self._select(remaining)
@@ -93,7 +93,7 @@ class SlowChecks:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
-def _run(checks: Sequence[Callable[[], object]]) -> float:
+def _run_checks(checks: Sequence[Callable[[], object]]) -> float:
     began = time.thread_time()
     try:
         for check in checks:

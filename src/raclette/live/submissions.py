@@ -27,9 +27,9 @@ JOB_TRANSACTIONS = 256
 TURN_TRANSACTIONS = 64
 # CPU seconds for which a batch may occupy the loop, and so delay consensus. Longer slices make larger blocks, which
 # cost less per transaction.
-INTAKE_S = 0.02
+SLICE_SECONDS = 0.02
 # Transactions decoded between two readings of the clock, which are not free.
-LOOKS_AT_CLOCK = 8
+CLOCK_CHECK_EVERY = 8
 
 
 class Submissions:
@@ -54,10 +54,10 @@ class Submissions:
         """
         self._decode = decode
         self._slow = slow
-        self._submit = submit
+        self._submit_to_node = submit
         self._effects = effects
         self._has_failed = has_failed
-        self._decoder = ThreadPoolExecutor(1, "decode") if threaded else None
+        self._decode_thread = ThreadPoolExecutor(1, "decode") if threaded else None
         self._intake_lock = asyncio.Lock()  # lets only one job of `submit_many` submit its slices at a time
         # Queued single transactions, with the futures of their clients.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
@@ -88,14 +88,14 @@ class Submissions:
             except Exception as error:  # a ledger's bug fails only this transaction
                 _resolve(answer, error)
         if (task := self._start_slow_checks(decoded)) is None:
-            self._answer(decoded, answers)
+            self._submit_and_answer(decoded, answers)
         else:
-            task.add_done_callback(partial(self._answer, decoded, answers))
+            task.add_done_callback(partial(self._submit_and_answer, decoded, answers))
 
     def _start_slow_checks(self, decoded: Iterable[Transaction | Refused]) -> "asyncio.Task[float] | None":
         return None if self._slow is None else self._slow.start(tx for tx in decoded if not isinstance(tx, Refused))
 
-    def _answer(
+    def _submit_and_answer(
         self, decoded: Sequence[Transaction | Refused], answers: Sequence["asyncio.Future[bytes | Refused]"], *_: object
     ) -> None:
         """Submit the transactions and complete their clients' futures. `_` takes the task of a done-callback."""
@@ -122,9 +122,9 @@ class Submissions:
         # from the signatures in groups.
         prepared = self._decode.ahead(raws) if isinstance(self._decode, DecodeMemo) else raws
         # `map` is lazy: without a thread or slow checks, decoding happens in the timed loop below.
-        decoded: Iterable[Transaction | Refused] = map(self._decode_or_refuse, prepared)
-        if self._decoder is not None:
-            decoded = await asyncio.get_running_loop().run_in_executor(self._decoder, list, decoded)
+        decoded: Iterable[Transaction | Refused] = map(self._decode_catching_bugs, prepared)
+        if self._decode_thread is not None:
+            decoded = await asyncio.get_running_loop().run_in_executor(self._decode_thread, list, decoded)
         elif self._slow is not None:
             decoded = [tx async for tx in _decode_in_slices(decoded)]
         if (task := self._start_slow_checks(decoded)) is not None:
@@ -135,7 +135,7 @@ class Submissions:
             began = time.thread_time()
             for tx in decoded:
                 batch.append(tx)
-                if not len(batch) % LOOKS_AT_CLOCK and time.thread_time() - began > INTAKE_S:
+                if not len(batch) % CLOCK_CHECK_EVERY and time.thread_time() - began > SLICE_SECONDS:
                     results += self._submit_decoded(batch)
                     batch.clear()
                     await asyncio.sleep(0)
@@ -145,8 +145,8 @@ class Submissions:
 
     def close(self) -> None:
         """Stop the decoder thread."""
-        if self._decoder is not None:
-            self._decoder.shutdown(wait=False, cancel_futures=True)
+        if self._decode_thread is not None:
+            self._decode_thread.shutdown(wait=False, cancel_futures=True)
 
     def _decode_one(self, raw: bytes) -> Transaction | Refused:
         try:
@@ -154,7 +154,7 @@ class Submissions:
         except Refused as refusal:
             return refusal
 
-    def _decode_or_refuse(self, raw: bytes) -> Transaction | Refused:
+    def _decode_catching_bugs(self, raw: bytes) -> Transaction | Refused:
         """Decode a transaction; a ledger's bug becomes a refusal, so that the others are still accepted."""
         try:
             return self._decode_one(raw)
@@ -164,7 +164,7 @@ class Submissions:
 
     def _submit_decoded(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
         """Submit the decoded transactions at once; return each one's hash or refusal."""
-        refusals = iter(self._submit([tx for tx in decoded if not isinstance(tx, Refused)]))
+        refusals = iter(self._submit_to_node([tx for tx in decoded if not isinstance(tx, Refused)]))
         # `refusals` has one item for each transaction that was decoded: its refusal, or None if it was accepted.
         return [tx if isinstance(tx, Refused) else next(refusals) or tx.hash for tx in decoded]
 

@@ -7,12 +7,12 @@ the tracker (the directory server of peers), which older versions ignore from a 
 
 Once validators change, configured addresses go out of date. A *term* is the period of one validator set, and
 *newcomers* are the nodes that an open proposal would add. From the first proposal on, all nodes pass on the records of
-validators and newcomers, which dial each other before the new term begins. Another node dials them if it was a
-validator, is configured with a former one, or has no link.
+validators and newcomers, which dial each other before the new term begins. Any other node dials them if it was a
+validator, has a former validator as a configured peer, or has no link.
 
 A record can only give its signer's address, and its `sequence` is the time of signing. Up to PLACES_MAX records are
-kept per validator: with only the latest, a clock that was ahead once would pin an address. Peers are not asked for
-their peer lists, which would expose every address.
+kept per validator: if only the latest were kept, a record signed while the clock was ahead would block all later
+addresses. Peers are not asked for their peer lists, which would expose every address.
 """
 
 import asyncio
@@ -68,7 +68,7 @@ class ValidatorAddresses:
         # Node id -> changes of its records since records were last repeated.
         self._changes: Counter[bytes] = Counter()
         self._repeated_at = time.monotonic()
-        self._own: PeerRecord | None = None
+        self._own: PeerRecord | None = None  # the cached result of `_own_record`
         self._missing_since: float | None = None  # since when links to validators have been missing
         # Peers that are dialled only because of learned records.
         self._learned: set[bytes] = set()
@@ -84,14 +84,14 @@ class ValidatorAddresses:
         for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
             with suppress(PeerFault, ProtobufError):
                 self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(raw)) for raw in rlp.decode_list(value)]
-        self._task = asyncio.get_running_loop().create_task(self._watch())
+        self._task = asyncio.get_running_loop().create_task(self._run_periodically())
 
     def stop(self) -> None:
         """Stop the periodic check."""
         if self._task is not None:
             self._task.cancel()
 
-    async def _watch(self) -> None:
+    async def _run_periodically(self) -> None:
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             self.announce_and_dial()
@@ -112,12 +112,12 @@ class ValidatorAddresses:
         if all(message.signature != record.signature for record in known):
             is_newer = all(message.sequence > record.sequence for record in known)
             # A newer record counts against the rate limit of changes. An older one may only fill a free slot.
-            is_of_use = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
-            if not is_of_use:
+            is_acceptable = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
+            if not is_acceptable:
                 return
             record = PeerRecord.from_wire(message, self._node.chain.chain_id)  # verifies the signature
             self._changes[message.node_id] += is_newer
-            self._learn(record)
+            self._store_record(record)
         exchanged.add(message.signature)
 
     def announce_and_dial(self) -> None:
@@ -157,11 +157,11 @@ class ValidatorAddresses:
             self._membership = term.number, members
             self._former = {former for past in terms.all for former in past.record.validators}.difference(members)
             self._exchanged.clear()
-        # Dial if we are a member or have no link, or if we or a peer that we keep dialling (`wanted`) have left the
-        # validators.
+        # Dial the members if this node is one of them or has no link. Also dial them if this node, or a peer that it
+        # keeps dialling (`wanted`), is a former validator.
         relies_on = (node.node_id, *(address.node_id for address in self._transport.wanted))
-        dials = node.node_id in members or not len(node.links) or not self._former.isdisjoint(relies_on)
-        self._dial(tuple(peer for peer in members if dials and peer not in node.links and peer != node.node_id))
+        must_dial = node.node_id in members or not len(node.links) or not self._former.isdisjoint(relies_on)
+        self._dial(tuple(peer for peer in members if must_dial and peer not in node.links and peer != node.node_id))
         links = node.links
         # Send only to peers that have reached the current term, which begins after the block `base`.
         peers = tuple(peer for peer in links if (status := links.status(peer)) and status.finalized >= term.base.number)
@@ -209,7 +209,7 @@ class ValidatorAddresses:
             self._own = record.signed(self._signer)
         return self._own
 
-    def _learn(self, record: PeerRecord) -> None:
+    def _store_record(self, record: PeerRecord) -> None:
         """Add a verified record, and store its node's PLACES_MAX latest records, with at most one for each address."""
         if record.address is None:
             return
