@@ -356,7 +356,7 @@ def test_commands_replace_no_database_and_no_other_file(shell: Shell) -> None:
     before = rows_of("data")
     assert "never replaces a database" in shell.refusal(3, "db", "restore", "chain.backup", "data")
     assert "is a database" in shell.refusal(3, "db", "restore", "chain.backup", "data/db")
-    assert "exists and is no backup" in shell.refusal(3, "db", "backup", "data", "genesis.json")
+    assert "exists and is not a backup" in shell.refusal(3, "db", "backup", "data", "genesis.json")
     assert "in the database's folder" in shell.refusal(3, "db", "backup", "data", "data/db/LOCK")
     assert rows_of("data") == before
 
@@ -366,7 +366,7 @@ def test_commands_replace_no_database_and_no_other_file(shell: Shell) -> None:
     ("manifest", "said"),
     [
         ({"final": 4}, "up to 4, but the database only up to 3"),
-        ({"final": 2}, "another final block 2"),
+        ({"final": 2}, "differs from the database in final block 2"),
         ({"genesis": "0x" + "11" * 32}, "another chain"),
         ({"head": 4}, "has blocks up to 4, but the database only up to 3"),
     ],

@@ -336,7 +336,7 @@ def test_join_takes_the_servers_snapshot_which_is_that_of_db_snapshot(shell: She
     assert_joined(shell, source)
     assert shell("db", "snapshot", "new/data", "chain.snapshot", "--json").json["block"] == FINAL
     assert dict(verified(Path("chain.snapshot").read_bytes(), source.known).state) == dict(source.chain.entries())
-    assert "is no backup" in shell.refusal(3, "db", "backup", "new/data", "chain.snapshot")
+    assert "is not a backup" in shell.refusal(3, "db", "backup", "new/data", "chain.snapshot")
 
 
 @pytest.mark.parametrize("role", [Role.NODE, Role.TRACKER])

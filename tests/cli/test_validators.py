@@ -425,7 +425,7 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
         assert "those of the backup" in net.run(2, "reset", "--same", typed="n\n").out
         assert "backup" not in declined.out + taken.out
         assert "has not reached block 1 of its reset" in refusal(net, laggard, 5, "reset", *wanted, "--yes")
-        assert "no reset file" in refusal(net, 2, 2, "reset", "--file", str(net.settings(0).node.genesis))
+        assert "not a reset file" in refusal(net, 2, 2, "reset", "--file", str(net.settings(0).node.genesis))
         net.start(0, 1, laggard)
         net.pay()
         assert "validators reset --file" in net.run(unaware, "--rpc", net.url(0)).err

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from history_rules import Kind
 
-LOST, UNDELIVERED = "was accepted, but has lost", "leaves with values that"
+LOST, UNDELIVERED = "was accepted, but has become invalid", "leaves with values that"
 STALE = ("by its own chain", "may be incomplete")
 
 

@@ -57,7 +57,7 @@ def test_lost_value_stays_lost_across_restarts_until_it_is_repeated(was_mined, t
     with Peer("ann", chain=rival, folder=tmp_path, active=False) as ann:
         show(extend(rival, -4, -5), ann)
         assert ann.outcome(answer) == -1
-    assert capsys.readouterr().err.count("The value -8 of ann was accepted, but has lost") == 1
+    assert capsys.readouterr().err.count("The value -8 of ann was accepted, but has become invalid") == 1
 
     Peer("ann", chain=extend(rival, 20), folder=tmp_path).close()
     with Peer("ann", chain=rival, folder=tmp_path, wait=True) as ann:

@@ -72,7 +72,7 @@ def test_an_empty_file_gives_the_defaults(tmp_path: Path) -> None:
         ),
         ("[netwrk]\n", '/node.toml: netwrk: unknown key; did you mean "network"? accepted: faucet, limits, log, '),
         ('[network]\nlisten = "here"', "network.listen: 'here': accepted: host:port with a port of 0 to 65535"),
-        ('[network]\nlisten = "::1:70"', "network.listen: '::1:70': accepted: IPv6 addresses in brackets"),
+        ('[network]\nlisten = "::1:70"', "network.listen: '::1:70': put an IPv6 address in brackets"),
         ('[network]\nlisten = "a:70000"', "network.listen: 'a:70000': accepted: host:port"),
         (
             '[network]\npeers = ["bob:1"]',
@@ -110,8 +110,8 @@ def test_an_empty_file_gives_the_defaults(tmp_path: Path) -> None:
             "node.account_key: '0x04' has 2 characters; accepted: a compressed public key",
         ),
         ("[node]\ndata_dir = '$NOWHERE/x'", "node.data_dir: '$NOWHERE/x': there is no variable $NOWHERE here"),
-        ("[rpc]\nlisten = 8545", "rpc.listen: '8545': accepted: host:port, as 127.0.0.1:8545 for this machine alone"),
-        ("[rpc]\nlisten = 'https://a:1'", "rpc.listen: 'https://a:1': accepted: host:port alone, without https://"),
+        ("[rpc]\nlisten = 8545", "rpc.listen: '8545': the host is missing; write 127.0.0.1:8545 for this machine only"),
+        ("[rpc]\nlisten = 'https://a:1'", "rpc.listen: 'https://a:1': write only host:port, without https://"),
         ("[node]\nhistory = 12", "node.history: '12'; accepted: \"all\", or a number of blocks from 256 on"),
         ("[limits\n", "/node.toml: line 1: invalid TOML: "),
     ],
@@ -206,7 +206,7 @@ def test_variables_of_other_commands_do_not_configure_a_node(monkeypatch: pytest
 )
 def test_variable_with_other_underscores_is_refused(monkeypatch: pytest.MonkeyPatch, name: str, meant: str) -> None:
     monkeypatch.setenv(name, "7")
-    with pytest.raises(ConfigError, match=f"environment: {name}: accepted: {meant},"):
+    with pytest.raises(ConfigError, match=f"environment: {name}: rename it to {meant},"):
         load_config(NodeConfigFile, None)
 
 
@@ -302,7 +302,7 @@ def test_a_key_that_cannot_be_trusted_is_refused_in_one_line(tmp_path: Path) -> 
         load_or_create_key(path)
     lock = BestAvailableEncryption(b"fondue")
     path.write_bytes(Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, lock))
-    with pytest.raises(ConfigError, match="encrypted, and a node starts without being asked; accepted"):
+    with pytest.raises(ConfigError, match="is encrypted, but a node cannot ask for a passphrase; write an unencrypted"):
         load_or_create_key(path)
     with pytest.raises(ConfigError, match="cannot be read: Is a directory"):
         load_or_create_key(tmp_path)

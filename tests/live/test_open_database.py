@@ -113,7 +113,7 @@ def test_genesis_in_milliseconds_is_refused_and_a_later_one_is_dated(
     file = tmp_path / "genesis.json"
     genesis = {"config": {"chainId": 4713, "protocol": "nakamoto", "ledger": "bank"}, "alloc": {}}
     file.write_text(json.dumps(genesis | {"timestamp": 1_798_106_357_000}))
-    with pytest.raises(ConfigError, match="the year 58,949; accepted: seconds since 1970"):
+    with pytest.raises(ConfigError, match="the year 58,949; give seconds since 1970"):
         start(file)
     assert not (tmp_path / "node").exists()
     file.write_text(json.dumps(genesis | {"timestamp": 7_000_000_000}))

@@ -210,15 +210,15 @@ def database_without_its_first_file(home: Home) -> None:
 @pytest.mark.parametrize(
     ("mistake", "code", "says"),
     [
-        (timestamp_in_milliseconds, USAGE, "accepted: seconds since 1970"),
-        (tracker_without_a_name, USAGE, "node.name: needed where network.tracker is set"),
+        (timestamp_in_milliseconds, USAGE, "give seconds since 1970"),
+        (tracker_without_a_name, USAGE, "node.name: required when network.tracker is set"),
         (wallet_page_without_accounts, USAGE, "wallet_page.listen: the ledger data cannot have a wallet page"),
         (faucet_without_accounts, USAGE, "has no accounts to fund"),
         (faucet_key_that_others_can_read, USAGE, "faucet.key: mode 0644"),
         (trusted_block_without_terms, USAGE, "does not support a trusted block"),
         (trusted_block_of_another_chain, STORE, "the genesis file is of another chain"),
         (too_few_blocks_kept, USAGE, "keep_blocks is 5"),
-        (unreadable_reset, USAGE, "term-1.json is no reset file"),
+        (unreadable_reset, USAGE, "term-1.json is not a reset file"),
         (shared_files_on_a_network, USAGE, "is an address on a network"),
         (data_folder_that_is_a_file, STORE, "Not a directory"),
         (newer_database, STORE, "format 99 is newer"),

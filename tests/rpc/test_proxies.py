@@ -61,7 +61,7 @@ def test_connections_of_trusted_proxies_have_no_share():
 
 @pytest.mark.parametrize("text", ["*", "0.0.0.0/0", "::/0", "proxy.example", "10.0.0.5/24"])
 def test_proxy_is_an_address_or_a_network(text):
-    with pytest.raises(ConfigError, match="accepted: the IP address or network"):
+    with pytest.raises(ConfigError, match="give the IP address or network"):
         parse_proxy(text)
 
 

@@ -35,11 +35,11 @@ def parse_host_port(text: str) -> tuple[str, int]:
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
     elif "://" in text:
-        raise ConfigError(f"{text!r}: accepted: host:port alone, without {text.partition('://')[0]}://")
+        raise ConfigError(f"{text!r}: write only host:port, without {text.partition('://')[0]}://")
     elif ":" in host:
-        raise ConfigError(f"{text!r}: accepted: IPv6 addresses in brackets, as [::1]:7045")
+        raise ConfigError(f"{text!r}: put an IPv6 address in brackets, as in [::1]:7045")
     if not host and port.isdecimal():
-        raise ConfigError(f"{text!r}: accepted: host:port, as 127.0.0.1:{port} for this machine alone")
+        raise ConfigError(f"{text!r}: the host is missing; write 127.0.0.1:{port} for this machine only")
     if not colon or not host or not (port.isascii() and port.isdecimal()) or len(port) > 5 or int(port) > PORT_MAX:
         raise ConfigError(f"{text!r}: accepted: host:port with a port of 0 to {PORT_MAX}")
     try:
@@ -79,7 +79,7 @@ def parse_proxy(text: str) -> str:
     except ValueError:
         network = None
     if network is None or not network.prefixlen:
-        raise ConfigError(f"{text!r}: accepted: the IP address or network of a proxy, as 10.0.0.5 or 10.0.1.0/24")
+        raise ConfigError(f"{text!r}: give the IP address or network of a proxy, such as 10.0.0.5 or 10.0.1.0/24")
     return text
 
 

@@ -66,7 +66,7 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{database}: has no chain; a tracker's database needs no backup")
         if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):  # any key with the prefix `dev/`
-            raise StoreRefused(f"{database}: is a development chain's; stop it and copy its folder")
+            raise StoreRefused(f"{database}: belongs to a development chain; stop it and copy its folder instead")
         archive = Archive(store)
         # `Archive` reads the stored blocks. Its `need_` methods raise StoreDamaged if a row is missing.
         head, final = (archive.need_header(archive.need_hash(Table.META, key)) for key in (HEAD_KEY, FINALIZED_KEY))
@@ -95,7 +95,7 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
     """
     target = follow_link(file)
     if target.resolve().parent == store.path.resolve():
-        raise StoreRefused(f"{file}: is in the database's folder, whose files are the node's; name another")
+        raise StoreRefused(f"{file}: is in the database's folder; choose a path outside that folder")
     hash_at = Archive(store).canonical  # maps a height to the hash of this chain's block there
     check_replaced(file, target, manifest, hash_at)
     temporary = temporary_in(target.parent)
@@ -157,7 +157,7 @@ def _check_no_database(database: Path) -> None:
     if holder := lock_holder(database):
         raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
     if (database.parent / "CURRENT").exists():  # every RocksDB folder has this file
-        raise StoreRefused(f"{database.parent}: is a database; expected a node's data_dir that has none")
+        raise StoreRefused(f"{database.parent}: is a database; give a node's data_dir that has no database yet")
     if database.is_symlink() or (database.exists() and visible(database)):  # `visible` ignores hidden files
         raise StoreRefused(
             f"{database}: exists, and a restore never replaces a database, which has the node's voting record. "

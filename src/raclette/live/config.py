@@ -79,7 +79,7 @@ def _valid_name(text: str) -> str:
     try:
         return check_name(same_text(text))  # `same_text` strips the text and normalises its Unicode
     except DecodeError as error:
-        raise ValueError("accepted: printable characters, at most 64 bytes of them") from error
+        raise ValueError("a name must have only printable characters, and at most 64 bytes") from error
 
 
 def _valid_address(text: str) -> str:
@@ -275,7 +275,7 @@ class NetworkSection(Section):
         default=64,
         ge=1,
         le=1024,
-        description="Peers dialled at most, with those the tracker names; a quarter of these places is reserved for "
+        description="Maximum number of peers to dial, including those from the tracker. A quarter is reserved for "
         "validators and useful peers.",
     )
 
@@ -300,21 +300,21 @@ class RpcSection(Section):
         default=(),
         description='Account names for the explorer, each as `"alice=0x…"`; others have the names of the chain.',
     )
-    origins: tuple[str, ...] = Field(default=(), description='Web origins that may call, beside loopback; `"*"`: any.')
+    origins: tuple[str, ...] = Field(default=(), description='Web origins that may call, besides loopback; `"*"`: any.')
     vhosts: tuple[str, ...] = Field(
-        default=(), description="Host names by which this server may be called, beside localhost."
+        default=(), description="Host names by which this server may be called, besides localhost."
     )
     max_connections: int = Field(default=512, ge=1, le=65_536, description="Open connections of clients.")
-    max_websockets: int = Field(default=128, ge=1, le=65_536, description="WebSockets among them.")
+    max_websockets: int = Field(default=128, ge=1, le=65_536, description="Open WebSockets, of those connections.")
     max_waiting_mib: int = Field(
-        default=512, ge=1, le=65_536, description="MiB of answers that clients have not taken yet."
+        default=512, ge=1, le=65_536, description="MiB of answers that clients have not read yet."
     )
     max_subscriptions: int = Field(
         default=512,
         ge=1,
         le=65_536,
-        description="Subscriptions of one WebSocket. All together have 16 times `max_websockets`, or this many if "
-        "that is more.",
+        description="Maximum subscriptions of one WebSocket. The limit for all WebSockets together is this number or "
+        "16 times `max_websockets`, whichever is larger.",
     )
     max_notifications: int = Field(
         default=1_024, ge=1, description="Unsent notifications at which a WebSocket is closed."
@@ -338,7 +338,7 @@ class RpcSection(Section):
         default=15.0,
         gt=0,
         le=86_400,
-        description="Seconds by which a client may fall behind 100 kbit/s when it sends, or 67 when it reads.",
+        description="Seconds by which a client may fall behind 100 kbit/s when it sends, or 67 kbit/s when it reads.",
     )
     max_call_gas: int = Field(default=50_000_000, ge=21_000, le=2**40, description="Gas of one `eth_call` or estimate.")
     trace_timeout_s: float = Field(default=5.0, gt=0, le=86_400, description="Seconds of one trace.")
@@ -354,7 +354,7 @@ class RpcSection(Section):
         default=100_000,
         ge=1,
         description="Block range of one log query or `trace_filter`. For a log query with an address, only blocks "
-        "count that the index (`index` under `[node]`) does not have yet.",
+        "that are not yet in the index (`index` under `[node]`) count.",
     )
     extra_data: Literal["auto", "whole", "cut"] = Field(
         default="auto",
@@ -364,7 +364,7 @@ class RpcSection(Section):
     trusted_proxies: tuple[Annotated[str, AfterValidator(parse_proxy)], ...] = Field(
         default=(),
         description="IP addresses or networks of reverse proxies that add the client's address to `X-Forwarded-For`. "
-        "Limits then hold for that address. Name proxies only: what is listed can claim to be any client.",
+        "Limits then hold for that address. List only proxies: a listed host can claim to be any client.",
     )
 
 
@@ -376,15 +376,15 @@ class FaucetSection(Section):
 
     key_file: Path | None = Field(
         default=None,
-        description="Private key of the paying account (64 hex digits or a V3 keystore), for it alone. "
-        "Mode as for the node's `key_file`.",
+        description="Private key of the paying account (64 hex digits or a V3 keystore). Use the account only for the "
+        "faucet. The file needs the same permissions as the node's `key_file`.",
     )
     passphrase_file: Path | None = Field(
         default=None, description="Passphrase of the keystore (of the same mode), if `key_file` is one."
     )
-    request_max: Amount = Field(default=format_amount(_FAUCET.request_max), description="Most per request.")
-    address_max: Amount = Field(default=format_amount(_FAUCET.address_max), description="Most per address in 30 days.")
-    day_max: Amount = Field(default=format_amount(_FAUCET.day_max), description="Most in total in 24 hours.")
+    request_max: Amount = Field(default=format_amount(_FAUCET.request_max), description="Maximum amount per request.")
+    address_max: Amount = Field(default=format_amount(_FAUCET.address_max), description="Limit per address in 30 days.")
+    day_max: Amount = Field(default=format_amount(_FAUCET.day_max), description="Maximum total amount in 24 hours.")
     network_day_max: int = Field(
         default=_FAUCET.network_day_max, ge=1, description="Requests of one network (IPv4 /24, IPv6 /64) in 24 hours."
     )
@@ -393,8 +393,8 @@ class FaucetSection(Section):
     # including the requested one, total at most half of `day_max` and at most half of the faucet's balance.
     network_max: Amount = Field(
         default="0",
-        description="Most per network in 24 hours. 0: five times `request_max`, and more while all grants "
-        "of 24 hours are within half of `day_max` and of the balance.",
+        description="Maximum amount per IP network in 24 hours. With 0 it is five times `request_max`, but does not "
+        "apply while all grants of 24 hours total at most half of `day_max` and half of the faucet's balance.",
     )
 
     def limits(self) -> FaucetLimits:
@@ -425,7 +425,7 @@ class LogSection(Section):
     """The event log, on standard error."""
 
     level: Literal["debug", "info", "warning", "error", "critical"] = Field(
-        default="info", description="Least level shown."
+        default="info", description="Lowest level that is logged."
     )
     format: Literal["console", "json"] = Field(default="console", description="Plain text, or one JSON object a line.")
 
@@ -443,14 +443,14 @@ class LimitsSection(Section):
 
     inbound_max: int = Field(default=_DEFAULTS.inbound_max, ge=1, description="Links opened by others.")
     inbound_per_ip_max: int = Field(
-        default=_DEFAULTS.inbound_per_ip_max, ge=1, description="Of those, from one network (IPv4 /24, IPv6 /64)."
+        default=_DEFAULTS.inbound_per_ip_max, ge=1, description="Inbound links from one network (IPv4 /24, IPv6 /64)."
     )
     handshakes_max: int = Field(default=_DEFAULTS.handshakes_max, ge=1, description="Connections in their handshake.")
     handshake_timeout_s: float = Field(
         default=_DEFAULTS.handshake_timeout / SECOND,
         gt=0,
         le=300,
-        description="TLS and hello together, in seconds. The look-up of a name gets as long.",
+        description="Seconds allowed for the TLS handshake and the hello together. A DNS lookup has the same timeout.",
     )
     ping_interval_s: float = Field(
         default=_DEFAULTS.ping_interval / SECOND, gt=0, le=3600, description="Seconds between pings."
@@ -485,7 +485,7 @@ class LimitsSection(Section):
         default=100 * BudgetLimits().background_share,
         gt=0,
         le=100,
-        description="Percent of one core for peers that are no validators and have used up their allowance.",
+        description="Percent of one core for peers that are not validators and have used up their allowance.",
     )
     redial_last_s: float = Field(
         default=_DEFAULTS.redial_last / SECOND, gt=0, le=86400, description="Longest wait between dials, in seconds."
@@ -531,7 +531,7 @@ class TrackerSection(Section):
     ping_interval_s: float = Field(
         default=30.0, gt=0, le=3600, description="Seconds between liveness checks of a peer."
     )
-    records_max: int = Field(default=10_000, ge=1, description="Most peers recorded, present or away.")
+    records_max: int = Field(default=10_000, ge=1, description="Maximum peers recorded, online or offline.")
 
 
 class TrackerNetworkSection(Section):

@@ -37,14 +37,14 @@ class Section(BaseModel):
         # A script that expands an unset shell variable passes empty text. That must not clear a list whose default has
         # entries; only an explicit `[]` may.
         if coerced == () and field.default and isinstance(value, str) and "[" not in value:
-            raise ValueError("the value is empty; accepted: a list of entries, or [] for none")
+            raise ValueError("the value is empty; give a list of entries, or [] for an empty list")
         return coerced
 
 
 def coerce_value(value: Any, target_type: Any, base: Path) -> Any:
     """Coerce `value` to the type `target_type`; paths are relative to `base`. Raises ValueError."""
     if isinstance(value, int) and abs(value) > INTEGER_MAX:
-        raise ValueError("a number of this size has lost its quotes; accepted: text in quotes, or a smaller number")
+        raise ValueError("this number is too large; if it is an address or a key, put it in quotes")
     if get_origin(target_type) is tuple:
         return _to_entries(value)
     if isinstance(value, (list, tuple)) and len(value) == 1:

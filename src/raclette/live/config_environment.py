@@ -38,7 +38,7 @@ def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[
         if section not in model.model_fields or not separator:
             correct = spellings.get(_without_underscores(name))
             if correct is not None:
-                raise ConfigError(f"environment: {name}: accepted: {correct}, with two underscores after the section")
+                raise ConfigError(f"environment: {name}: rename it to {correct}, with `__` after the section")
         if not separator:
             continue
         if section in model.model_fields:

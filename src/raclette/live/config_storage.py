@@ -22,7 +22,7 @@ class TableSection(Section):
     """How one table of the database is stored."""
 
     compression: Literal["none", "snappy", "lz4", "lz4hc", "bz2", "zstd"] = Field(
-        description="Of new files; older ones stay as they are until the database merges them."
+        description="Compression of new files; older files stay as they are until the database merges them."
     )
     write_buffer_mib: int = Field(
         ge=1, le=1024, description="Memory that collects writes before they become a file, in MiB."

@@ -60,8 +60,8 @@ def load_key(path: Path) -> bytes:
         raise ConfigError(f"key file {path}: {mode_problem}")
     if b"ENCRYPTED" in pem:
         raise ConfigError(
-            f"key file {path}: encrypted, and a node starts without being asked; accepted: without a passphrase, as "
-            f"`openssl pkey -in {path} -out NEW` writes it, with mode 0600"
+            f"key file {path}: is encrypted, but a node cannot ask for a passphrase; write an unencrypted copy with "
+            f"`openssl pkey -in {path} -out NEW`, give it mode 0600, and use that file"
         )
     try:
         # Re-encode as plain UTF-8, in case an editor has saved the file with a byte order mark.
@@ -69,5 +69,5 @@ def load_key(path: Path) -> bytes:
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise ConfigError(f"key file {path}: not a private key in PEM") from error
     if not isinstance(key, Ed25519PrivateKey):
-        raise ConfigError(f"key file {path}: a {type(key).__name__}; accepted: an Ed25519 key")
+        raise ConfigError(f"key file {path}: the key's type is {type(key).__name__}, but it must be Ed25519")
     return key.private_bytes_raw()

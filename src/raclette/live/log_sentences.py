@@ -28,9 +28,9 @@ _SENTENCES = {
     "Return True or False.",
     "rule-unstable": "The rule has given one value two verdicts on the same records. It runs several times, so it must "
     "change no variable and read no clock: look earlier values up in its argument `past`.",
-    "value-lost": "The value {value} of {name} was accepted, but has lost and is not tried again ({why}).",
+    "value-lost": "The value {value} of {name} was accepted, but has become invalid and is not tried again ({why}).",
     "values-undelivered": "{name} leaves with values that no other peer has confirmed: {count:,}, such as {value}. "
-    "Connect again to deliver them; after `close`, only a folder keeps them.",
+    "Connect again to deliver them; after `close`, they are kept only if the peer has a `folder`.",
     "rule-assigned": "Assigning data_crit has no effect, since the rule is part of the chain. Pass it at the start: "
     "{kind}(…, valid=rule), where rule(record, past) returns True or False.",
     "pending-not-copied": "{name} starts from the chain's blocks only, without its pending values: {count:,}. "

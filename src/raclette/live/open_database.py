@@ -125,11 +125,11 @@ def _open_from_file(
     # Only a new database is refused. RocksDB's file CURRENT marks an existing one.
     if genesis.timestamp >= TIMESTAMP_END and not (database / "CURRENT").exists():
         raise ConfigError(
-            f"genesis file {file}: timestamp is {genesis.timestamp}, {_as_date(genesis.timestamp)}; accepted: seconds "
-            "since 1970, where JavaScript's Date.now() has milliseconds"
+            f"genesis file {file}: timestamp is {genesis.timestamp}, {_as_date(genesis.timestamp)}; give seconds "
+            "since 1970, not milliseconds as from JavaScript's Date.now()"
         )
     if genesis.unused:  # keys that only other Ethereum clients use
-        _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="nothing here depends on them")
+        _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="Raclette ignores these keys")
     _make_directory(database.parent, disk)
     rules = replace(genesis, alloc={})
     store = disk.open(database, options)
@@ -159,8 +159,8 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
         is_lost = has_run(database.parent, genesis_hash) or is_in_server_backup(database.parent)
         if is_lost and keeps_votes(find_protocol(protocol)):  # nodes that only mine have no voting record
             why = (
-                "a node has run in this folder; after one start without its database, a validator does not sign, "
-                "even with the database back. If it is on a volume, mount that before the start"
+                "a node has run in this folder, but its database is missing. A validator that starts without it stops "
+                "signing, even if you put the database back later. If it is on a volume, mount that before the start"
             )
             _log.warning("database-missing", path=str(database), why=why)
         mark = mark_lost if is_lost else mark_new
@@ -206,8 +206,8 @@ def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
     if stored.hash != block.hash:
         _log.warning(
             "genesis-spelled-otherwise",
-            why="the database began with the same accounts in another spelling, and goes on; to be its peers, "
-            "others need the file as it was",
+            why="the genesis file now writes the same accounts differently. This node continues its chain, but new "
+            "nodes need the original file to join it",
         )
     claim_store(store, database, rules.chain_id, stored.hash)
     return stored

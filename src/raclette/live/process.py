@@ -214,7 +214,7 @@ async def prepare_process(
     StoreRefused, StoreDamaged.
     """
     if config.network.tracker and not config.node.name:
-        raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
+        raise ConfigError("node.name: required when network.tracker is set; choose a name for this node")
     refuse_if_failed(config.node.data_dir)  # a node that has failed a safety self-check must not restart
     if not config.node.compiled_code:
         disable_compiled_code()
@@ -225,7 +225,7 @@ async def prepare_process(
     async with AsyncExitStack() as cleanup:
         cleanup.callback(store.close)
         if isinstance(store, RocksStore) and store.dropped_bytes:
-            why = "a power cut; all that was synced is there"
+            why = "the last write was incomplete, as after a power cut; all synced data is intact"
             _log.warning("database-end-dropped", bytes=store.dropped_bytes, why=why)
         secret_key = disk.node_key(config.key_path)
         signer = Ed25519Signer(secret_key)

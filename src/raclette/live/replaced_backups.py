@@ -120,20 +120,20 @@ def extent_of(file: Path, kind: str) -> Extent | None:
     with file.open("rb") as old:
         manifest = manifest_of(old, str(file))  # None for a foreign file; empty if the manifest is damaged
     if manifest is None or manifest.get("kind", kind) != kind:
-        raise StoreRefused(f"{file}: exists and is no {kind}; name another file")
+        raise StoreRefused(f"{file}: exists and is not a {kind}; name another file")
     return Extent.of(file, manifest) if manifest else None
 
 
 def why_not_continued(old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> str:
     """Return why `new` does not continue `old`, or "" if it does. `hash_at` returns None for pruned heights."""
     if old.genesis != new.genesis:
-        return f"is of another chain, with block 0 {old.genesis:.66}"
+        return f"belongs to another chain, whose block 0 is {old.genesis:.66}"
     if old.last > new.last:
         return f"has final blocks up to {old.last:,}, but the database only up to {new.last:,}"
     if old.head > new.head:  # under proof of work, no block may ever be final
         return f"has blocks up to {old.head:,}, but the database only up to {new.head:,}"
     if (block_hash := hash_at(old.last)) is not None and f"0x{block_hash.hex()}" != old.last_hash:
-        return f"has another final block {old.last:,} than the database"
+        return f"differs from the database in final block {old.last:,}"
     return ""
 
 

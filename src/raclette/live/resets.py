@@ -45,7 +45,7 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
     except (DecodeError, LookupError, TypeError, ValueError, AttributeError):
         is_valid = False
     if not is_valid or not reset.is_reset:
-        raise ConfigError(f"{file} is no reset file; accepted: {FOLDER}/term-N.json of `raclette validators reset`")
+        raise ConfigError(f"{file} is not a reset file; use {FOLDER}/term-N.json from `raclette validators reset`")
     if file_genesis != "0x" + genesis_hash.hex():
         raise ConfigError(f"{file} is a reset of another chain, whose block 0 is {file_genesis!s:.66}")
     return reset

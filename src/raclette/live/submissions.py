@@ -160,7 +160,7 @@ class Submissions:
             return self._decode_one(raw)
         except Exception:
             _log.exception("ledger-failed", transaction=raw[:64].hex())
-            return Refused("ledger-failed", "the ledger has a fault, which the node's log names")
+            return Refused("ledger-failed", "a bug in the ledger's code raised an error; see the node's log")
 
     def _submit_decoded(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
         """Submit the decoded transactions at once; return each one's hash or refusal."""
