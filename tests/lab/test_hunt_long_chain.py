@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from raclette.lab.hunt import run_schedule
-from raclette.lab.hunt.long_chain import LongSchedule, Work, draw_long_chain
+from raclette.lab.hunt.long_chain import CallCounter, LongSchedule, draw_long_chain
 from raclette.lab.hunt.tactics import TACTICS
 
 LONG = LongSchedule("nakamoto", 1, 1_300, 1)
@@ -36,7 +36,7 @@ def test_counting_calls_does_not_suspend_a_debugger() -> None:
         return handle(depth - 1) if depth else abs(depth)
 
     def count_calls(trace) -> int:
-        node, work, before = SimpleNamespace(handle=handle), Work(100), sys.gettrace()
+        node, work, before = SimpleNamespace(handle=handle), CallCounter(100), sys.gettrace()
         work.watch(SimpleNamespace(hosts=[SimpleNamespace(node=node)]), 0, 100)
         sys.settrace(trace)
         try:

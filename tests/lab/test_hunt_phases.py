@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.hunt.engines.lies import RETORTS_MAX, Lie
-from raclette.lab.hunt.engines.phases import CAST, draw_phases
+from raclette.lab.hunt.engines.phases import VICTIM_COUNT, draw_phases
 from raclette.lab.hunt.engines.run_schedule import make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import PhaseCut, RoundCut, Step, StepRunner, Submit
@@ -115,7 +115,7 @@ def test_schedules_are_small_and_mostly_about_two_replicas(protocol: str) -> Non
         drawn = draw_phases(adapter, seed)
         cuts = [step for step in drawn.steps if isinstance(step, RoundCut)]
         phases = [step for step in drawn.steps if isinstance(step, PhaseCut)]
-        assert len({cut.groups for cut in cuts}) <= CAST
+        assert len({cut.groups for cut in cuts}) <= VICTIM_COUNT
         assert min(phase.round for phase in phases) == 0
         assert all(set(phase.kinds) <= set(adapter.phases) for phase in phases)
         assert all(len(phase.deaf) in (1, drawn.nodes - 1, drawn.nodes) for phase in phases)

@@ -11,7 +11,7 @@ from raclette.lab.hunt.outcome import DIED, EXCEPTION, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.tactic import Tactic
 from raclette.lab.hunt.tactics import TURNS
-from raclette.lab.hunt.trial import at_most
+from raclette.lab.hunt.trial import cpu_time_limit
 from raclette.primitives.errors import ConfigError, InvariantBroken
 from raclette.protocols import PROTOCOLS
 
@@ -46,7 +46,7 @@ def test_a_run_without_end_is_that_seeds_failure(monkeypatch: pytest.MonkeyPatch
 
 
 def test_time_limit_does_not_interrupt_fast_code() -> None:
-    with at_most(5.0):
+    with cpu_time_limit(5.0):
         total = sum(range(10))
     assert total == 45
 

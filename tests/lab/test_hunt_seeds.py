@@ -12,7 +12,7 @@ from findings import Finding, drawn, load, run
 import raclette
 from raclette.lab.hunt import TACTICS as ALL
 from raclette.lab.hunt import run_seed, tactic_of
-from raclette.lab.hunt.coverage import GLANCE_SEEDS, Coverage
+from raclette.lab.hunt.coverage import COVERAGE_SEEDS_MIN, Coverage
 from raclette.lab.hunt.engines.draw import FEATURES, draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
 from raclette.lab.hunt.engines.steps import RoundCut
@@ -32,7 +32,7 @@ from raclette.sim.harness.adapter import find_adapter
 PROTOCOLS = ("pbft", "nakamoto")
 # Growing a long chain takes as long as most other seeds together: test_hunt_long_chain.py does it.
 TACTICS = sorted(set(TURNS) - {"long-chain"})
-SEEDS = [seed for seed in range(GLANCE_SEEDS + 1) if TURNS[seed % len(TURNS)] in TACTICS]
+SEEDS = [seed for seed in range(COVERAGE_SEEDS_MIN + 1) if TURNS[seed % len(TURNS)] in TACTICS]
 # The first seed of each tactic.
 FIRSTS = [TURNS.index(tactic) for tactic in TACTICS]
 REGRESSIONS = Path(__file__).with_name("regressions")
@@ -74,7 +74,7 @@ def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
     for seed in [3, *SEEDS]:
         seeds.append(seed)
         coverage = coverage_of(protocol, seeds)
-        coverage.seeds = GLANCE_SEEDS
+        coverage.seeds = COVERAGE_SEEDS_MIN
         if not coverage.missing:
             break
     assert coverage.missing == []
@@ -85,7 +85,7 @@ def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_all_seeds_of_a_short_hunt_pass_and_reach_required_coverage(protocol: str) -> None:
     coverage = coverage_of(protocol, SEEDS)
-    assert (coverage.seeds, coverage.missing) == (GLANCE_SEEDS, [])
+    assert (coverage.seeds, coverage.missing) == (COVERAGE_SEEDS_MIN, [])
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from raclette.cli.app import app
 from raclette.lab.hunt import HuntConfig, read_replay, run_schedule
 from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule
-from raclette.lab.hunt.hunter import Finding, dissect
+from raclette.lab.hunt.hunter import Finding, shrink_and_save
 from raclette.lab.hunt.probes.schedule import SUBMIT, TIMER, Step
 from raclette.lab.hunt.shrink import drop_unplayed
 from raclette.lab.hunt.tactics import TACTICS
@@ -86,7 +86,7 @@ def test_finding_drops_impossible_and_unreached_steps_without_time_to_shrink(mon
     padded = stored.schedule.with_parts(steps)
     monkeypatch.setitem(TACTICS, "probes", replace(stored.tactic, draw=lambda protocol, seed: padded))
     finding = Finding(5, "probes", run_schedule(stored.tactic, padded).breaches[0], "")
-    dissect(finding, Path("found"), HuntConfig("round_unproven", shrink_seconds=0))
+    shrink_and_save(finding, Path("found"), HuntConfig("round_unproven", shrink_seconds=0))
     assert read_replay(Path("found/replay.json"), "round_unproven").schedule == stored.schedule
 
 

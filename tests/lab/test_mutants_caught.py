@@ -71,4 +71,4 @@ def test_a_seed_that_fails_without_the_bug_is_no_catch(monkeypatch: pytest.Monke
     assert run_seed("pbft", 0).failed
     outcome = run_seed("pbft", 0, "P1")
     assert not outcome.failed
-    assert outcome.happened[trial.UNSOUND] == 1
+    assert outcome.happened[trial.FAILS_WITHOUT_MUTANT] == 1

@@ -20,7 +20,7 @@ from raclette.protocols import find_protocol
 from raclette.sim.harness.adapter import find_adapter
 
 # Hunts with fewer seeds have no coverage requirement.
-GLANCE_SEEDS = 40
+COVERAGE_SEEDS_MIN = 40
 # Events that every protocol's hunt must see in at least one run each.
 _REQUIRED_EVENTS = ("blocks", "crashes", "partitions", "lost", "liars", "clock-skews")
 
@@ -79,7 +79,7 @@ class Coverage:
     @property
     def missing(self) -> list[str]:
         """Required events that never occurred; empty if the hunt ran too few seeds, or only some of the tactics."""
-        if self.seeds < GLANCE_SEEDS or not self._has_all_tactics:
+        if self.seeds < COVERAGE_SEEDS_MIN or not self._has_all_tactics:
             return []
         required = (*_REQUIRED_EVENTS, *find_adapter(self.protocol).expected)
         return [event for event in required if not self.runs[event]]

@@ -236,15 +236,15 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
         if checker not in checkers and len(checkers) < FINDINGS_MAX:
             checkers.append(checker)
             if checker not in (TIMEOUT, DIED):
-                dissect(finding, config.folder(finding.seed, len(checkers) - 1), config)
+                shrink_and_save(finding, config.folder(finding.seed, len(checkers) - 1), config)
     narrated = next(
         (other for other in findings if other.breach.checker == EXCEPTION and other.tactic in NARRATED), None
     )
     if narrated is not None and not narrated.shrunk:
-        dissect(narrated, config.folder(narrated.seed, len(checkers)), config)
+        shrink_and_save(narrated, config.folder(narrated.seed, len(checkers)), config)
 
 
-def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
+def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
     """Shrink a finding's schedule within the config's time limit, and write its three files."""
     tactic = TACTICS[finding.tactic]
     schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)

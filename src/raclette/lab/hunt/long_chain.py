@@ -125,7 +125,7 @@ def _config(protocol: str) -> SimConfig:
     chain_settings = _mined_chain_settings(protocol) or _shared_chain_settings(protocol)
     parameters = of_new_genesis(protocol, chain_settings.parameters if chain_settings else FAST_IDLE_PARAMETERS)
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
-    # Engine restarts are off, since they would swallow errors, including the violation that `Work` raises.
+    # Engine restarts are off, since they would swallow errors, including the violation that `CallCounter` raises.
     settings = (Setting("restarts_engine", 0), Setting("sync.headers_max", HEADERS_HELD, node=0))
     # Only agreement is checked, since the calls of checkers that wrap an engine would count as the node's work.
     return replace(config, checkers=("agreement",), settings=settings)
@@ -141,7 +141,7 @@ class GrownDisks:
 
 
 @lru_cache(maxsize=2)
-def grown(protocol: str, height: int) -> GrownDisks:
+def grow_chains(protocol: str, height: int) -> GrownDisks:
     """Run both nodes until the first reaches `height`. Nodes that can mine alone are disconnected meanwhile."""
     world = Simulation(_config(protocol)).world
     world.observers.clear()  # this run has no verdict
@@ -166,7 +166,7 @@ def _copy_disk(world: World, place: int) -> MemoryStore:
     return snapshot
 
 
-class Work:
+class CallCounter:
     """Counter of the Python function calls that each event of a node costs."""
 
     def __init__(self, calls_max: int) -> None:
@@ -244,7 +244,7 @@ def _agree(world: World, height: int) -> bool:
 
 def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Start the nodes from their disks, link them, and judge their work until they agree."""
-    disks, mined = grown(schedule.protocol, schedule.height), _mined_chain_settings(schedule.protocol)
+    disks, mined = grow_chains(schedule.protocol, schedule.height), _mined_chain_settings(schedule.protocol)
     simulation = Simulation(_config(schedule.protocol), sink)
     world = simulation.world
     world.block(BOTH_DIRECTIONS)
@@ -257,7 +257,7 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
         world.restart(place)
     total_blocks = sum(view_of(host).head.number for host in world.hosts)
     height = view_of(world.hosts[0]).head.number
-    work = Work(EVENT_CALLS + BLOCK_CALLS * total_blocks)
+    work = CallCounter(EVENT_CALLS + BLOCK_CALLS * total_blocks)
     breaches: tuple[Breach, ...] = ()
     try:
         # With mining, the second node has the lighter branch, and shares only genesis with the first.

@@ -107,11 +107,11 @@ class SwarmBuilder:
     def places(self) -> int:
         return self.nodes + len(self.twins) + self.observers
 
-    def some(self) -> tuple[int, ...]:
+    def draw_subset(self) -> tuple[int, ...]:
         """Draw any subset of the places."""
         return tuple(sorted(self.random.sample(range(self.places), self.random.between(0, self.places))))
 
-    def few(self) -> tuple[int, ...]:
+    def draw_all_but_few(self) -> tuple[int, ...]:
         """Draw the places that miss a message, so that few (at most two) receive it."""
         receivers = self.random.sample(range(self.places), self.random.below(min(3, self.places + 1)))
         return tuple(place for place in range(self.places) if place not in receivers)
@@ -162,11 +162,11 @@ class SwarmBuilder:
         random = self.random
         for _ in range(random.between(1, SUBMITS_MAX)):
             narrow = "narrow-clients" in self.features and random.chance(1, 2)
-            to = self.some() or (random.below(self.places),) if narrow else tuple(range(self.places))
+            to = self.draw_subset() or (random.below(self.places),) if narrow else tuple(range(self.places))
             self.steps.append(Submit(self.now + random.below(length), self.submitted, to))
             self.submitted += 1
 
-    def window(self, length: int) -> tuple[int, int]:
+    def draw_window(self, length: int) -> tuple[int, int]:
         """Draw a fault's (start, duration): the whole phase, a random span, or until the end (duration 0)."""
         random = self.random
         match random.below(6):
@@ -179,7 +179,7 @@ class SwarmBuilder:
 
 
 def _draw_cut(builder: SwarmBuilder, length: int) -> list[Step]:
-    return [Cut(*builder.window(length), builder.groups())]
+    return [Cut(*builder.draw_window(length), builder.groups())]
 
 
 def _draw_kind_losses(builder: SwarmBuilder, length: int) -> list[Step]:
@@ -188,7 +188,11 @@ def _draw_kind_losses(builder: SwarmBuilder, length: int) -> list[Step]:
     for _ in range(random.between(1, 2)):
         chosen = tuple(sorted(random.sample(kinds, random.between(1, min(4, len(kinds))))))
         steps.append(
-            KindLoss(*builder.window(length), chosen, builder.few() if random.chance(2, 3) else builder.some())
+            KindLoss(
+                *builder.draw_window(length),
+                chosen,
+                builder.draw_all_but_few() if random.chance(2, 3) else builder.draw_subset(),
+            )
         )
     return steps
 
@@ -198,7 +202,7 @@ def _draw_link_faults(builder: SwarmBuilder, length: int) -> list[Step]:
     # The range of delays is in ms; loss and duplication are in percent.
     low, high = random.choice(((1, 10), (1, 80), (50, 300), (0, 1), (builder.unit // 4, builder.unit)))
     loss, duplicates = random.choice((0, 0, 5, 20, 40)), random.choice((0, 0, 10, 50))
-    return [LinkFaults(*builder.window(length), loss, duplicates, low, max(low, high))]
+    return [LinkFaults(*builder.draw_window(length), loss, duplicates, low, max(low, high))]
 
 
 def _draw_crashes(builder: SwarmBuilder, length: int) -> list[Step]:
@@ -223,7 +227,7 @@ def _draw_crash_of_all(builder: SwarmBuilder, length: int) -> list[Step]:
 def _draw_skew(builder: SwarmBuilder, length: int) -> list[Step]:
     random = builder.random
     ms = random.between(-SKEW_MS_MAX, SKEW_MS_MAX)
-    return [Skew(*builder.window(length), random.below(builder.places), ms)]
+    return [Skew(*builder.draw_window(length), random.below(builder.places), ms)]
 
 
 def _draw_lies(builder: SwarmBuilder, length: int) -> list[Step]:
@@ -231,7 +235,7 @@ def _draw_lies(builder: SwarmBuilder, length: int) -> list[Step]:
         return []
     random = builder.random
     return [
-        Lie(*builder.window(length), random.choice(builder.lying_places()), name, _draw_lie_receivers(builder))
+        Lie(*builder.draw_window(length), random.choice(builder.lying_places()), name, _draw_lie_receivers(builder))
         for name in builder.lies
         if random.chance(2, 3)
     ]
@@ -242,14 +246,14 @@ def _draw_retort(builder: SwarmBuilder, length: int) -> list[Step]:
         return []
     random = builder.random
     place, name = random.choice(builder.lying_places()), random.choice(builder.adapter.retorts)
-    at, lasting = builder.window(length)
+    at, lasting = builder.draw_window(length)
     # The message that a retort answers may come late, so half of these steps last until the end (duration 0).
     return [Lie(at, lasting if random.chance(1, 2) else 0, place, name, _draw_lie_receivers(builder))]
 
 
 def _draw_lie_receivers(builder: SwarmBuilder) -> tuple[int, ...]:
     """Draw the receivers of a lie: all places, or a non-empty subset."""
-    return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.some() or (0,)
+    return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.draw_subset() or (0,)
 
 
 def _draw_disk_wipe(builder: SwarmBuilder, length: int) -> list[Step]:

@@ -18,7 +18,7 @@ from typing import Any, Protocol, runtime_checkable
 from raclette.engine.effects import Adopt, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.run_schedule import greet, make_world
+from raclette.lab.hunt.engines.run_schedule import emulate_sync, make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, LinkFaults, Step, StepRunner, Submit, payment_of
 from raclette.lab.hunt.parameters import of_new_genesis
@@ -102,7 +102,7 @@ class Latency:
         return max(self.finished, default=-1)
 
 
-class Waits(Checker):
+class LatencyRecorder(Checker):
     """Time of each payment from its submission until every honest replica that is up has executed it."""
 
     def __init__(self, sent: Mapping[bytes, int]) -> None:
@@ -152,7 +152,7 @@ class PaymentRun:
         self.schedule, self.adapter = schedule, adapter
         self.world = make_world(schedule, adapter, sink)
         submits = [step for step in schedule.steps if isinstance(step, Submit)]
-        self.waits = Waits({payment_of(step, self.world.ids): step.at * MILLISECOND for step in submits})
+        self.waits = LatencyRecorder({payment_of(step, self.world.ids): step.at * MILLISECOND for step in submits})
         self.world.checkers += [self.waits, *checkers]
         self.runner = StepRunner(self.world, adapter, schedule.steps)
         self.offline = offline_of(schedule.steps)
@@ -172,7 +172,7 @@ class PaymentRun:
         world.drops = original_filter
         # Engines that mine do not retransmit their blocks, so sync is emulated for them.
         if self.adapter.seals:
-            greet(world, self.adapter)
+            emulate_sync(world, self.adapter)
         waiting = self.waits.waiting
         while waiting:
             oldest, sent_ns = next(iter(waiting.items()))
@@ -194,4 +194,4 @@ def offline_of(steps: Sequence[Step]) -> frozenset[int]:
     return frozenset(step.place for step in steps if isinstance(step, Crash) and not step.at and not step.lasting)
 
 
-__all__ = ["Bounded", "Conditions", "Latency", "PaymentRun", "Waits", "latency_of_turns", "offline_of"]
+__all__ = ["Bounded", "Conditions", "Latency", "LatencyRecorder", "PaymentRun", "latency_of_turns", "offline_of"]

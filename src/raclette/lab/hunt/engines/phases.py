@@ -30,8 +30,7 @@ FAULTY_ROUND_COUNTS = (2, 2, 3, 4)
 UNTROUBLED_MAX = 2
 # Rounds for which the last fault may continue.
 EXTRA_FAULTY_ROUNDS = 4
-# Number of victims.
-CAST = 2
+VICTIM_COUNT = 2
 # Different lies of one Byzantine replica.
 SAYINGS_MAX = 3
 SUBMITS_MIN, SUBMITS_MAX = 3, 8
@@ -49,7 +48,7 @@ class _Builder:
         self.rounds = random.choice(FAULTY_ROUND_COUNTS)
         # With doubling timeouts, n failed rounds take 2^n - 1 units. The network heals before or after their end.
         self.duration = self.unit_ms * ((1 << self.rounds) - 1) * random.choice((50, 75, 100, 150)) // 100
-        self.victims = random.sample(range(self.nodes), CAST)
+        self.victims = random.sample(range(self.nodes), VICTIM_COUNT)
         # The only replica that received the withheld phase of the last round.
         self.ahead: int | None = None
         self.fault_free_heights = random.between(0, UNTROUBLED_MAX)

@@ -19,7 +19,7 @@ from raclette.sim.harness.invariants import Innocence
 from raclette.sim.harness.world import GREETING_NS, Checker, EngineWorld, Replica, Violation
 
 # Polling interval while a healed world settles.
-LOOK_MS = 50
+PROGRESS_POLL_MS = 50
 # The transaction that is submitted after healing.
 LAST = b"last"
 # Notes for `world.excuse`, which records in what way a run has relaxed a check.
@@ -68,7 +68,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
     try:
         world.start()
         if adapter.seals:
-            greet(world, adapter)
+            emulate_sync(world, adapter)
         world.run_for(schedule.duration)
         if not schedule.absent_end:
             world.excuse(HEALED)
@@ -81,7 +81,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         adapter.finish(world)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
-    happened, digest = happened_in(schedule, world, runner, adapter), f"{world.digest:016x}"
+    happened, digest = count_events(schedule, world, runner, adapter), f"{world.digest:016x}"
     return Outcome(schedule.seed, tactic, breaches, happened, digest, frozenset(situations.seen))
 
 
@@ -93,11 +93,11 @@ def await_progress(world: EngineWorld, adapter: Adapter) -> None:
     while adapter.unsettled(world):
         if waited_ms >= adapter.patience_ms(world):
             raise Violation("liveness", f"{waited_ms:,} ms after everything healed: {adapter.unsettled(world)}")
-        world.run_for(LOOK_MS)
-        waited_ms += LOOK_MS
+        world.run_for(PROGRESS_POLL_MS)
+        waited_ms += PROGRESS_POLL_MS
 
 
-def greet(world: EngineWorld, adapter: Adapter) -> None:
+def emulate_sync(world: EngineWorld, adapter: Adapter) -> None:
     """Emulate sync for an engine that never retransmits: peers offer their heads periodically."""
 
     def offer(replica: Replica) -> None:
@@ -112,7 +112,7 @@ def greet(world: EngineWorld, adapter: Adapter) -> None:
         world.at(GREETING_NS + instance.place * MILLISECOND, lambda instance=instance: offer(instance))  # type: ignore[misc]
 
 
-def happened_in(schedule: EngineSchedule, world: EngineWorld, runner: StepRunner, adapter: Adapter) -> dict[str, int]:
+def count_events(schedule: EngineSchedule, world: EngineWorld, runner: StepRunner, adapter: Adapter) -> dict[str, int]:
     """Return the run's non-zero event counters and its relaxed checks, for `Outcome.happened`."""
     counts = dict(runner.tally)
     counts |= adapter.tally(world)

@@ -25,7 +25,7 @@ from raclette.lab.hunt.engines.latency import Bounded, Conditions, PaymentRun, o
 from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.reached_situations import ReachedSituations
-from raclette.lab.hunt.engines.run_schedule import happened_in
+from raclette.lab.hunt.engines.run_schedule import count_events
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Step, Submit
 from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE
@@ -251,7 +251,7 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
             _judge_pace(adapter, run, conditions)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
-    happened = happened_in(schedule, world, run.runner, adapter) | {"payments": len(run.waits.latency)}
+    happened = count_events(schedule, world, run.runner, adapter) | {"payments": len(run.waits.latency)}
     return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(situations.seen))
 
 

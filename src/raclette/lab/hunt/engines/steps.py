@@ -363,7 +363,7 @@ class StepRunner:
         """Crash the places that a triggered isolation selects."""
         self.tally["ambushes"] += 1
         for instance in self.world.instances:
-            if step.fells(instance.place):
+            if step.crashes_place(instance.place):
                 lasting = step.lasting if instance.place == step.alone else 1
                 # Deferred, so that the current event completes.
                 self.world.at(0, partial(self._crash, Crash(at=0, lasting=lasting, place=instance.place)))

@@ -40,7 +40,7 @@ class Isolation:
     delay: int = 0
     at: int = 0
 
-    def fells(self, place: int) -> bool:
+    def crashes_place(self, place: int) -> bool:
         """Return whether this place crashes when the isolation triggers."""
         return self.down == "all" or (bool(self.down) and (self.down == "alone") == (place == self.alone))
 

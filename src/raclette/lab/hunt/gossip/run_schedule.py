@@ -31,7 +31,7 @@ from raclette.gossip.events import (
     TimerFired,
 )
 from raclette.gossip.limits import GossipLimits
-from raclette.lab.hunt.gossip.schedule import ITEMS_MAX, LASTING_MS, Break, GossipSchedule
+from raclette.lab.hunt.gossip.schedule import ACTIVE_PERIOD_MS, ITEMS_MAX, Break, GossipSchedule
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.hashing import sha256
@@ -196,7 +196,7 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
         mesh.later(link_break.at * MILLISECOND, partial(mesh.cut, link_break))
     items = [sha256(b"item %d" % number) for number in range(schedule.items)]
     for item in items:
-        node, at = random.choice(schedule.honest), random.below(LASTING_MS) * MILLISECOND
+        node, at = random.choice(schedule.honest), random.below(ACTIVE_PERIOD_MS) * MILLISECOND
         mesh.later(at, partial(mesh.publish, node, item))
     if schedule.flooders:
         mesh.flood(tuple(items) if schedule.echo else ())
@@ -205,7 +205,7 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     # (`echo`), it allows about log2(flooders) further rounds of requests.
     rounds = schedule.silent + 1 + (schedule.flooders.bit_length() + 1) * schedule.echo
     grace_ns = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
-    mesh.run_until(LASTING_MS * MILLISECOND + grace_ns)
+    mesh.run_until(ACTIVE_PERIOD_MS * MILLISECOND + grace_ns)
     breaches = []
     for node in schedule.honest:
         lacking = [number for number, item in enumerate(items) if item not in mesh.received_at[node]]

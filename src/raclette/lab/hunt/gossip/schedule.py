@@ -15,7 +15,7 @@ from raclette.primitives.randomness import Random
 # Ids of independent random streams of a seed.
 _STREAM, _STREAM_FLOODERS = 128, 142
 # All items are published and all links repaired by this time.
-LASTING_MS = 6_000
+ACTIVE_PERIOD_MS = 6_000
 ITEMS_MAX, BREAKS_MAX, FLOODERS_MAX = 60, 24, 12
 
 
@@ -107,7 +107,7 @@ def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
     for _ in range(random.below(BREAKS_MAX + 1)):
         a, b = random.sample(range(nodes), 2)
         lasting = random.between(1, 400)
-        breaks.append(Break(random.below(LASTING_MS - lasting), a, b, lasting))
+        breaks.append(Break(random.below(ACTIVE_PERIOD_MS - lasting), a, b, lasting))
     schedule = GossipSchedule(
         protocol,
         seed,

@@ -63,8 +63,7 @@ class _Builder(SwarmBuilder):
     """Builder of one schedule.
 
     From its base class, `now` is the start of the phase being drawn, and `steps` has the general faults and
-    transactions. `some()` draws any subset of places; `few()` draws the places that miss a message, all but at most
-    two.
+    transactions. `draw_subset()` draws any subset of places, and `draw_all_but_few()` all but at most two.
     """
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -107,7 +106,7 @@ class _Builder(SwarmBuilder):
         approvers = random.sample(range(self.nodes), self.nodes - random.choice((0, 0, 0, 0, 0, 1)))
         parameters = self.adapter.draw_parameters(random) if self.has("parameters", 2) else {}
         at, gap = self.now + random.below(length // 4), random.choice((0, 0, 3, 20))
-        shown = random.choice((tuple(range(self.places)), self.some()))
+        shown = random.choice((tuple(range(self.places)), self.draw_subset()))
         return Change(at, self.seats(before), tuple(approvers), parameters, shown, gap)
 
     def add_refused(self, before: tuple[int, ...]) -> Change | None:
@@ -143,19 +142,21 @@ class _Builder(SwarmBuilder):
         if self.has("late-border", 2):
             # Delay the border by losing one phase of its votes: mostly the last phase, which usually decides.
             kind = random.choice((self.adapter.phases[-1], random.choice(self.adapter.phases)))
-            deaf = random.choice((tuple(range(self.places)), self.few()))
+            deaf = random.choice((tuple(range(self.places)), self.draw_all_but_few()))
             self.changes.append(BorderLoss(change.at, 1 + random.below(length), (kind,), deaf))
             # Let liars build false blocks above the border. They mostly get a turn as leader there only while it is
             # late.
             self.changes += [Marking(change.at, length, place, ABOVE_BORDER) for place in self.lying_places()]
         if self.has("hush", 2):  # lose approvals, or the announcements of a final border
-            self.steps.append(KindLoss(change.at, 1 + random.below(length), (random.choice(KINDS),), self.few()))
+            self.steps.append(
+                KindLoss(change.at, 1 + random.below(length), (random.choice(KINDS),), self.draw_all_but_few())
+            )
         if self.has("border-faults"):
             # The fault strikes when a replica sends complete approvals (APPROVED) or adopts the border (ENDS). The
             # place FIRST stands for the first honest replica that does so.
             moment, fault = random.choice((APPROVED, ENDS, ENDS)), random.choice((CRASH, CRASH, ISOLATE))
             everywhere = tuple(range(self.places)) if fault == CRASH else (FIRST,)
-            for place in random.choice(((FIRST,), self.some(), everywhere)):
+            for place in random.choice(((FIRST,), self.draw_subset(), everywhere)):
                 effects_until_crash = random.between(1, random.choice((4, 40)))
                 writes_kept = random.choice((0, 1, 2, 3, ALL_WRITES))
                 self.changes.append(
@@ -165,7 +166,7 @@ class _Builder(SwarmBuilder):
             self.changes.append(Forgery(term, name, random.choice((0, 0, 10, 50))))
         for place in self.lying_places():
             if random.chance(1, 2):
-                self.changes.append(Marking(*self.window(length), place, random.choice(MARKINGS)))
+                self.changes.append(Marking(*self.draw_window(length), place, random.choice(MARKINGS)))
 
     def add_lost_seals(self, before: tuple[int, ...], change: Change) -> None:
         """Let one validator finalise a block and the border above it without certificates (TERM-28)."""

@@ -16,7 +16,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message, block_of
-from raclette.lab.hunt.engines.run_schedule import HEALED, LAST, LOOK_MS, SILENCED, replica_id
+from raclette.lab.hunt.engines.run_schedule import HEALED, LAST, PROGRESS_POLL_MS, SILENCED, replica_id
 from raclette.lab.hunt.engines.steps import Crash, Cut, StepRunner
 from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.parameters import WithDefaults
@@ -273,7 +273,7 @@ class TermRunner(StepRunner):
             timeout_ms = max(self.adapter.patience_ms(cast(EngineWorld, scope)) for scope in self.changes.terms)
             if (waited := world.elapsed_ms - began) >= pause_ms + 2 * (timeout_ms + POLL_MS * len(world.instances)):
                 raise Violation("liveness", f"{waited:,} ms {since}: {lacking}")
-            world.run_for(LOOK_MS)
+            world.run_for(PROGRESS_POLL_MS)
 
     def _lacking(self, terms: int) -> str:
         """Return what the honest nodes lack of `terms` terms, the last border and all transactions."""
