@@ -19,11 +19,11 @@ HUSH = {"kind": "hush", "at": 0, "lasting": 1, "kinds": [1], "deaf": []}
     ("tactic", "key", "value", "message"),
     [
         ("gossip", "tactic", [], ": [] is unknown"),
-        ("nodes", "schedule.parameters", None, ": None; accepted is a JSON object"),
-        ("nodes", "schedule.slowness", ["x"], ".0: 'x'; accepted is int"),
-        ("engines", "schedule.liars", [[]], ".0: []; accepted is int"),
+        ("nodes", "schedule.parameters", None, ": None is not a JSON object"),
+        ("nodes", "schedule.slowness", ["x"], ".0: 'x' is not an integer"),
+        ("engines", "schedule.liars", [[]], ".0: [] is not an integer"),
         ("engines", "schedule.steps", [{"kind": {}}], ".0.kind: {} is unknown"),
-        ("engines", "schedule.steps", [HUSH], ".0.kinds.0: 1; accepted is str"),
+        ("engines", "schedule.steps", [HUSH], ".0.kinds.0: 1 is not a string"),
     ],
 )
 def test_replay_names_the_mistyped_key(tmp_path: Path, tactic: str, key: str, value: Any, message: str) -> None:

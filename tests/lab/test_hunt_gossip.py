@@ -41,5 +41,5 @@ def test_gossip_replay_refuses_unknown_links() -> None:
     schedule = draw_gossip("pbft", 3)
     assert GossipSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "schedule") == schedule
     wrong = GossipSchedule("pbft", 1, nodes=3, breaks=(Break(0, 1, 3, 1),)).to_json()
-    with pytest.raises(ConfigError, match=r"schedule.breaks: accepted are links between nodes 0 to 2"):
+    with pytest.raises(ConfigError, match=r"schedule.breaks: a link names an unknown node; use nodes 0 to 2"):
         GossipSchedule.from_json("pbft", wrong, "schedule")

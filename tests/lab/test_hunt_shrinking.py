@@ -131,7 +131,7 @@ def test_a_hunt_shrinks_and_writes_what_it_finds(tmp_path: Path) -> None:
         ({"schedule": {"protocol": "pbft", "seed": 1, "nodes": 0, "duration": 5}}, "nodes"),
         ({"schedule": {"protocol": "pbft", "seed": "x", "nodes": 4, "duration": 5}}, "schedule.seed"),
         ({"steps": [{"kind": "meteor"}]}, "steps.0.kind"),
-        ({"steps": [{"kind": "crash", "at": 1, "lasting": 1, "place": 77}]}, "places are 0 to 3"),
+        ({"steps": [{"kind": "crash", "at": 1, "lasting": 1, "place": 77}]}, "use numbers from 0 to 3"),
         ({"steps": [{"kind": "cut", "at": 1, "lasting": 1, "groups": [0]}]}, "groups"),
         ({"parameters": {"view_timeout": 130}}, "parameters.view_timeout_ms: missing"),
         ({"parameters": {"view_timeout_ms": 130, "windw": 3}}, 'parameters.windw: unknown; did you mean "window"'),

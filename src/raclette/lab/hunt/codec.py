@@ -51,7 +51,7 @@ def _to_json_value(value: Any) -> Any:
 def read(cls: type[T], values: Any, path: str) -> T:
     """Invert `write`, ignoring "kind". Raises ConfigError for a non-object or an unknown, missing or mistyped key."""
     if not isinstance(values, Mapping):
-        raise ConfigError(f"{path}: accepted is a JSON object")
+        raise ConfigError(f"{path}: must be a JSON object")
     fields_by_name = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
     given = {key: value for key, value in values.items() if key != "kind"}
     for key in given:
@@ -70,7 +70,7 @@ def _read_field(field: Field[Any], value: Any, path: str) -> Any:
     if family is None and item_class is None:
         return _read_plain_value(field.type, value, path)
     if not isinstance(value, list | tuple):
-        raise ConfigError(f"{path}: accepted is a list")
+        raise ConfigError(f"{path}: must be a list")
     reader = partial(read_one_of, family) if family else partial(read, item_class)
     return tuple(reader(element, f"{path}.{index}") for index, element in enumerate(value))
 
@@ -89,24 +89,25 @@ def _read_plain_value(annotation: Any, value: Any, path: str) -> Any:
     arguments = get_args(annotation)
     if name.startswith("tuple"):
         if not isinstance(value, list | tuple):
-            raise ConfigError(f"{path}: {value!r}; accepted is a list")
+            raise ConfigError(f"{path}: {value!r} is not a list")
         # One type for each item: `tuple[X, ...]` repeats X, `tuple[X, Y]` lists them, and a bare `tuple` allows any.
         item_types = arguments[:1] * len(value) if ... in arguments else arguments or (Any,) * len(value)
         if len(item_types) != len(value):
-            raise ConfigError(f"{path}: {value!r}; accepted is a list of {len(item_types)}")
+            raise ConfigError(f"{path}: {value!r} must have exactly {len(item_types)} items")
         return _lists_to_tuples(
             [_read_plain_value(item_types[index], item, f"{path}.{index}") for index, item in enumerate(value)]
         )
     if name in ("Mapping", "dict"):
         if not isinstance(value, Mapping):
-            raise ConfigError(f"{path}: {value!r}; accepted is a JSON object")
+            raise ConfigError(f"{path}: {value!r} is not a JSON object")
         for key, item in value.items() if arguments else ():
             _read_plain_value(arguments[1], item, f"{path}.{key}")
     expected_type = {"int": int, "str": str, "bool": bool}.get(name)
     if expected_type is not None and (
         not isinstance(value, expected_type) or (expected_type is int and isinstance(value, bool))
     ):
-        raise ConfigError(f"{path}: {value!r}; accepted is {name}")
+        description = {"int": "an integer", "str": "a string", "bool": "true or false"}[name]
+        raise ConfigError(f"{path}: {value!r} is not {description}")
     return value
 
 

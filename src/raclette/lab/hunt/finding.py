@@ -60,7 +60,7 @@ def read_replay(path: Path, protocol: str) -> Replay:
     """Read a replay file of this protocol. Raises ConfigError for any other file."""
     values = read_json(path)
     if not isinstance(values, dict) or values.get("format") != FORMAT:
-        raise ConfigError(f"{path}: accepted is a replay file of format {FORMAT}")
+        raise ConfigError(f"{path}: not a replay file of format {FORMAT}; use a {REPLAY} that a hunt has written")
     if values.get("tactic") == "forks" and isinstance(values.get("schedule"), dict):
         # A schedule of `forks` names only message kinds, so it fits every protocol that has them. Its seed matters
         # little.
@@ -72,7 +72,7 @@ def read_replay(path: Path, protocol: str) -> Replay:
     schedule = check_schedule(schedule, f"{path}: schedule")
     mutant, checkers = values.get("mutant", ""), values.get("checkers", [])
     if not isinstance(mutant, str) or not isinstance(checkers, list):
-        raise ConfigError(f"{path}: mutant is a word and checkers a list")
+        raise ConfigError(f"{path}: 'mutant' must be a string, and 'checkers' must be a list")
     without, tactics = _read_names(values, "without", path), _read_names(values, "tactics", path)
     check_invariants(without, invariant_names(protocol), f"{path}: without")
     return Replay(tactic, schedule, mutant, tuple(str(name) for name in checkers), without, tactics)
@@ -81,7 +81,7 @@ def read_replay(path: Path, protocol: str) -> Replay:
 def _read_names(values: dict[str, Any], key: str, path: Path) -> tuple[str, ...]:
     names = values.get(key, [])
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-        raise ConfigError(f"{path}: {key}: {names!r}; accepted is a list of names")
+        raise ConfigError(f"{path}: {key}: {names!r} is not a list of names")
     return tuple(names)
 
 

@@ -82,11 +82,13 @@ class HuntConfig:
         if self.without:  # listing the names imports every protocol
             check_invariants(self.without, invariant_names(self.protocol))
         if self.seeds < 0 or self.seconds < 0 or not (self.seeds or self.seconds):
-            raise ConfigError("seeds, minutes: one of them must be above 0")
+            raise ConfigError(
+                "seeds, minutes: at least one of these limits must be above 0, and neither may be negative"
+            )
         if self.first < 0:
-            raise ConfigError(f"first: {self.first}; accepted are 0 and more")
+            raise ConfigError(f"first: {self.first} is negative; the first seed must be 0 or more")
         if self.jobs < 0:
-            raise ConfigError(f"jobs: {self.jobs}; accepted are 1 and more (0: one for each core)")
+            raise ConfigError(f"jobs: {self.jobs} is negative; give a number of processes, or 0 for one per core")
 
 
 @dataclass
@@ -281,7 +283,7 @@ def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
         f"{config.protocol}, seed {finding.seed}: {finding.shrunk_breach or finding.breach}",
         f"as drawn:  {finding.replay}",
         f"shrunk:    raclette hunt {config.protocol} --replay {quote(str(folder / REPLAY))}",
-        f"in {shrunk.tries} runs" + ("" if shrunk.finished else ", when the time was over"),
+        f"in {shrunk.tries} runs" + ("" if shrunk.finished else ", until shrinking reached its time limit"),
     ]
     replay = Replay(tactic, shrunk.schedule, config.mutant, (checker,), config.without, config.tactics)
     try:

@@ -17,7 +17,7 @@ SEEDS_PER_LEDGER = 10**12
 def first_seed_of(ledger: str) -> int:
     """Return the first seed of a ledger's range. Raises ConfigError."""
     if ledger not in BUILT_IN:
-        raise ConfigError(f"--ledger: {ledger!r} is no built-in ledger; {accepted_are(ledger, BUILT_IN)}")
+        raise ConfigError(f"--ledger: {ledger!r} is not a built-in ledger; {accepted_are(ledger, BUILT_IN)}")
     return SEEDS_PER_LEDGER * (1 + BUILT_IN.index(ledger))
 
 

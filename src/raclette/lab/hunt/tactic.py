@@ -108,7 +108,7 @@ class Schedule(ABC):
         """Read and check a schedule of `protocol`. Raise ConfigError that names the wrong key under `path`."""
         schedule = codec.read(cls, {"protocol": protocol, **values} if isinstance(values, Mapping) else values, path)
         if schedule.protocol != protocol:
-            raise ConfigError(f"{path}.protocol: {schedule.protocol!r}; accepted is {protocol!r}")
+            raise ConfigError(f"{path}.protocol: {schedule.protocol!r} must be {protocol!r}, the protocol of this hunt")
         schedule.check(path)
         return schedule
 

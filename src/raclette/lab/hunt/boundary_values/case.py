@@ -69,7 +69,7 @@ class Case:
         """The parameters parsed by the protocol's model, with defaults. Raises ConfigError if invalid."""
         model = find_protocol(self.protocol).parameters
         if not accepts(model, self.complete):
-            raise ConfigError(f"{self.protocol} refuses {self.complete}")
+            raise ConfigError(f"{self.protocol} does not accept the parameters {self.complete}")
         return model.model_validate(self.complete)
 
     def factory(self, seal: SealCheck = SEAL) -> EngineFactory:
@@ -124,7 +124,9 @@ class BorderSchedule(Schedule):
     def check(self, path: str) -> None:
         for index, case in enumerate(self.cases):
             if case.protocol != self.protocol:
-                raise ConfigError(f"{path}.cases.{index}.protocol: {case.protocol!r}; accepted is {self.protocol!r}")
+                raise ConfigError(
+                    f"{path}.cases.{index}.protocol: {case.protocol!r} differs from the schedule's {self.protocol!r}"
+                )
 
 
 # --- answers ----------------------------------------------------------------------------------------------------------

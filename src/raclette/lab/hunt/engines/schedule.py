@@ -165,10 +165,12 @@ class EngineSchedule(Schedule):
                 *(place for name in _PLACE_LIST_FIELDS for place in getattr(step, name, ())),
             ]
             if any(not isinstance(place, int) or not 0 <= place < self.places for place in named):
-                raise ConfigError(f"{path}.steps.{number}: places are 0 to {self.places - 1}")
+                raise ConfigError(f"{path}.steps.{number}: unknown replica; use numbers from 0 to {self.places - 1}")
             groups = getattr(step, "groups", None)
             if groups is not None and len(groups) < self.places:
-                raise ConfigError(f"{path}.steps.{number}.groups: accepted is a group for each of {self.places} places")
+                raise ConfigError(
+                    f"{path}.steps.{number}.groups: too short; give a group for each of the {self.places} replicas"
+                )
 
 
 # Fields of steps that name one place, and those that name several.

@@ -96,7 +96,7 @@ class GossipSchedule(Schedule):
         if self.flood_ms < 1:
             raise ConfigError(f"{path}.flood_ms: {self.flood_ms}; accepted are 1 and more")
         if any(not 0 <= node < self.nodes for cut in self.breaks for node in (cut.a, cut.b)):
-            raise ConfigError(f"{path}.breaks: accepted are links between nodes 0 to {self.nodes - 1}")
+            raise ConfigError(f"{path}.breaks: a link names an unknown node; use nodes 0 to {self.nodes - 1}")
 
 
 def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
