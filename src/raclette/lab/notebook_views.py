@@ -68,8 +68,8 @@ def as_text(axes: Sequence[Axis], rows: Sequence[Row]) -> str:
 
 def _excerpt(axes: Sequence[Axis], rows: Sequence[Row]) -> tuple[list[str], list[list[Any]]]:
     """Return the column names and the cells of the first `ROWS_SHOWN` rows."""
-    head = [*(key for axis in axes for key in axis.keys), "seed", *usual_metrics(rows)]
-    return head, [["-" if row.get(name) is None else row[name] for name in head] for row in rows[:ROWS_SHOWN]]
+    header = [*(key for axis in axes for key in axis.keys), "seed", *usual_metrics(rows)]
+    return header, [["-" if row.get(name) is None else row[name] for name in header] for row in rows[:ROWS_SHOWN]]
 
 
 def _size_note(rows: Sequence[Row]) -> str:

@@ -37,10 +37,10 @@ def whole_number(name: str, given: Any, least: int = 0, most: int = SEED_MAX) ->
 
 
 def read_seeds(given: Any, first: int) -> list[int]:
-    """Return the seeds that a collection lists, or a count of them from `first` on."""
+    """Return the seeds in the collection `given`. A number means that many consecutive seeds, starting at `first`."""
     if not _is_collection(given):
         return list(range(first, first + whole_number("seeds (a count, or a list)", given, 1, SEEDS_MAX)))
-    seeds = [whole_number(f"seeds[{i}]", seed) for i, seed in enumerate(_items("seeds", given, SEEDS_MAX))]
+    seeds = [whole_number(f"seeds[{i}]", seed) for i, seed in enumerate(_bounded_list("seeds", given, SEEDS_MAX))]
     if not seeds or len(set(seeds)) < len(seeds):
         raise ConfigError(f"seeds: {short(seeds)}; accepted are different seeds, at least one")
     return seeds
@@ -50,15 +50,17 @@ def read_overrides(given: Any) -> dict[str, Any]:
     """Return the overrides by dotted path. A nested mapping overrides only its own keys, not the whole TOML table."""
     if given is not None and not isinstance(given, Mapping):
         raise ConfigError(f'overrides: {short(given)}; accepted is a mapping, such as {{"nodes": 7}}')
-    return _dotted("overrides", _plain("overrides", given or {}), "")
+    return _flatten("overrides", _to_toml_types("overrides", given or {}), "")
 
 
 def read_axes(given: Any) -> list[Axis]:
     """Return the axes of a mapping from keys to values, or of texts in the syntax of `raclette sweep --over`."""
-    texts = [given] if isinstance(given, str) else _items("over", given, DEPTH_MAX) if _is_collection(given) else []
+    texts = (
+        [given] if isinstance(given, str) else _bounded_list("over", given, DEPTH_MAX) if _is_collection(given) else []
+    )
     try:
         if isinstance(given, Mapping) and given:
-            return [_axis(key, values) for key, values in _dotted("over", given, "").items()]
+            return [_make_axis(key, values) for key, values in _flatten("over", given, "").items()]
         if texts and all(isinstance(text, str) for text in texts):
             return [parse_axis(text) for text in texts]
     except ConfigError as error:
@@ -67,7 +69,7 @@ def read_axes(given: Any) -> list[Axis]:
     raise ConfigError(f'over: {short(given)}; accepted is a mapping of keys to values, such as {{"nodes": [4, 7]}}')
 
 
-def _axis(key: Any, given: Any) -> Axis:
+def _make_axis(key: Any, given: Any) -> Axis:
     """Build an axis. A tuple of keys varies together, and each of its points has one value for each key."""
     keys = key if isinstance(key, tuple) else (key,)
     if not keys or not all(isinstance(each, str) for each in keys):
@@ -75,7 +77,7 @@ def _axis(key: Any, given: Any) -> Axis:
     name = ",".join(keys)
     if isinstance(given, str):
         return parse_axis(f"{name}={given}")
-    values = _plain(f"over {name}", given)
+    values = _to_toml_types(f"over {name}", given)
     if not isinstance(values, list) or not values:
         raise ConfigError(f"over {name}: {short(given)}; accepted is a list of at least one value")
     points = values if isinstance(key, tuple) else [[value] for value in values]
@@ -89,7 +91,7 @@ def _axis(key: Any, given: Any) -> Axis:
     return Axis(first.key, first.values, tuple(others))
 
 
-def _dotted(name: str, tree: Mapping[Any, Any], prefix: str) -> dict[Any, Any]:
+def _flatten(name: str, tree: Mapping[Any, Any], prefix: str) -> dict[Any, Any]:
     """Flatten nested mappings: {"stop": {"blocks": 5}} gives {"stop.blocks": 5}."""
     if prefix.count(".") > DEPTH_MAX:
         raise ConfigError(f"{name} {prefix[:-1]}: is nested deeper than {DEPTH_MAX} levels")
@@ -98,32 +100,39 @@ def _dotted(name: str, tree: Mapping[Any, Any], prefix: str) -> dict[Any, Any]:
         path = f"{prefix}{key}" if prefix else key
         # `seeds = {first, count}` is a single value, although it is written as a table.
         is_table = isinstance(value, Mapping) and value and path != "seeds"
-        for inner, leaf in (_dotted(name, value, f"{path}.") if is_table else {path: value}).items():
-            if inner in flat:
-                raise ConfigError(f"{name} {inner}: is given twice")
-            flat[inner] = leaf
+        for leaf_path, leaf in (_flatten(name, value, f"{path}.") if is_table else {path: value}).items():
+            if leaf_path in flat:
+                raise ConfigError(f"{name} {leaf_path}: is given twice")
+            flat[leaf_path] = leaf
     return flat
 
 
-def _plain(name: str, value: Any, depth: int = 0) -> Any:
+def _to_toml_types(name: str, value: Any, depth: int = 0) -> Any:
     """Return the value in the types of TOML. Floats keep 15 digits, so that 0.1 + 0.2 is 0.3."""
     if depth > DEPTH_MAX:
         raise ConfigError(f"{name}: is nested deeper than {DEPTH_MAX} levels")
     if isinstance(value, Real | Decimal) and not isinstance(value, Integral):
-        return float(f"{float(str(value) if hasattr(value, 'dtype') else value):.15g}")  # float32 0.35 stays 0.35
+        # A numpy float is converted through its string, so that the float32 0.35 does not become 0.349999994.
+        return float(f"{float(str(value) if hasattr(value, 'dtype') else value):.15g}")
     if getattr(value, "shape", None) == ():  # a numpy scalar
         value = value.item()
     if isinstance(value, bool | int | float | str):
         return value
     if isinstance(value, os.PathLike):
-        return os.path.abspath(value)  # a text, in contrast, is relative to the scenario's folder
+        # A path object is relative to the working directory, whereas a string is relative to the scenario's folder.
+        return os.path.abspath(value)
     if isinstance(value, Mapping):
         for key in value:
             if not isinstance(key, str):
                 raise ConfigError(f"{name}: the key {short(key)}; accepted is a text")
-        return {key: _plain(f"{name}{'.' if depth else ' '}{key}", item, depth + 1) for key, item in value.items()}
+        return {
+            key: _to_toml_types(f"{name}{'.' if depth else ' '}{key}", item, depth + 1) for key, item in value.items()
+        }
     if _is_collection(value):
-        return [_plain(f"{name}[{i}]", item, depth + 1) for i, item in enumerate(_items(name, value, VALUES_MAX))]
+        return [
+            _to_toml_types(f"{name}[{i}]", item, depth + 1)
+            for i, item in enumerate(_bounded_list(name, value, VALUES_MAX))
+        ]
     raise ConfigError(
         f'{name}: {short(value)}; accepted are numbers, booleans, texts (such as "2s", or the name of a protocol\'s '
         "module), paths, and lists and mappings of them"
@@ -135,7 +144,7 @@ def _is_collection(value: Any) -> bool:
     return isinstance(value, Iterable) and not is_scalar
 
 
-def _items(name: str, given: Iterable[Any], count_max: int) -> list[Any]:
+def _bounded_list(name: str, given: Iterable[Any], count_max: int) -> list[Any]:
     """Return at most `count_max` items as a list. A set is sorted, numbers first, so that the order is repeatable."""
     items = list(islice(given, count_max + 1))
     if len(items) > count_max:

@@ -35,7 +35,7 @@ RECORDS_MAX = 5
 # Worker processes are started once the remaining runs are estimated to take more seconds than this.
 PARALLEL_FROM_S = 4.0
 # Seconds between two updates of the progress line.
-PROGRESS_S = 0.2
+PROGRESS_INTERVAL_S = 0.2
 SWEEP_SEEDS = 10
 
 
@@ -183,14 +183,15 @@ def _run(
     folder = file.folder.absolute()
     work = [Job(point.scenario, seed, folder, record=len(cells) <= RECORDS_MAX) for point, seed in cells]
     finished = _execute(work, code, processes)
-    outcomes = dict(_counted(finished, file.name, len(work)) if progress else finished)
+    outcomes = dict(_with_progress_line(finished, file.name, len(work)) if progress else finished)
     title = file.heading(points[0].scenario.title, overrides)
     runs = (Run(title, point.values, work[i], outcomes[i], code) for i, (point, _) in enumerate(cells))
     return Table(title, axes, runs)
 
 
 def _run_numbered(code: MeasuredCode, item: tuple[int, Job]) -> Outcome:
-    return run_confirmed(code, run_job, item[1])
+    _index, job = item
+    return run_confirmed(code, run_job, job)
 
 
 def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tuple[int, Outcome]]:
@@ -203,24 +204,27 @@ def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tup
     code.confirm_installation()
     code.confirm()
     run = partial(_run_numbered, code)
-    # A daemon process is itself a worker of some pool.
-    wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
-    process_count = code.processes(min(wanted, len(work)))
+    # A daemon process is already a worker of some pool, so it runs one job at a time.
+    processes_wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
+    process_count = code.processes(min(processes_wanted, len(work)))
     # `tie_to_process` returns a reason if a worker could not load the same code from files.
     is_portable = not code.tie_to_process()
-    waiting, began = enumerate(work), time.monotonic()
+    waiting, started_at = enumerate(work), time.monotonic()
     for done in range(len(work)):
-        left = len(work) - done
-        wants_workers = jobs or (done and (time.monotonic() - began) / done * left > PARALLEL_FROM_S)
-        if is_portable and (code.extensions or (wants_workers and min(process_count, left) > 1)):
-            with Workers(run, min(process_count, left), embedded=True) as workers:
-                for (number, job), result in workers.run(waiting):
-                    yield number, outcome_of(job, result)
+        remaining = len(work) - done
+        # Without an explicit `jobs`, extrapolate the remaining time from the runs so far.
+        wants_workers = jobs or (done and (time.monotonic() - started_at) / done * remaining > PARALLEL_FROM_S)
+        if is_portable and (code.extensions or (wants_workers and min(process_count, remaining) > 1)):
+            with Workers(run, min(process_count, remaining), embedded=True) as workers:
+                for (index, job), result in workers.run(waiting):
+                    yield index, outcome_of(job, result)
             return
         yield done, run(next(waiting))
 
 
-def _counted(finished: Iterator[tuple[int, Outcome]], name: str, total: int) -> Iterator[tuple[int, Outcome]]:
+def _with_progress_line(
+    finished: Iterator[tuple[int, Outcome]], name: str, total: int
+) -> Iterator[tuple[int, Outcome]]:
     """Yield the items unchanged while updating a progress line."""
     stream = sys.stdout if "ipykernel" in sys.modules else sys.stderr  # a notebook shows stderr as a warning
 
@@ -231,7 +235,7 @@ def _counted(finished: Iterator[tuple[int, Outcome]], name: str, total: int) -> 
     shown_at = show(0)
     try:
         for done, item in enumerate(finished, 1):
-            if done == total or time.monotonic() - shown_at >= PROGRESS_S:
+            if done == total or time.monotonic() - shown_at >= PROGRESS_INTERVAL_S:
                 shown_at = show(done)
             yield item
     finally:

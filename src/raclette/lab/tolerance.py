@@ -25,13 +25,17 @@ def too_many(
     """
     if not liars:
         return ""
-    known = known_protocol(protocol)
-    if known is None:
+    definition = known_protocol(protocol)
+    if definition is None:
         return f"{protocol} declares no tolerance of Byzantine nodes; accepted are none"
-    claim = known.declared.claim
+    claim = definition.declared.claim
     if claim is None:
-        lying, tolerated = sum(1 for node in liars if node < voters), known.liars(voters)
-        return f"{lying} of {voters} nodes lie; {protocol} tolerates {tolerated}" if lying > tolerated else ""
+        byzantine_voters, tolerated = sum(1 for node in liars if node < voters), definition.liars(voters)
+        return (
+            f"{byzantine_voters} of {voters} nodes lie; {protocol} tolerates {tolerated}"
+            if byzantine_voters > tolerated
+            else ""
+        )
     excess = claim.check(liars, voters, power, parameters)
     return f"{excess}: {protocol} tolerates {claim.text}" if excess else ""
 
@@ -41,8 +45,8 @@ def too_many_in_terms(protocol: str, liars: Collection[int], terms: Sequence[Map
 
     A *term* is the period of one validator set. Each entry of `terms` maps node numbers to *seats* (voting weight).
     """
-    for number, seats in enumerate(terms):
+    for term, seats in enumerate(terms):
         lying, total = sum(seats.get(node, 0) for node in liars), sum(seats.values())
         if lying > (tolerated := find_protocol(protocol).liars(total)):
-            return f"liars have {lying} of the {total} seats of term {number}; {protocol} tolerates {tolerated}"
+            return f"liars have {lying} of the {total} seats of term {term}; {protocol} tolerates {tolerated}"
     return ""

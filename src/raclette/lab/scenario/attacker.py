@@ -34,7 +34,7 @@ def _share_up_to(value: Any, max_ppm: int, accepted: str) -> int:
     try:
         share = parse_share(value)
     except ValueError:
-        share = -1
+        share = -1  # rejected below
     if not 0 <= share <= max_ppm:
         raise ValueError(f"{quoted(value)}; accepted is {accepted}")
     return share
@@ -46,7 +46,7 @@ Gamma = Annotated[int, BeforeValidator(_read_gamma), PlainSerializer(show_share)
 """Parts per million of the honest hash power."""
 
 # Keys that every strategy accepts.
-_COMMON = frozenset({"share", "gamma", "blocks"})
+_COMMON_KEYS = frozenset({"share", "gamma", "blocks"})
 
 
 class Attacker(Section):
@@ -55,12 +55,12 @@ class Attacker(Section):
     # `Section` rejects any key that `belong` does not list for the chosen strategy.
     choice: ClassVar[str] = "strategy"
     belong: ClassVar[Mapping[str, frozenset[str]]] = {
-        "honest": _COMMON,
-        "selfish": _COMMON,
-        "stubborn": _COMMON | {"lead", "equal_fork", "trail"},
-        "private-chain": _COMMON | {"confirmations", "give_up", "premined"},
-        "withhold": _COMMON,
-        "policy": _COMMON | {"policy"},
+        "honest": _COMMON_KEYS,
+        "selfish": _COMMON_KEYS,
+        "stubborn": _COMMON_KEYS | {"lead", "equal_fork", "trail"},
+        "private-chain": _COMMON_KEYS | {"confirmations", "give_up", "premined"},
+        "withhold": _COMMON_KEYS,
+        "policy": _COMMON_KEYS | {"policy"},
     }
     strategy: Literal["honest", "selfish", "stubborn", "private-chain", "withhold", "policy"] = Field(
         default="selfish",
@@ -105,7 +105,7 @@ class Attacker(Section):
 
     def make(self) -> Strategy:
         """Create a new strategy object; strategies have state."""
-        return _MAKERS[self.strategy](self)
+        return _STRATEGY_FACTORIES[self.strategy](self)
 
     @property
     def powers(self) -> tuple[int, int, int]:
@@ -117,12 +117,12 @@ class Attacker(Section):
     @property
     def lie(self) -> LiarSpec:
         """The strategy and its own parameters as a `LiarSpec`, the form in which reports name Byzantine behaviour."""
-        own = sorted(self.belong[self.strategy] - _COMMON - {"policy"})
+        strategy_keys = sorted(self.belong[self.strategy] - _COMMON_KEYS - {"policy"})
         name = "honest pool" if self.strategy == "honest" else self.strategy
-        return LiarSpec.of(name, **{key: int(getattr(self, key)) for key in own})
+        return LiarSpec.of(name, **{key: int(getattr(self, key)) for key in strategy_keys})
 
 
-_MAKERS: Mapping[str, Callable[[Attacker], Strategy]] = {
+_STRATEGY_FACTORIES: Mapping[str, Callable[[Attacker], Strategy]] = {
     "honest": lambda _: Honest(),
     "selfish": lambda _: Selfish(),
     "stubborn": lambda a: Stubborn(lead=a.lead, fork=a.equal_fork, trail=a.trail),

@@ -29,14 +29,14 @@ def _read_amount(value: Any) -> Any:
     try:
         amount = parse_amount(value, unit="wei") if isinstance(value, str) else value
     except ConfigError:
-        amount = -1
+        amount = -1  # rejected below
     if isinstance(amount, int) and not isinstance(amount, bool) and amount >= 0:
         return amount
     raise ValueError(f"{quoted(value)}; accepted is a number of wei, or text as '1.5 ether'")
 
 
 Arguments: TypeAlias = Annotated[tuple[Any, ...], Tuple]
-Known: TypeAlias = Mapping[str, tuple[bytes, Interface]]
+Deployed: TypeAlias = Mapping[str, tuple[bytes, Interface]]
 """Address and ABI of each contract, by name."""
 
 
@@ -92,22 +92,22 @@ def make_plan(
     if not contracts and not calls:
         return Plan((), ())
     # Start with the tokens and the exchange that always exist.
-    known: dict[str, tuple[bytes, Interface]] = {
+    deployed: dict[str, tuple[bytes, Interface]] = {
         name: (address, contract_called(kind).interface) for name, (address, kind) in CONTRACTS.items()
     }
     creations = []
     for name, contract in contracts.items():
         path = f"workload.contracts.{name}"
-        compiled = _compiled(contract.code, folder, path)
-        creations.append(_creation_data(compiled, contract.arguments, known, f"{path}.arguments"))
+        compiled = _load_compiled(contract.code, folder, path)
+        creations.append(_creation_data(compiled, contract.arguments, deployed, f"{path}.arguments"))
         # A genesis contract's address follows from its index, so later constructors can refer to it.
-        known[name] = planned_calls.built_address(len(creations) - 1), compiled.interface
+        deployed[name] = planned_calls.built_address(len(creations) - 1), compiled.interface
     try:
         planned_calls.built(creations)  # runs the constructors, only to see whether one fails
     except ConfigError as error:
         raise ScenarioError("workload.contracts", str(error)) from None
     calls_by_sender = [
-        _encode_call(call, known, accounts, f"workload.calls[{index}]") for index, call in enumerate(calls)
+        _encode_call(call, deployed, accounts, f"workload.calls[{index}]") for index, call in enumerate(calls)
     ]
     # Cycle through the calls. Each entry is (round, index of the call); in each round a call uses its next sender.
     turns = [divmod(turn, len(calls)) for turn in range(len(calls) if count is None else count)] if calls else []
@@ -116,28 +116,28 @@ def make_plan(
     )
 
 
-def _compiled(code: str, folder: Path, path: str) -> Compiled:
+def _load_compiled(code: str, folder: Path, path: str) -> Compiled:
     try:
         return compiled_in(code, folder)
     except (ConfigError, Misuse, OSError) as error:
         raise ScenarioError(path, str(error)) from None
 
 
-def _creation_data(compiled: Compiled, arguments: Sequence[Any], known: Known, path: str) -> bytes:
+def _creation_data(compiled: Compiled, arguments: Sequence[Any], deployed: Deployed, path: str) -> bytes:
     abi_types = [part.type for part in compiled.interface.constructor.inputs]
-    values = _values(abi_types, arguments, known, path)
+    values = _convert_arguments(abi_types, arguments, deployed, path)
     try:
         return compiled.interface.creation(compiled.code, *values)
     except Misuse as error:
         raise ScenarioError(path, str(error)) from None
 
 
-def _encode_call(call: Call, known: Known, accounts: int, path: str) -> list[planned_calls.Call]:
+def _encode_call(call: Call, deployed: Deployed, accounts: int, path: str) -> list[planned_calls.Call]:
     """Encode the call once for each of its accounts."""
-    if call.contract not in known:
-        message = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, known)}"
+    if call.contract not in deployed:
+        message = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, deployed)}"
         raise ScenarioError(f"{path}.contract", message)
-    address, interface = known[call.contract]
+    address, interface = deployed[call.contract]
     for index, account in enumerate(call.accounts):
         if not 0 <= account < accounts:
             raise ScenarioError(f"{path}.accounts[{index}]", f"{account}; accepted are 0 to {accounts - 1}")
@@ -145,7 +145,7 @@ def _encode_call(call: Call, known: Known, accounts: int, path: str) -> list[pla
         function = interface.function(call.function)
     except Misuse as error:
         raise ScenarioError(f"{path}.function", str(error)) from None
-    values = _values([part.type for part in function.inputs], call.arguments, known, f"{path}.arguments")
+    values = _convert_arguments([part.type for part in function.inputs], call.arguments, deployed, f"{path}.arguments")
     try:
         data = interface.call(function.signature, *values)
     except Misuse as error:
@@ -157,23 +157,23 @@ def _encode_call(call: Call, known: Known, accounts: int, path: str) -> list[pla
     return [planned_calls.Call(account, address, data, call.value, call.outcome, name) for account in call.accounts]
 
 
-def _values(abi_types: Sequence[str], arguments: Sequence[Any], known: Known, path: str) -> list[Any]:
+def _convert_arguments(abi_types: Sequence[str], arguments: Sequence[Any], deployed: Deployed, path: str) -> list[Any]:
     """Convert arguments to their ABI types; keep surplus ones, which the encoder rejects."""
     pairs = enumerate(zip(abi_types, arguments, strict=False))
-    converted = [_value(kind, value, known, f"{path}[{index}]") for index, (kind, value) in pairs]
+    converted = [_convert_argument(kind, value, deployed, f"{path}[{index}]") for index, (kind, value) in pairs]
     return [*converted, *arguments[len(converted) :]]
 
 
-def _value(abi_type: str, argument: Any, known: Known, path: str) -> Any:
+def _convert_argument(abi_type: str, argument: Any, deployed: Deployed, path: str) -> Any:
     """Convert text to the address, bytes or integer that the ABI type needs, also within arrays."""
     if abi_type.endswith("]") and isinstance(argument, tuple):
         item_type = abi_type[: abi_type.rindex("[")]
-        return [_value(item_type, item, known, f"{path}[{index}]") for index, item in enumerate(argument)]
+        return [_convert_argument(item_type, item, deployed, f"{path}[{index}]") for index, item in enumerate(argument)]
     if not isinstance(argument, str) or abi_type == "string":
         return argument
     try:
         if abi_type == "address":
-            return _address(argument, known)
+            return _resolve_address(argument, deployed)
         if abi_type.startswith("bytes"):
             return parse_hex(argument)
         number = parse_number(argument)
@@ -182,11 +182,12 @@ def _value(abi_type: str, argument: Any, known: Known, path: str) -> Any:
         raise ScenarioError(path, str(error)) from None
 
 
-def _address(text: str, known: Known) -> bytes:
+def _resolve_address(text: str, deployed: Deployed) -> bytes:
     """Resolve a contract's name, a sample account such as "sample-3", or a literal address."""
-    if text in known:
-        return known[text][0]
-    number = text.removeprefix(sample_name(0)[:-1])
+    if text in deployed:
+        address, _interface = deployed[text]
+        return address
+    number = text.removeprefix(sample_name(0)[:-1])  # the prefix is "sample-"
     if number != text and number.isdecimal() and int(number) < SAMPLE_ACCOUNTS:
         return sample_key(int(number)).address
     return parse_address(text)

@@ -13,7 +13,7 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.lab.scenario.instant import PARAMETERS as RACE_PARAMETERS
-from raclette.lab.scenario.instant import PROTOCOL as MINED
+from raclette.lab.scenario.instant import PROTOCOL as NAKAMOTO
 from raclette.lab.scenario.instant import check_rule
 from raclette.lab.scenario.resolve import Resolved
 from raclette.lab.scenario.section import ScenarioError, Section
@@ -42,14 +42,14 @@ from raclette.sim.topology import Graph
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
 # The difficulty rule of new chains (`fresh` has their defaults). A scenario selects it by setting one of these keys.
 ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life_s", "minimum_difficulty"}
-# Parameters of proof of work that mean something without transactions, money and finality.
+# The proof-of-work parameters that a scenario may set. The others concern transactions, money or finality.
 PARAMETERS = (*RACE_PARAMETERS, "time_refresh_ms")
-# Blocks of a run whose file names no height.
+# Number of blocks in a run if the scenario does not set `stop.blocks`.
 BLOCKS_DEFAULT = 100
 # Size of a signed transfer with a short memo.
-ITEM_BYTES = 250
+TRANSACTION_BYTES = 250
 # Hash power of the whole network, hashes a second: large enough that a node with a millionth of it still mines.
-POWER_TOTAL = 1 << 40
+TOTAL_HASHES_PER_S = 1 << 40
 _LIVENESS, _AGREEMENT = "liveness", "agreement"
 CHECKERS = (_AGREEMENT, _LIVENESS)
 
@@ -57,43 +57,43 @@ CHECKERS = (_AGREEMENT, _LIVENESS)
 def check_light(resolved: Resolved) -> None:
     """Raise ScenarioError if the scenario cannot run at engine fidelity."""
     scenario = resolved.scenario
-    seals = find_protocol(scenario.protocol.name).seals
+    uses_mining = find_protocol(scenario.protocol.name).seals
     if resolved.liars:
         raise ScenarioError("liars", 'engine fidelity has no liars; accepted with them is fidelity = "full"')
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:
             raise ScenarioError(key, 'does not apply at engine fidelity; accepted with it is fidelity = "full"')
-    _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if seals else ("blocks", "limit", "warm_up"))
+    _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if uses_mining else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
         message = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
         raise ScenarioError("stop.warm_up", message)
-    _check_keys(scenario.workload, "workload", ("block_bytes",) if seals else ("count", "rate"))
+    _check_keys(scenario.workload, "workload", ("block_bytes",) if uses_mining else ("count", "rate"))
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
                 f"checkers[{index}]", f"{name!r} does not apply at engine fidelity; {accepted_are(name, CHECKERS)}"
             )
-    if seals:
+    if uses_mining:
         _check_miners(resolved)
     elif "idle_interval_ms" in scenario.protocol.parameters:
         message = (
             'does not apply at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
         )
         raise ScenarioError("protocol.idle_interval_ms", message)
-    if seals and scenario.observers:
+    if uses_mining and scenario.observers:
         raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; accepted is 0")
-    if not seals and scenario.nodes > VOTERS_MAX:
+    if not uses_mining and scenario.nodes > VOTERS_MAX:
         raise ScenarioError("nodes", f"{scenario.nodes}; accepted are 1 to {VOTERS_MAX} that vote")
-    if not seals and scenario.topology.kind not in ("full", "fanout", "regular"):
+    if not uses_mining and scenario.topology.kind not in ("full", "fanout", "regular"):
         raise ScenarioError("topology.kind", f"{scenario.topology.kind!r}; accepted are 'full', 'fanout' and 'regular'")
 
 
 def _check_miners(resolved: Resolved) -> None:
     """Raise ScenarioError for a proof-of-work protocol or parameter that the block relay does not support."""
     protocol = resolved.scenario.protocol
-    # `MINED` is "nakamoto". A mining rule is a variant of it, with another fork choice or other rewards, for example.
-    if protocol.name != MINED and not has_mining_rule(protocol.name):
-        *others, last = (name for name in PROTOCOLS if name == MINED or not find_protocol(name).seals)
+    # A mining rule is a variant of `nakamoto`, with another fork choice or other rewards, for example.
+    if protocol.name != NAKAMOTO and not has_mining_rule(protocol.name):
+        *others, last = (name for name in PROTOCOLS if name == NAKAMOTO or not find_protocol(name).seals)
         message = f"{protocol.name!r}; engine fidelity supports {', '.join(others)} and {last}"
         raise ScenarioError("protocol.name", message)
     for key in protocol.parameters:
@@ -132,11 +132,11 @@ def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
 
 
 def prepare_light(resolved: Resolved) -> None:
-    """Build what a run at engine fidelity starts with. Raises ScenarioError as that run would."""
+    """Set up a run without starting it, only to raise any ScenarioError that the setup causes."""
     config = to_config(resolved)
     if find_protocol(config.protocol).seals:
         _hash_rates(resolved)
-        _wiring(resolved, config)
+        _make_relay_network(resolved, config)
     else:
         _make_voters(resolved, config)
 
@@ -161,7 +161,7 @@ def _violation(checker: str, time: int, detail: str) -> dict[str, Any]:
     return {"checker": checker, "time_ms": time // MILLISECOND, "node": -1, "detail": detail}
 
 
-def _report(config: SimConfig, record: RunRecord, violations: list[dict[str, Any]], **fields: Any) -> SimReport:
+def _make_report(config: SimConfig, record: RunRecord, violations: list[dict[str, Any]], **fields: Any) -> SimReport:
     """Build the report, with the violations of the selected checkers. `fields` are further fields of `SimReport`."""
     selected = [violation for violation in violations if not config.checkers or violation["checker"] in config.checkers]
     events = fields.pop("events")
@@ -190,7 +190,7 @@ def _report(config: SimConfig, record: RunRecord, violations: list[dict[str, Any
 # Proof of work
 
 
-def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
+def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     """Build the relay network. Raises ScenarioError for unsupported models and faults."""
     scenario = resolved.scenario
     graph = graph_of(config)
@@ -200,13 +200,13 @@ def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     # These two settings together select the model of the simulator SimBlock. There a node sends a block only when its
     # previous one has arrived (`stop_and_wait`), and requests a block again while it is under way (`eager_retry`).
     is_simblock = network.ports == "sender" and network.relay == "announced"
-    options = _impairments(resolved, graph)
+    options = _fault_options(resolved, graph)
     options |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_simblock}
     if isinstance(model, Regions) and not model.table.fixed:
         return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_simblock, **options)
     if isinstance(model, Lan) and not model.jitter:
-        transmit = block_bytes * 8 * SECOND // model.bits_per_s if model.bits_per_s else 0
-        return uniform(graph, model.latency, config.seed, transmit=transmit, **options)
+        transmit_ns = block_bytes * 8 * SECOND // model.bits_per_s if model.bits_per_s else 0
+        return uniform(graph, model.latency, config.seed, transmit=transmit_ns, **options)
     raise ScenarioError(
         "network",
         "engine fidelity relays blocks over latencies without jitter (lan, constant) or drawn by the Pareto "
@@ -214,7 +214,7 @@ def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     )
 
 
-def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
+def _fault_options(resolved: Resolved, graph: Graph) -> dict[str, Any]:
     """Translate the faults into options of the relay network."""
     cuts: list[Cut] = []
     options: dict[str, Any] = {}
@@ -245,7 +245,9 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
             "stop.blocks",
             f"{blocks:,}; accepted at engine fidelity are at most {limit:,} with a block every {interval_s:,} s",
         )
-    rates = split_power(int(parameters.get("initial_difficulty", POWER_TOTAL * interval_s)), interval_s, resolved.power)
+    rates = split_power(
+        int(parameters.get("initial_difficulty", TOTAL_HASHES_PER_S * interval_s)), interval_s, resolved.power
+    )
     if not min(rates):
         raise ScenarioError("hash-power", "a node has none; accepted at engine fidelity is some for every node")
     return rates
@@ -257,10 +259,10 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
     parameters.pop("initial_difficulty", None)  # `_hash_rates` expresses it through the miners' rates
     rates = _hash_rates(resolved)
-    wiring = _wiring(resolved, config)
+    network = _make_relay_network(resolved, config)
     kernel = resolved.scenario.kernel
     relay = make_miners(
-        wiring,
+        network,
         rates,
         int(parameters["block_interval_s"]) * 1_000,  # ms
         kernel=kernel,
@@ -271,10 +273,10 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     relay.run(blocks)
     record = _relay_record(relay, config, resolved)
     head = relay.common_head()  # the head that most nodes have
-    report = _report(
+    report = _make_report(
         config,
         record,
-        _relay_violations(relay, blocks, _is_by_work(config), record.end),
+        _relay_violations(relay, blocks, _follows_most_work(config), record.end),
         height=head.number,
         head="0x" + head.hash.hex(),
         digest=relay.digest(),
@@ -313,14 +315,15 @@ def _relay_record(relay: Relayed, config: SimConfig, resolved: Resolved) -> RunR
                 transactions=0,
                 work=header.difficulty,
                 canonical=header.hash in canonical,
-                final=not slot,
+                final=not slot,  # only genesis
             )
         )
+        # `reached[slot][node]` is the time at which the block arrived at the node.
         record.reached.append([int(time) for time in relay.wires.arrivals(slot)] if slot else [0] * config.nodes)
     return record
 
 
-def _is_by_work(config: SimConfig) -> bool:
+def _follows_most_work(config: SimConfig) -> bool:
     """Return whether nodes compare branches by their work alone."""
     rule = find_protocol(config.protocol).mining_rule(config.parameters)
     if rule is None:
@@ -329,7 +332,7 @@ def _is_by_work(config: SimConfig) -> bool:
     return type(rule).compare is Rule.compare and type(rule).weight is Rule.weight
 
 
-def _relay_violations(relay: Relayed, blocks: int, is_by_work: bool, end: int) -> list[dict[str, Any]]:
+def _relay_violations(relay: Relayed, blocks: int, follows_most_work: bool, end: int) -> list[dict[str, Any]]:
     """Check that all blocks were mined and delivered, and that every node follows a heaviest branch."""
     violations = []
     mined = len(relay.sealed_at) - 1  # without genesis
@@ -338,15 +341,15 @@ def _relay_violations(relay: Relayed, blocks: int, is_by_work: bool, end: int) -
     undelivered = relay.wires.incomplete
     if undelivered:
         violations.append(_violation(_LIVENESS, end, f"{undelivered} blocks did not reach all nodes"))
-    weights = _weights(relay)
+    weights = _cumulative_work(relay)
     head_weights = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
     behind = len(head_weights) - head_weights.count(max(head_weights))
-    if behind and is_by_work and not undelivered:
+    if behind and follows_most_work and not undelivered:
         violations.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
     return violations
 
 
-def _weights(relay: Relayed) -> list[int]:
+def _cumulative_work(relay: Relayed) -> list[int]:
     """Return the cumulative work up to each block, by slot."""
     slots, weights = relay.register.slots, [0]
     for block in relay.register.blocks[1:]:
@@ -358,10 +361,10 @@ def _weights(relay: Relayed) -> list[int]:
 
 
 def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
-    """Set up voting engines. The workload arrives in `blocks` batches of `items` transactions, `pace` ns apart."""
-    load = resolved.scenario.workload
+    """Set up voting engines. The workload arrives in `blocks` batches of `batch_size` transactions, `pace` ns apart."""
+    workload = resolved.scenario.workload
     blocks = config.blocks or BLOCKS_DEFAULT
-    items = max(1, load.count // blocks)
+    batch_size = max(1, workload.count // blocks)
     try:
         return EnginesRun(
             protocol=config.protocol,
@@ -371,15 +374,15 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             network=make_model(config.network, config.nodes, config.seed),
             degree=config.degree if config.topology == "regular" else 0,
             blocks=blocks,
-            items=items,
+            items=batch_size,
             block_items=0,  # the default block size: one batch
-            pace=time_for(items, load),
+            pace=time_for(batch_size, workload),
             seed=config.seed,
             policy="quorum",  # votes are delivered together once their count reaches a threshold
             kernel=resolved.scenario.kernel,
             faults=config.faults,
             deadline=config.limit,
-            item_bytes=ITEM_BYTES,
+            item_bytes=TRANSACTION_BYTES,
             loss_ppm=0,
             duplicate_ppm=0,
             wrap=None,
@@ -395,7 +398,7 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     record = _votes_record(result, config, resolved.votes.amounts)
     violations = _vote_violations(run, result)
     last = result.decisions[-1] if result.decisions else None
-    report = _report(
+    report = _make_report(
         config,
         record,
         violations,
@@ -414,11 +417,11 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
 def _vote_violations(run: EnginesRun, result: EnginesReport) -> list[dict[str, Any]]:
     """Check that final blocks do not conflict and that all transactions are decided."""
     violations = []
-    final: dict[int, bytes] = {}
+    final_hashes: dict[int, bytes] = {}
     for node in run.world.nodes:
         for number in range(1, node.chain.finalized.number + 1):
             header = node.chain.canonical(number)
-            if header is not None and final.setdefault(number, header.hash) != header.hash:
+            if header is not None and final_hashes.setdefault(number, header.hash) != header.hash:
                 violations.append(
                     _violation(_AGREEMENT, result.virtual_ns, f"height {number} has two conflicting final blocks")
                 )
@@ -436,14 +439,27 @@ def _votes_record(result: EnginesReport, config: SimConfig, power: Sequence[int]
     """
     record = _new_record(config, power, by_node=False)
     record.end = result.virtual_ns
-    # Genesis. The columns are hash, parent index, height, miner, time, bytes, transactions, work, canonical, final.
-    record.blocks.append(BlockRecord("0x" + bytes(32).hex(), UNKNOWN, 0, UNKNOWN, 0, 0, 0, 1, True, True))
+    # Block 0 is genesis. The positional fields are hash, parent index, height, miner, time, bytes and transactions.
+    record.blocks.append(
+        BlockRecord("0x" + bytes(32).hex(), UNKNOWN, 0, UNKNOWN, 0, 0, 0, work=1, canonical=True, final=True)
+    )
     record.reached.append([0] * config.nodes)
     for index, decision in enumerate(result.decisions, 1):
         block_hash = "0x" + decision.hash.hex()
         transactions = decision.items
         record.blocks.append(
-            BlockRecord(block_hash, index - 1, decision.number, UNKNOWN, decision.made, 0, transactions, 1, True, True)
+            BlockRecord(
+                hash=block_hash,
+                parent=index - 1,
+                height=decision.number,
+                miner=UNKNOWN,
+                born=decision.made,
+                bytes=0,
+                transactions=transactions,
+                work=1,
+                canonical=True,
+                final=True,
+            )
         )
         missing = config.nodes - len(decision.settled)
         record.reached.append([*decision.settled, *[NEVER] * missing])

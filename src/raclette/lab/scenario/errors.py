@@ -17,36 +17,44 @@ from raclette.lab.scenario.text import fill_in
 from raclette.primitives.error_collector import TOLD_MAX
 
 # Keys on which the validity of others depends.
-_ROOTS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.name|ledger|variables|liars)\b")
+_PREREQUISITE_KEYS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.name|ledger|variables|liars)\b")
 # The start of a path into a top-level list, such as "faults[2]". The groups are the list's name and the index.
 _LIST_ENTRY = re.compile(r"(\w+)\[(\d+)\]")
 
 
-def all_mistakes(raw: Mapping[str, Any], read: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
-    """Return the errors that the validator `read` raises for the parsed TOML `raw`. Stop at `TOLD_MAX` errors."""
-    rest: dict[str, Any] = dict(raw)
+def all_mistakes(raw: Mapping[str, Any], validate: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
+    """Return the errors that `validate` raises for the parsed TOML `raw`. Stop at `TOLD_MAX` errors."""
+    remaining: dict[str, Any] = dict(raw)
     # Substitute the "$name" variables first. Otherwise removing a value could cause an error about an unused variable.
     with suppress(ScenarioError):
-        rest = fill_in(raw) | {"variables": {}}
-    rest = deepcopy(rest)
+        remaining = fill_in(raw) | {"variables": {}}
+    remaining = deepcopy(remaining)
     # For each top-level list, the index that each remaining entry has in the file.
-    file_indices: dict[str, list[int]] = {key: list(range(len(v))) for key, v in rest.items() if isinstance(v, list)}
+    file_indices: dict[str, list[int]] = {
+        key: list(range(len(v))) for key, v in remaining.items() if isinstance(v, list)
+    }
     errors: dict[str, ScenarioError] = {}
     while len(errors) < TOLD_MAX:
         try:
-            read(rest)
+            validate(remaining)
         except ScenarioError as error:
             raised = [error, *error.more]
         else:
             break
-        new = {
-            located.path: located for each in raised if (located := _as_written(each, file_indices)).path not in errors
+        new_errors = {
+            located.path: located
+            for each in raised
+            if (located := _with_file_index(each, file_indices)).path not in errors
         }
         # An error about a table or list from which an invalid value was removed counts as caused by that removal.
-        follow_ups = [path for path in new if any(known.startswith((f"{path}[", f"{path}.")) for known in errors)]
-        errors |= {path: located for path, located in new.items() if path not in follow_ups}
-        removed = [_take_out(rest, each.path, file_indices) for each in sorted(raised, key=_list_index, reverse=True)]
-        if not new or not all(removed) or any(_ROOTS.match(path) for path in new):
+        follow_ups = [
+            path for path in new_errors if any(known.startswith((f"{path}[", f"{path}.")) for known in errors)
+        ]
+        errors |= {path: located for path, located in new_errors.items() if path not in follow_ups}
+        removed = [
+            _remove_value(remaining, each.path, file_indices) for each in sorted(raised, key=_list_index, reverse=True)
+        ]
+        if not new_errors or not all(removed) or any(_PREREQUISITE_KEYS.match(path) for path in new_errors):
             break
     return list(errors.values())
 
@@ -57,34 +65,40 @@ def _list_index(error: ScenarioError) -> int:
     return int(match[2]) if match else 0
 
 
-def _as_written(error: ScenarioError, file_indices: Mapping[str, list[int]]) -> ScenarioError:
+def _with_file_index(error: ScenarioError, file_indices: Mapping[str, list[int]]) -> ScenarioError:
     """Return the error with the list index that it has in the file."""
     match = _LIST_ENTRY.match(error.path)
     if match is None or match[1] not in file_indices or int(match[2]) >= len(file_indices[match[1]]):
         return ScenarioError(error.path, error.said)
-    return ScenarioError(f"{match[1]}[{file_indices[match[1]][int(match[2])]}]{error.path[match.end() :]}", error.said)
+    name, index, subpath = match[1], int(match[2]), error.path[match.end() :]
+    return ScenarioError(f"{name}[{file_indices[name][index]}]{subpath}", error.said)
 
 
-def _take_out(raw: dict[str, Any], path: str, file_indices: dict[str, list[int]]) -> bool:
+def _remove_value(raw: dict[str, Any], path: str, file_indices: dict[str, list[int]]) -> bool:
     """Remove the value at `path`, and return whether it existed.
 
     An entry of a top-level list is removed as a whole. So is a table, if the key is missing or selects its variant.
     """
     match = _LIST_ENTRY.match(path)
     if match and match[1] in file_indices:
-        index = int(match[2])
-        if index < len(raw[match[1]]):  # not yet taken out for another mistake
-            del raw[match[1]][index], file_indices[match[1]][index]
+        list_name, index = match[1], int(match[2])
+        if index < len(raw[list_name]):  # another error may have removed the entry already
+            del raw[list_name][index], file_indices[list_name][index]
         return True
-    name, _, rest = path.partition(".")
+    name, _, subpath = path.partition(".")
     table = raw.get(name)
-    if isinstance(table, dict) and rest and rest != _choice(name) and (key := re.split(r"[.\[]", rest)[0]) in table:
+    if (
+        isinstance(table, dict)
+        and subpath
+        and subpath != _variant_key(name)
+        and (key := re.split(r"[.\[]", subpath)[0]) in table
+    ):
         del table[key]
         return True
     return raw.pop(name, None) is not None
 
 
-def _choice(name: str) -> str:
+def _variant_key(name: str) -> str:
     """Return the key that selects the variant of the top-level table `name`, such as "model" for "network"; or ""."""
     for key, field in Scenario.model_fields.items():
         kind = field.annotation

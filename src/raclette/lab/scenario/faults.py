@@ -22,13 +22,13 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import accepted_are, quoted
 from raclette.sim.faults import FAULTS, Fault
 
-# Fields of integers that count nanoseconds though their names do not say so.
-_TIMES = frozenset({"extra", "fsync", "skew"})
+# Fields that are in nanoseconds, although their names lack the suffix `_ns`.
+_DURATION_FIELDS = frozenset({"extra", "fsync", "skew"})
 # Fields that may be negative.
-_SIGNED = frozenset({"skew", "drift_ppm"})
-_NODES = frozenset({"node", "a", "b"})
+_SIGNED_FIELDS = frozenset({"skew", "drift_ppm"})
+_NODE_FIELDS = frozenset({"node", "a", "b"})
 # Fields of every kind, which `FaultSection` has parsed already.
-_COMMON = frozenset({"at", "lasting"})
+_COMMON_FIELDS = frozenset({"at", "lasting"})
 REST = "rest"
 
 
@@ -98,43 +98,43 @@ def fault_kinds() -> Mapping[str, FaultKind]:
     for name, cls in FAULTS.items():
         # The class's docstring becomes the help text, reworded to use the TOML keys.
         summary = " ".join((cls.__doc__ or "").split()).replace("`lasting`", "`for`").replace("` ns", "`")
-        keys = _keys(cls)
+        keys = _fields_by_key(cls)
         for key, field in keys.items():
             summary = summary.replace(f"`{field.name}`", f"`{key}`")
-        possible = vars(cls).get("on_processes")
-        kinds[name] = FaultKind(name, summary, cls, keys, possible if isinstance(possible, bool) else None)
+        on_processes = vars(cls).get("on_processes")  # a property if it depends on the fault's values
+        kinds[name] = FaultKind(name, summary, cls, keys, on_processes if isinstance(on_processes, bool) else None)
     return MappingProxyType(kinds)
 
 
-def _keys(cls: Any) -> dict[str, FaultField]:
+def _fields_by_key(cls: Any) -> dict[str, FaultField]:
     hints = get_type_hints(cls)
     keys = {}
     for each in fields(cls):
-        if each.name in _COMMON:
+        if each.name in _COMMON_FIELDS:
             continue
-        accepted, read = _reader(each.name, hints[each.name])
+        accepted, read = _reader_for_field(each.name, hints[each.name])
         required = each.default is MISSING and each.default_factory is MISSING
         key = each.name.removesuffix("_ppm").removesuffix("_ns")
         keys[key] = FaultField(key, each.name, required, each.default, accepted, read)
     return keys
 
 
-def _reader(name: str, hint: Any) -> tuple[str, Callable[[Any, str, int], Any]]:
+def _reader_for_field(name: str, hint: Any) -> tuple[str, Callable[[Any, str, int], Any]]:
     """Return a description of the accepted values, and their parser."""
-    if name in _NODES:
+    if name in _NODE_FIELDS:
         return "a node number", _read_node
     if name == "times":  # a slowdown factor
-        return f"an integer from 1 to {SLOWNESS_MAX:,}", _read_times
+        return f"an integer from 1 to {SLOWNESS_MAX:,}", _read_slowdown
     if name == "groups":
         return 'groups of nodes: lists of numbers, how many, shares, or "rest"', _read_groups
     if get_origin(hint) is tuple:
-        return "a list of node numbers", lambda value, path, nodes: _read_numbers(value, path, nodes)
+        return "a list of node numbers", lambda value, path, nodes: _read_node_list(value, path, nodes)
     if get_origin(hint) is Literal:
         return " or ".join(f'"{item}"' for item in get_args(hint)), _choice_reader(get_args(hint))
-    signed = name in _SIGNED
+    signed = name in _SIGNED_FIELDS
     if name.endswith("_ppm"):
         return SHARE_ACCEPTED, _reader_from(lambda value: parse_share(value, negative=signed))
-    if name in _TIMES or name.endswith("_ns"):
+    if name in _DURATION_FIELDS or name.endswith("_ns"):
         return DURATION_ACCEPTED, _reader_from(lambda value: parse_duration(value, negative=signed))
     names = {int: "an integer", bool: "true or false", str: "text"}
     return names.get(hint, "a value"), _type_reader(hint, names.get(hint, "a value"))
@@ -174,13 +174,13 @@ def _read_node(value: Any, path: str, nodes: int) -> int:
     return value
 
 
-def _read_times(value: Any, path: str, nodes: int) -> int:
+def _read_slowdown(value: Any, path: str, nodes: int) -> int:
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= SLOWNESS_MAX:
         raise ScenarioError(path, f"{quoted(value)}; accepted is an integer from 1 to {SLOWNESS_MAX:,}")
     return value
 
 
-def _read_numbers(value: Any, path: str, nodes: int) -> tuple[int, ...]:
+def _read_node_list(value: Any, path: str, nodes: int) -> tuple[int, ...]:
     if not isinstance(value, list) or not value:
         raise ScenarioError(path, f"{quoted(value)}; accepted is a list of node numbers, 0 to {nodes - 1}")
     return tuple(_read_node(node, f"{path}[{index}]", nodes) for index, node in enumerate(value))
@@ -192,17 +192,18 @@ def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ..
         raise ScenarioError(
             path, 'accepted is a list of at least two groups: lists of numbers, counts, "30%" or "rest"'
         )
-    named = [
-        _read_numbers(group, f"{path}[{i}]", nodes) if isinstance(group, list) else () for i, group in enumerate(value)
+    explicit_groups = [
+        _read_node_list(group, f"{path}[{i}]", nodes) if isinstance(group, list) else ()
+        for i, group in enumerate(value)
     ]
-    taken = [node for group in named for node in group]
+    taken = [node for group in explicit_groups for node in group]
     if len(set(taken)) != len(taken):
         raise ScenarioError(path, "one node is in two groups")
     free = [node for node in range(nodes) if node not in set(taken)]
     groups: list[tuple[int, ...]] = []
     for index, group in enumerate(value):
         size = _group_size(group, f"{path}[{index}]", nodes, len(free))
-        groups.append(named[index] or tuple(free[:size]))
+        groups.append(explicit_groups[index] or tuple(free[:size]))
         free = free[size:]
     return tuple(groups)
 
@@ -273,8 +274,8 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
     values = {}
     for key, value in fault.details.items():
         if key not in kind.keys:
-            own = [*kind.keys, *(["nodes"] if kind.unfolds else [])]
-            accepted = accepted_are(key, ["at", "for", *own, "repeat", "every"])
+            kind_keys = [*kind.keys, *(["nodes"] if kind.unfolds else [])]
+            accepted = accepted_are(key, ["at", "for", *kind_keys, "repeat", "every"])
             raise ScenarioError(f"{path}.{key}", f"unknown for {kind.name!r}; {accepted}")
         if key == "node" and has_nodes:
             raise ScenarioError(f"{path}.node", "stands beside nodes; accepted is one of the two")

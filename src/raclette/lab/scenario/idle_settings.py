@@ -20,14 +20,17 @@ LOAD_LATENCIES_MIN = 5
 
 def seed_notes(scenario: Scenario, rows: Sequence[Row]) -> list[str]:
     """Return the notes on runs of one scenario. A row has the keys of a run's report and its metrics."""
-    return gather([(row, _of_run(scenario, row)) for row in rows])
+    return gather([(row, _run_notes(scenario, row)) for row in rows])
 
 
 def sweep_notes(runs: Iterable[tuple[Scenario, Row]], keys: Sequence[str]) -> list[str]:
-    """Return the notes on a sweep over `keys`, including the warnings that a single run has in its summary instead."""
+    """Return the notes on a sweep over `keys`.
+
+    Unlike `seed_notes`, they include warnings about liars and faults, which a single run shows in its summary.
+    """
     from raclette.lab.sweep.results import results_of
 
-    return gather([(row, _of_swept_run(scenario, results_of(row))) for scenario, row in runs], keys)
+    return gather([(row, _swept_run_notes(scenario, results_of(row))) for scenario, row in runs], keys)
 
 
 def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) -> list[str]:
@@ -47,15 +50,15 @@ def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) 
     return merged
 
 
-def _of_swept_run(scenario: Scenario, row: Row) -> Iterator[str]:
+def _swept_run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     if row.get("beyond"):
         yield f"The liars exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
     # Repeat the run's choice of liars and faults, to report any share such as "10%" that selected no node.
     yield from say_empty_shares(resolve_finished(scenario, [row["seed"]]))
-    yield from _of_run(scenario, row)
+    yield from _run_notes(scenario, row)
 
 
-def _of_run(scenario: Scenario, row: Row) -> Iterator[str]:
+def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     # `mischief` counts attacks by malicious clients. A custom ledger's code may no longer be importable by now.
     if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
         yield f"workload.mischief had no effect: the ledger {scenario.ledger} has no ATTACKS in lab/adversary.py."

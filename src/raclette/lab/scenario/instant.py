@@ -45,10 +45,21 @@ from raclette.sim.simulate import SimReport
 
 PROTOCOL = "nakamoto"
 # The top-level scenario keys that apply at instant fidelity, besides "attacker".
-ACCEPTED = ("title", "about", "fidelity", "seeds", "checkers", "metrics", "beyond", "expect", "variables", "protocol")
-# If the attacker is expected to find at least this many blocks, a run without a stale block fails `_attacked`.
-AT_STAKE_MIN = 50
-# Parameters of the protocol that mean something without transactions, money and latency.
+ACCEPTED_KEYS = (
+    "title",
+    "about",
+    "fidelity",
+    "seeds",
+    "checkers",
+    "metrics",
+    "beyond",
+    "expect",
+    "variables",
+    "protocol",
+)
+# If the attacker is expected to find at least this many blocks, a run without a stale block fails `_attack_happened`.
+ATTACKER_BLOCKS_MIN = 50
+# The protocol parameters that a scenario may set. The others concern transactions, money or latency.
 PARAMETERS = (
     "fork_choice",
     "difficulty_rule",
@@ -62,7 +73,7 @@ PARAMETERS = (
 )
 
 # The parameters that only some difficulty rules read, each with those rules.
-_OF_RULES = {
+_RULES_BY_PARAMETER = {
     "minimum_difficulty": ("asert", "rising", "ema", "rising-ema"),
     "half_life_s": ("asert", "rising", "ema", "rising-ema"),
     "rise_start_digits": ("rising", "rising-ema"),
@@ -70,10 +81,10 @@ _OF_RULES = {
 }
 
 
-def check_rule(parameters: Mapping[str, Any], usual: str) -> None:
-    """Raise ScenarioError for a parameter that the difficulty rule (default: `usual`) would ignore."""
-    rule = parameters.get("difficulty_rule", usual)
-    for key, rules in _OF_RULES.items():
+def check_rule(parameters: Mapping[str, Any], default_rule: str) -> None:
+    """Raise ScenarioError for a parameter that the difficulty rule (default: `default_rule`) would ignore."""
+    rule = parameters.get("difficulty_rule", default_rule)
+    for key, rules in _RULES_BY_PARAMETER.items():
         if key in parameters and rule not in rules:
             accepted = " or ".join(f'"{name}"' for name in rules)
             raise ScenarioError(
@@ -91,13 +102,13 @@ def check_instant(scenario: Scenario) -> None:
             "(raclette docs write-a-mining-rule)",
         )
     for name, field in Scenario.model_fields.items():
-        if name in scenario.model_fields_set and name not in (*ACCEPTED, "attacker"):
+        if name in scenario.model_fields_set and name not in (*ACCEPTED_KEYS, "attacker"):
             key = field.alias or name
             hint = "; the number of blocks is attacker.blocks" if key == "stop" else ""
             raise ScenarioError(
                 key,
                 "does not apply at instant fidelity, where miners race without a network; accepted are "
-                f"{', '.join(ACCEPTED)} and attacker{hint}",
+                f"{', '.join(ACCEPTED_KEYS)} and attacker{hint}",
             )
     accepted = [*(key for key in protocol.parameters.names() if key not in Parameters.model_fields), *PARAMETERS]
     for key in scenario.protocol.parameters:
@@ -106,7 +117,7 @@ def check_instant(scenario: Scenario) -> None:
             raise ScenarioError(f"protocol.{key}", f"{message}; accepted are name, {', '.join(accepted)}")
     try:
         parse_parameters(protocol.parameters, scenario.protocol.parameters)
-        _world(scenario, scenario.seeds[0])  # built only for the errors that this may raise
+        _make_world(scenario, scenario.seeds[0])  # built only for the errors that this may raise
     except RuleError:  # a fault in the mining rule's code, not in a key of the scenario
         raise
     except ConfigError as error:
@@ -125,7 +136,7 @@ def check_instant(scenario: Scenario) -> None:
             )
 
 
-def _world(scenario: Scenario, seed: int, watcher: RaceRecorder | None = None) -> InstantWorld:
+def _make_world(scenario: Scenario, seed: int, watcher: RaceRecorder | None = None) -> InstantWorld:
     attacker = scenario.attacker
     return InstantWorld(
         attacker.make(),
@@ -143,7 +154,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     scenario, seed = resolved.scenario, resolved.seed
     attacker = scenario.attacker
     recorder = RaceRecorder(seed, attacker.powers, scenario.protocol.name)
-    world = _world(scenario, seed, recorder)
+    world = _make_world(scenario, seed, recorder)
     world.run(attacker.blocks)
     world.finish_attempt()  # plays a double spend that is under way to its end
     record = recorder.finish(world, world.now - EPOCH)  # the world's clock starts at `EPOCH`
@@ -152,6 +163,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     race = Race(attacker, world, record, bool(resolved.beyond))
     checker_names = scenario.checkers or DEFAULT_CHECKERS
     findings = {name: CHECKERS[name](race) for name in checker_names}
+    # Node -1 means that a violation concerns no particular node.
     violations = [
         {"checker": name, "time_ms": record.end // MILLISECOND, "node": -1, "detail": detail}
         for name, detail in findings.items()
@@ -182,7 +194,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
         messages={},
         bytes={},
         lost={},
-        liars={"n00": str(attacker.lie)},
+        liars={"n00": str(attacker.lie)},  # "n00" is the name of node 0
         beyond=bool(resolved.beyond),
         attack=race.attack(),
     )
@@ -217,12 +229,12 @@ class Race:
 
     @property
     def spends(self) -> PrivateChain | None:
-        """The strategy, if it counts double spends."""
+        """The attacker's strategy if it attempts double spends, else None."""
         strategy = self.world.pool.strategy
         return strategy if isinstance(strategy, PrivateChain) else None
 
     def attack(self) -> dict[str, Any]:
-        """Return the report's `attack`: that of `sim.revenue`, plus `gamma` and `published`."""
+        """Return the report's entry "attack", in the format of `sim.revenue` plus "gamma" and "published"."""
         blocks = self.record.blocks
         honest = [node for node in range(self.record.nodes) if node != ATTACKER]
         attacker_results = self._group([ATTACKER], self.revenue)
@@ -244,20 +256,23 @@ class Race:
     def _group(self, nodes: list[int], revenue: Fraction) -> dict[str, Any]:
         """Return the hash share and revenue of these nodes, and their blocks: mined, on the main chain, and stale."""
         power = self.record.power
-        theirs = [block for block in self.record.blocks if block.miner in nodes]
-        main = sum(1 for block in theirs if block.canonical)
+        mined = [block for block in self.record.blocks if block.miner in nodes]
+        on_main_chain = sum(1 for block in mined if block.canonical)
         return {
             "nodes": nodes,
             "hash_share": round(sum(power[node] for node in nodes) / sum(power), DIGITS),
-            "found": len(theirs),
-            "main": main,
-            "stale": len(theirs) - main,
+            "found": len(mined),
+            "main": on_main_chain,
+            "stale": len(mined) - on_main_chain,
             "revenue": round(float(revenue), DIGITS),
         }
 
 
 def published(attacker: Attacker) -> dict[str, float]:
-    """Return closed forms by metric: equation 8 of Eyal and Sirer 2014, equation 1 of Rosenfeld 2014."""
+    """Return the values that published formulas predict for this attacker, by metric name.
+
+    The formulas are equation 8 of Eyal and Sirer 2014, and equation 1 of Rosenfeld 2014.
+    """
     from raclette.lab.experiments.double_spend import rosenfeld
     from raclette.lab.experiments.selfish import revenue
 
@@ -273,7 +288,7 @@ def published(attacker: Attacker) -> dict[str, float]:
 
 # Checkers: each returns a violation's text, or ""
 
-Judge: TypeAlias = Callable[[Race], str]
+Checker: TypeAlias = Callable[[Race], str]
 
 
 def _common_prefix(race: Race) -> str:
@@ -283,8 +298,14 @@ def _common_prefix(race: Race) -> str:
     there is no practical one: a fixed limit applies if the protocol's tolerance is exceeded, and otherwise none.
     `CommonPrefix` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
     """
-    share = -(-race.attacker.share * 1_000 // MILLION)  # per mille, rounded up
-    limit = max(PREFIX_MIN, safe_depth(share)) if share <= SHARE_MAX else PREFIX_BEYOND if race.beyond else None
+    share_per_mille = -(-race.attacker.share * 1_000 // MILLION)  # rounded up
+    limit = (
+        max(PREFIX_MIN, safe_depth(share_per_mille))
+        if share_per_mille <= SHARE_MAX
+        else PREFIX_BEYOND
+        if race.beyond
+        else None
+    )
     depth = max(race.world.reorganisations, default=0)
     if limit is None or depth <= limit:
         return ""
@@ -301,13 +322,16 @@ def _chain_quality(race: Race) -> str:
     if attacker_share >= honest_share or race.height < STRETCH_MIN:
         return ""
     recent = [block for block in race.record.blocks[1:] if block.height > lowest and block.height <= race.height]
-    theirs = sum(1 for block in recent if block.canonical and block.miner == ATTACKER)
-    mined = sum(1 for block in recent if block.miner != ATTACKER)
-    limit = most_of_attackers(mined, attacker_share, honest_share)
-    if theirs <= limit:
+    attacker_blocks = sum(1 for block in recent if block.canonical and block.miner == ATTACKER)
+    honest_mined = sum(1 for block in recent if block.miner != ATTACKER)
+    limit = most_of_attackers(honest_mined, attacker_share, honest_share)
+    if attacker_blocks <= limit:
         return ""
-    stretch = min(STRETCH, race.height)
-    return f"the attacker has {theirs} of the last {stretch} blocks, at most {limit} while the honest found {mined}"
+    window = min(STRETCH, race.height)
+    return (
+        f"the attacker has {attacker_blocks} of the last {window} blocks, "
+        f"at most {limit} while the honest found {honest_mined}"
+    )
 
 
 def _fair_share(race: Race) -> str:
@@ -317,9 +341,9 @@ def _fair_share(race: Race) -> str:
     deviation = isqrt(height * share * (MILLION - share))
     if height * (race.revenue * MILLION - share) <= DEVIATIONS * deviation:
         return ""
-    part = show_share(int(race.revenue * MILLION))
+    earned = show_share(int(race.revenue * MILLION))
     what = "chain" if race.world.mining_rule is None else "rewards"
-    return f"the attacker has {part} of the {what} for {show_share(share)} of the hash power"
+    return f"the attacker has {earned} of the {what} for {show_share(share)} of the hash power"
 
 
 def _double_spend(race: Race) -> str:
@@ -330,23 +354,23 @@ def _double_spend(race: Race) -> str:
     return f"{spends.successes} of {ended} payments were reverted after {spends.confirmations} confirmations"
 
 
-def _attacked(race: Race) -> str:
+def _attack_happened(race: Race) -> str:
     """Check that the attack had an effect, since otherwise the run shows nothing."""
     attacker = race.attacker
     if attacker.strategy == "honest" or not attacker.share:
         return ""
     if not any(block.miner == ATTACKER for block in race.record.blocks[1:]):
         return "the attacker found no block, so nothing was attacked: more attacker.blocks, or a larger share"
-    if attacker.share * attacker.blocks < AT_STAKE_MIN * MILLION:
+    if attacker.share * attacker.blocks < ATTACKER_BLOCKS_MIN * MILLION:
         return ""
     return "" if race.record.stale() else "the attacker neither lost a block nor displaced one"
 
 
 FAIR_SHARE, DOUBLE_SPEND, ATTACKED = "fair-share", "double-spend", "attack-happened"
-CHECKERS: Mapping[str, Judge] = {
+CHECKERS: Mapping[str, Checker] = {
     "common-prefix": _common_prefix,
     "chain-quality": _chain_quality,
-    ATTACKED: _attacked,
+    ATTACKED: _attack_happened,
     FAIR_SHARE: _fair_share,
     DOUBLE_SPEND: _double_spend,
 }

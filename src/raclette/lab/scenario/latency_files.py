@@ -41,8 +41,8 @@ def with_latencies(raw: Mapping[str, Any], folder: Path) -> tuple[Mapping[str, A
         raise ScenarioError(_KEY, message) from None
     except ConfigError as error:
         raise ScenarioError(_KEY, str(error)) from None
-    times = {(a, b): time for a, b, time in reading.items}
-    file_regions = list(dict.fromkeys(a for a, _ in times))
+    latencies_ns = {(source, target): time for source, target, time in reading.items}
+    file_regions = list(dict.fromkeys(source for source, _ in latencies_ns))
     regions = network.get("regions", file_regions)
     if not isinstance(regions, (list, tuple)) or not all(isinstance(region, str) for region in regions):
         raise ScenarioError("network.regions", f"{quoted(regions)}; accepted is a list of names")
@@ -50,7 +50,7 @@ def with_latencies(raw: Mapping[str, Any], folder: Path) -> tuple[Mapping[str, A
         message = f"{network['latencies']} has no region {quoted(unknown[0])}; it has {listing(file_regions)}"
         raise ScenarioError(_KEY, message)
     unused = [region for region in file_regions if region not in regions]
-    matrix = [[f"{times[a, b]}ns" for b in regions] for a in regions]
+    matrix = [[f"{latencies_ns[source, target]}ns" for target in regions] for source in regions]
     summary = reading.summary + [f"  not in network.regions, and not used: {listing(unused)}"] * bool(unused)
     return {**raw, "network": {**network, "regions": regions, "latencies": matrix}}, summary
 
@@ -63,12 +63,12 @@ def latencies_in(text: str) -> Reading[Latency]:
     # arguments are for its messages and summary.
     reading = collect(
         "latency value",
-        ((line, latency[:2], latency) for line, latency in entries),
+        ((line, (source, target), (source, target, time)) for line, (source, target, time) in entries),
         table.remarks,
         lambda latency: f"{latency[0]} to {latency[1]} {show_duration(latency[2])}",
     )
-    pairs = {latency[:2] for latency in reading.items}
-    regions = dict.fromkeys(region for latency in reading.items for region in latency[:2])
+    pairs = {(source, target) for source, target, _ in reading.items}
+    regions = dict.fromkeys(region for source, target, _ in reading.items for region in (source, target))
     if missing := next(((a, b) for a in regions for b in regions if (a, b) not in pairs), None):
         message = f"has no latency from {quoted(missing[0])} to {quoted(missing[1])}"
         raise TextError(f"{message}; accepted is one for each direction, and one within each region")
@@ -98,7 +98,7 @@ def _from_pairs(table: Table) -> Iterator[tuple[int, Latency]]:
 
 
 def _from_matrix(table: Table) -> Iterator[tuple[int, Latency]]:
-    """Read a row for each source and a column for each target; the corner may name the unit."""
+    """Read a row for each source and a column for each target; the top left cell may name the unit."""
     header = table.header
     if header is None or not all(header.cells[1:]):
         raise table.error("no header; accepted is from,to,latency (ms), or a matrix with the regions' names")

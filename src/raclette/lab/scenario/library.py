@@ -11,7 +11,7 @@ from raclette.primitives.text import parse_toml
 
 _SUFFIX = ".toml"
 # Number of nodes to list for a scenario at instant fidelity: the attacking pool and two groups of honest miners.
-GROUPS = 3
+RACE_NODES = 3
 
 
 class Entry(NamedTuple):
@@ -53,7 +53,7 @@ def library() -> list[Entry]:
                 name,
                 raw.get("title", ""),
                 protocol if isinstance(protocol, str) else protocol.get("name", DEFAULT_PROTOCOL),
-                GROUPS if raw.get("fidelity") == "instant" else raw.get("nodes", 4),
+                RACE_NODES if raw.get("fidelity") == "instant" else raw.get("nodes", 4),
                 raw.get("fidelity", "full"),
                 raw.get("expect", "holds"),
             )

@@ -82,7 +82,7 @@ class ScenarioFile:
 def open_scenario(source: str | Path) -> ScenarioFile:
     """Open a file, or else the built-in scenario of that name. Raises ScenarioError if there is neither."""
     path = parse_path(str(source))
-    if path.exists() and not path.is_dir():  # a pipe is as good as a file
+    if path.exists() and not path.is_dir():  # unlike `is_file`, this also accepts a pipe
         try:
             text = read_text(path, size_max=FILE_BYTES_MAX)
         except TextError as error:
@@ -108,29 +108,29 @@ def open_scenario(source: str | Path) -> ScenarioFile:
 
 def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *, beyond: bool = False) -> Scenario:
     """Validate the scenario with `values` set at their paths. `beyond` allows excess liars. Raises ScenarioError."""
-    changes, raw = dict(values or {}), file.raw
+    overrides, raw = dict(values or {}), file.raw
     lines = find_lines(file.text)
 
-    def placed(error: ScenarioError) -> ScenarioError:
+    def with_location(error: ScenarioError) -> ScenarioError:
         """Add file and line to the error. An overridden value is not in the file, and gets line 0 (unknown)."""
-        changed = any(error.path == path or error.path.startswith((f"{path}.", f"{path}[")) for path in changes)
-        return error.within(file.file, 0 if changed else line_of(lines, error.path))
+        is_overridden = any(error.path == path or error.path.startswith((f"{path}.", f"{path}[")) for path in overrides)
+        return error.within(file.file, 0 if is_overridden else line_of(lines, error.path))
 
     errors: list[ScenarioError] = []
     try:
-        overridden = with_values(raw, changes)
+        overridden = with_values(raw, overrides)
     except ScenarioError as error:
         errors = [error, *error.more]
         # Go on with the valid overrides, so that the file's own errors are reported too.
         invalid_paths = {each.path for each in errors}
-        overridden = with_values(raw, {path: value for path, value in changes.items() if path not in invalid_paths})
+        overridden = with_values(raw, {path: value for path, value in overrides.items() if path not in invalid_paths})
     try:
         scenario = scenario_from(overridden, file.folder, beyond=beyond)
     except ScenarioError:
         errors += all_mistakes(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
     if not errors:
         return scenario
-    first, *others = sorted(map(placed, errors), key=lambda error: error.line)
+    first, *others = sorted(map(with_location, errors), key=lambda error: error.line)
     raise ScenarioError(first.path, first.said, file.file, first.line, others)
 
 
@@ -138,7 +138,8 @@ def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool
     """Validate a scenario given as a mapping. Raises ScenarioError without file and line."""
     try:
         # First substitute the "$name" variables, then read the files of latencies and mining policies.
-        scenario = Scenario.model_validate(with_policies(with_latencies(fill_in(raw), folder)[0], folder))
+        expanded, _summary = with_latencies(fill_in(raw), folder)
+        scenario = Scenario.model_validate(with_policies(expanded, folder))
     except ValidationError as error:
         raise explain(Scenario, error) from None
     if beyond:
@@ -192,11 +193,11 @@ def _check_metrics(scenario: Scenario) -> None:
 
 def explain(model: type[BaseModel], error: ValidationError) -> ScenarioError:
     """Convert pydantic's errors into a ScenarioError."""
-    first, *others = (_explain(model, detail) for detail in error.errors())
+    first, *others = (_path_and_message(model, detail) for detail in error.errors())
     return ScenarioError(*first, more=[ScenarioError(*each) for each in others])
 
 
-def _explain(model: type[BaseModel], detail: ErrorDetails) -> tuple[str, str]:
+def _path_and_message(model: type[BaseModel], detail: ErrorDetails) -> tuple[str, str]:
     """Return the key path and the message for one of pydantic's errors."""
     location = detail["loc"]
     path = join("", location)
@@ -204,20 +205,20 @@ def _explain(model: type[BaseModel], detail: ErrorDetails) -> tuple[str, str]:
     if detail["type"] == KEYED:  # raised by a table's own validator through `section.wrong`
         return join(path, [context["key"]]), context["said"]
     if detail["type"] == "extra_forbidden":
-        return path, f"unknown key; {accepted_are(str(location[-1]), _keys(model, location[:-1]))}"
+        return path, f"unknown key; {accepted_are(str(location[-1]), _table_keys(model, location[:-1]))}"
     if detail["type"] == "missing":
         return path, "is missing"
     if detail["type"] == "value_error":
         return path, accepts(detail)
-    return path, f"{_short(detail['input'])}; {accepts(detail)}"
+    return path, f"{_short_repr(detail['input'])}; {accepts(detail)}"
 
 
-def _short(value: Any) -> str:
+def _short_repr(value: Any) -> str:
     text = repr(value)
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 
-def _keys(model: type[BaseModel], location: Sequence[str | int]) -> list[str]:
+def _table_keys(model: type[BaseModel], location: Sequence[str | int]) -> list[str]:
     """Return the keys of the table at `location`."""
     current: Any = model
     for part in location:

@@ -48,19 +48,19 @@ def _ratio(part: float, whole: float, scale: int = 1) -> float | None:
     return scale * part / whole if whole else None
 
 
-def _of_whole_nodes(of: Measure) -> Measure:
+def _needs_whole_nodes(compute: Measure) -> Measure:
     """Restrict a measure to runs with clients and ledgers."""
-    return lambda report, record: None if record.fidelity == "engine" else of(report, record)
+    return lambda report, record: None if record.fidelity == "engine" else compute(report, record)
 
 
-def _of_all_blocks(of: Measure) -> Measure:
+def _needs_all_blocks(compute: Measure) -> Measure:
     """Restrict a measure to records that also have the proposed blocks that did not reach the chain."""
-    return lambda report, record: of(report, record) if record.has_all_blocks else None
+    return lambda report, record: compute(report, record) if record.has_all_blocks else None
 
 
-def _after_warm_up(of: Measure) -> Measure:
+def _after_warm_up(compute: Measure) -> Measure:
     """Restrict a count to runs that outlast their warm-up."""
-    return lambda report, record: None if record.warm_up > record.end else of(report, record)
+    return lambda report, record: None if record.warm_up > record.end else compute(report, record)
 
 
 def _unfinished(report: Report, record: RunRecord) -> int | None:
@@ -68,11 +68,11 @@ def _unfinished(report: Report, record: RunRecord) -> int | None:
     return len(waits.censored) if waits.ended or waits.censored else None
 
 
-def _stale(report: Report, record: RunRecord) -> int:
+def _stale_blocks(report: Report, record: RunRecord) -> int:
     return len(measures.stale_blocks(record))
 
 
-def _made(report: Report, record: RunRecord) -> int:
+def _blocks_made(report: Report, record: RunRecord) -> int:
     """Count the blocks whose fate is known: those on the chain, and the stale ones."""
     return len(measures.decided_blocks(record))
 
@@ -87,7 +87,7 @@ def _liars_blocks(report: Report, record: RunRecord) -> float | None:
 
 
 def _per_block(key: Literal["messages", "bytes"]) -> Measure:
-    def of(report: Report, record: RunRecord) -> float | None:
+    def compute(report: Report, record: RunRecord) -> float | None:
         if record.traffic:
             per_block = measures.traffic_per_block(record)
             return None if per_block is None else per_block[("messages", "bytes").index(key)]
@@ -95,26 +95,26 @@ def _per_block(key: Literal["messages", "bytes"]) -> Measure:
         # not count traffic at all.
         return _ratio(sum(report[key].values()), report["height"]) if report[key] and not record.warm_up else None
 
-    return of
+    return compute
 
 
-def _group(report: Report, name: str = "attacker") -> Mapping[str, Any]:
+def _miner_group(report: Report, name: str = "attacker") -> Mapping[str, Any]:
     """Return a race's results for the "attacker" or the "honest" miners. "found" counts all blocks that they mined."""
     group: Mapping[str, Any] = report["attack"]["groups"][name]
     return group
 
 
 def _stale_percent(name: str) -> Measure:
-    return lambda report, _: _ratio(_group(report, name)["stale"], _group(report, name)["found"], 100)
+    return lambda report, _: _ratio(_miner_group(report, name)["stale"], _miner_group(report, name)["found"], 100)
 
 
 def _gain(report: Report, record: RunRecord) -> float | None:
-    attacker = _group(report)
+    attacker = _miner_group(report)
     return _ratio(attacker["revenue"] - attacker["hash_share"], attacker["hash_share"], 100)
 
 
 def _attempts(report: Report, record: RunRecord) -> int | None:
-    attacker = _group(report)
+    attacker = _miner_group(report)
     return attacker["successes"] + attacker["failures"] if "successes" in attacker else None
 
 
@@ -148,7 +148,7 @@ _ALL = (
         "transactions", "transactions executed", "transactions",
         "transactions that an honest node has executed",
         _WHOLE_RUN,
-        _of_whole_nodes(lambda report, _: report["transactions"]),
+        _needs_whole_nodes(lambda report, _: report["transactions"]),
     ),
     Metric(
         "unfinished", "transactions not executed", "transactions",
@@ -199,19 +199,22 @@ _ALL = (
         "stale-rate", "stale rate", "%",
         "`stale-blocks` of `blocks-made`",
         "as `blocks-made`",
-        _of_all_blocks(lambda report, record: _ratio(_stale(report, record), _made(report, record), 100)), "both",
+        _needs_all_blocks(
+            lambda report, record: _ratio(_stale_blocks(report, record), _blocks_made(report, record), scale=100)
+        ),
+        "both",
     ),
     Metric(
         "blocks-made", "blocks made", "blocks",
         "blocks mined or proposed; under `ballot` each candidate is one",
         "warm-up; blocks above the chain's tip, which are undecided",
-        _of_all_blocks(_after_warm_up(_made)), "both",
+        _needs_all_blocks(_after_warm_up(_blocks_made)), "both",
     ),
     Metric(
         "stale-blocks", "stale blocks", "blocks",
         "blocks made that are not on the chain",
         "as `blocks-made`",
-        _of_all_blocks(_after_warm_up(_stale)), "both",
+        _needs_all_blocks(_after_warm_up(_stale_blocks)), "both",
     ),
     Metric(
         "deepest-reorg", "deepest reorganisation", "blocks",
@@ -291,13 +294,13 @@ _ALL = (
         "share", "attacker's share of the hash power", "0 to 1",
         "the attacker's share of the hash power",
         _WHOLE_RUN,
-        lambda report, _: float(_group(report)["hash_share"]), "races",
+        lambda report, _: float(_miner_group(report)["hash_share"]), "races",
     ),
     Metric(
         "revenue", "attacker's share of the rewards", "0 to 1",
         "block rewards that the chain pays to the attacker; under `nakamoto`, its blocks",
         "stale blocks, unless a mining rule pays for them",
-        lambda report, _: float(_group(report)["revenue"]), "races",
+        lambda report, _: float(_miner_group(report)["revenue"]), "races",
     ),
     Metric(
         "gain", "attacker's gain over a fair share", "%",
@@ -321,7 +324,8 @@ _ALL = (
         "success-rate", "success rate of double spends", "0 to 1",
         "`successes` of `attempts`",
         "as `attempts`",
-        lambda report, record: _ratio(_group(report).get("successes", 0), _attempts(report, record) or 0), "races",
+        lambda report, record: _ratio(_miner_group(report).get("successes", 0), _attempts(report, record) or 0),
+        "races",
     ),
     Metric(
         "attempts", "double spends attempted", "attempts",
@@ -333,18 +337,18 @@ _ALL = (
         "successes", "double spends that succeeded", "attempts",
         "payments that the attacker reverted after their confirmations",
         "as `attempts`",
-        lambda report, _: _group(report).get("successes"), "races",
+        lambda report, _: _miner_group(report).get("successes"), "races",
     ),
     Metric(
         "evidence", "proofs of misbehaviour", "proofs",
         "proofs of misbehaviour at the node that has most",
         _WHOLE_RUN,
-        _of_whole_nodes(lambda report, _: report.get("evidence")),
+        _needs_whole_nodes(lambda report, _: report.get("evidence")),
     ),
 )  # fmt: skip
 METRICS: Mapping[str, Metric] = {metric.name: metric for metric in _ALL}
 # For each rate, the counts of trials and hits from which its confidence interval over several seeds is computed.
-_COUNTS = {"stale-rate": ("blocks-made", "stale-blocks"), "success-rate": ("attempts", "successes")}
+_TRIALS_AND_HITS = {"stale-rate": ("blocks-made", "stale-blocks"), "success-rate": ("attempts", "successes")}
 
 
 def metrics_of(*, race: bool) -> list[str]:
@@ -368,6 +372,6 @@ def measure(
     names: Sequence[str], report: Mapping[str, Any], record: RunRecord, *, race: bool = False
 ) -> dict[str, float]:
     """Return the named metrics (default: all) that the run has, and the counts on which their intervals rest."""
-    names = [*names, *(count for name in names for count in _COUNTS.get(name, ()))]
+    names = [*names, *(count for name in names for count in _TRIALS_AND_HITS.get(name, ()))]
     values = {name: METRICS[name].of(report, record) for name in names or metrics_of(race=race)}
     return {name: round(value, 6) for name, value in values.items() if value is not None}

@@ -22,7 +22,7 @@ _MILLI = 1_000
 # The integer that stands for an amount of 1 in Pareto and normal distributions.
 _UNIT = 1_000_000
 # A sum of 12 uniform draws from a range is nearly normal, with the range's width as standard deviation (Irwin-Hall).
-_IRWIN_HALL = 12
+_IRWIN_HALL_DRAWS = 12
 
 
 def choose(
@@ -40,20 +40,20 @@ def choose(
     random order, skipping each that would bring their `weights` above that share (ppm) of the eligible total.
     """
     if isinstance(choice, tuple):
-        return _named(choice, eligible, path)
+        return _checked_nodes(choice, eligible, path)
     if isinstance(choice, str):
         if choice not in groups:
             known = ", ".join(groups) or "none is defined in [groups]"
             raise ScenarioError(path, f"there is no group {choice!r}; accepted are {known}")
-        return _named(groups[choice], eligible, path)
+        return _checked_nodes(groups[choice], eligible, path)
     shuffled = random.sample(eligible, len(eligible))
     if isinstance(choice, Portion):
-        total, held, selected = sum(weights[node] for node in eligible), 0, []
+        total, selected_weight, selected = sum(weights[node] for node in eligible), 0, []
         for node in shuffled:
             if not weights[node] and choice < MILLION:  # a weightless node would fit any share; only 100 % takes it
                 continue
-            if (held + weights[node]) * MILLION <= choice * total:
-                held += weights[node]
+            if (selected_weight + weights[node]) * MILLION <= choice * total:
+                selected_weight += weights[node]
                 selected.append(node)
         return tuple(sorted(selected))
     if choice > len(eligible):
@@ -61,7 +61,7 @@ def choose(
     return tuple(sorted(shuffled[:choice]))
 
 
-def _named(nodes: Sequence[int], eligible: Sequence[int], path: str) -> tuple[int, ...]:
+def _checked_nodes(nodes: Sequence[int], eligible: Sequence[int], path: str) -> tuple[int, ...]:
     for index, node in enumerate(nodes):
         if node not in eligible:
             accepted = f"{eligible[0]} to {eligible[-1]}" if eligible else "none"
@@ -70,37 +70,39 @@ def _named(nodes: Sequence[int], eligible: Sequence[int], path: str) -> tuple[in
 
 
 def divide(
-    how: Distribution, count: int, groups: Mapping[str, Sequence[int]], random: Random, path: str
+    distribution: Distribution, count: int, groups: Mapping[str, Sequence[int]], random: Random, path: str
 ) -> tuple[int, ...]:
-    """Return the relative amounts of `count` owners. Raises ScenarioError below `path`."""
-    if how.kind == "list":
-        if len(how.values) != count or not sum(how.values):
-            raise ScenarioError(f"{path}.values", f"{len(how.values)} amounts; accepted are {count}, not all of them 0")
-        return how.values
-    if how.kind == "shares":
-        return _by_shares(how.shares, count, groups, path)
-    if how.kind == "zipf":
-        exponent = round(how.exponent * _MILLI)
+    """Return the relative amounts of `count` owners. Raises ScenarioError for a key of the table `path`."""
+    if distribution.kind == "list":
+        if len(distribution.values) != count or not sum(distribution.values):
+            raise ScenarioError(
+                f"{path}.values", f"{len(distribution.values)} amounts; accepted are {count}, not all of them 0"
+            )
+        return distribution.values
+    if distribution.kind == "shares":
+        return _divide_by_shares(distribution.shares, count, groups, path)
+    if distribution.kind == "zipf":
+        exponent = round(distribution.exponent * _MILLI)
         log_count = fixed_point.log2(count)
-        # 1000 * (count / rank) ** how.exponent. The second argument of `exp2` scales its result.
+        # 1000 * (count / rank) ** distribution.exponent. The second argument of `exp2` scales its result.
         amounts = [
             fixed_point.exp2((log_count - fixed_point.log2(rank)) * exponent // _MILLI, _MILLI)
             for rank in range(1, count + 1)
         ]
         random.shuffle(amounts)
         return tuple(amounts)
-    if _by_quantiles(how):
-        amounts = _pareto_masses(round(how.shape * _MILLI), count)
+    if _uses_quantiles(distribution):
+        amounts = _pareto_masses(round(distribution.shape * _MILLI), count)
         random.shuffle(amounts)
         return tuple(amounts)
-    if how.kind == "pareto":
-        shape = round(how.shape * _MILLI)
+    if distribution.kind == "pareto":
+        shape = round(distribution.shape * _MILLI)
         # The arguments are the minimum, the shape as numerator and denominator, and a uniform draw.
         return tuple(fixed_point.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
-    if how.kind == "normal":
-        span = max(1, how.deviation)
-        sums = (sum(random.below(span) for _ in range(_IRWIN_HALL)) for _ in range(count))
-        return tuple(max(1, _UNIT + each - _IRWIN_HALL // 2 * span) for each in sums)
+    if distribution.kind == "normal":
+        span = max(1, distribution.deviation)
+        sums = (sum(random.below(span) for _ in range(_IRWIN_HALL_DRAWS)) for _ in range(count))
+        return tuple(max(1, _UNIT + each - _IRWIN_HALL_DRAWS // 2 * span) for each in sums)
     return (1,) * count
 
 
@@ -108,17 +110,21 @@ def power_notes(scenario: Scenario) -> list[str]:
     """Return a line for the report if the default `sampling` of a Pareto distribution decides hash power or stake."""
     keys = [
         f'{key}.sampling = "random"'
-        for key, how in (("hash-power", scenario.hash_power), ("stake", scenario.stake))
-        if _by_quantiles(how) and "sampling" not in how.model_fields_set
+        for key, distribution in (("hash-power", scenario.hash_power), ("stake", scenario.stake))
+        if _uses_quantiles(distribution) and "sampling" not in distribution.model_fields_set
     ]
     if not keys:
         return []
     return [f"Pareto amounts follow the distribution's quantiles; for independent draws, set {' and '.join(keys)}."]
 
 
-def _by_quantiles(how: Distribution) -> bool:
+def _uses_quantiles(distribution: Distribution) -> bool:
     """Return whether amounts follow Pareto quantiles instead of draws. That needs a finite mean: a shape above 1."""
-    return how.kind == "pareto" and how.sampling == "quantiles" and round(how.shape * _MILLI) > _MILLI
+    return (
+        distribution.kind == "pareto"
+        and distribution.sampling == "quantiles"
+        and round(distribution.shape * _MILLI) > _MILLI
+    )
 
 
 def _pareto_masses(shape: int, count: int) -> list[int]:
@@ -130,10 +136,10 @@ def _pareto_masses(shape: int, count: int) -> list[int]:
     cumulative = [
         fixed_point.exp2(fixed_point.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)
     ]
-    return [more - less for less, more in pairwise([0, *cumulative])]
+    return [upper - lower for lower, upper in pairwise([0, *cumulative])]
 
 
-def _by_shares(
+def _divide_by_shares(
     shares: Mapping[str, int], count: int, groups: Mapping[str, Sequence[int]], path: str
 ) -> tuple[int, ...]:
     members: dict[str, tuple[int, ...]] = {}
@@ -141,29 +147,29 @@ def _by_shares(
         if name not in groups:
             known = ", ".join(groups) or "none is defined in [groups]"
             raise ScenarioError(f"{path}.shares.{name}", f"there is no such group; accepted are {known}")
-        members[name] = _named(groups[name], range(count), f"groups.{name}")
+        members[name] = _checked_nodes(groups[name], range(count), f"groups.{name}")
     if sum(shares.values()) > MILLION:
         raise ScenarioError(f"{path}.shares", "they are more than 100% together")
     return set_shares((1,) * count, [(members[name], shares[name]) for name in shares], f"{path}.shares")
 
 
-def set_shares(amounts: Sequence[int], wanted: Sequence[tuple[Sequence[int], int]], path: str) -> tuple[int, ...]:
-    """Rescale `amounts` exactly, so that each (owners, share in ppm) of `wanted` holds that share of the total.
+def set_shares(amounts: Sequence[int], group_shares: Sequence[tuple[Sequence[int], int]], path: str) -> tuple[int, ...]:
+    """Rescale `amounts` exactly, so that each (owners, share in ppm) of `group_shares` holds that share of the total.
 
     A group splits its share equally, and all other owners keep their ratios. Raises ScenarioError.
     """
-    taken = [owner for owners, _ in wanted for owner in owners]
-    if len(set(taken)) != len(taken):
+    grouped = [owner for owners, _ in group_shares for owner in owners]
+    if len(set(grouped)) != len(grouped):
         raise ScenarioError(path, "one node is in two groups")
-    together = sum(share for _, share in wanted)
-    rest = sum(amount for owner, amount in enumerate(amounts) if owner not in set(taken))
-    if together > MILLION or (together < MILLION and not rest):
-        raise ScenarioError(path, f"the shares make {together / 10_000:g}%; accepted is what leaves 100% in all")
+    total_ppm = sum(share for _, share in group_shares)
+    others_total = sum(amount for owner, amount in enumerate(amounts) if owner not in set(grouped))
+    if total_ppm > MILLION or (total_ppm < MILLION and not others_total):
+        raise ScenarioError(path, f"the shares make {total_ppm / 10_000:g}%; accepted is what leaves 100% in all")
     # The new total is MILLION * base * scale. Every group's size divides `scale`, so nothing is rounded.
-    scale = lcm(*(len(owners) for owners, _ in wanted if owners), 1)
-    base = rest or 1
-    rescaled = [amount * (MILLION - together) * scale for amount in amounts]
-    for owners, share in wanted:
+    scale = lcm(*(len(owners) for owners, _ in group_shares if owners), 1)
+    base = others_total or 1
+    rescaled = [amount * (MILLION - total_ppm) * scale for amount in amounts]
+    for owners, share in group_shares:
         for owner in owners:
             rescaled[owner] = share * base * scale // len(owners)
     return tuple(rescaled)

@@ -16,8 +16,8 @@ from raclette.lab.scenario.values import show_duration
 from raclette.protocols import declaration_of, find_protocol
 
 # Below this stale rate (%), an adaptive difficulty moves too little to change the metrics.
-STALE_NOTICEABLE = 5
-_NOTES = {
+NOTICEABLE_STALE_PERCENT = 5
+_NETWORK_NOTES = {
     "ports": 'Bandwidth limits receiving and sending; network.ports = "sender" limits only sending.',
     "delays": 'A link keeps its random delay briefly; network.delays = "per-message" draws one for each message.',
     "relay": 'A block takes one message per hop; with network.relay = "announced" it takes three.',
@@ -35,7 +35,7 @@ def network_notes(scenario: Scenario) -> list[str]:
         "delays": _has_random_delays(network) and not relays_blocks,
         "relay": relays_blocks,
     }
-    return [note for key, note in _NOTES.items() if matters[key] and key not in network.model_fields_set]
+    return [note for key, note in _NETWORK_NOTES.items() if matters[key] and key not in network.model_fields_set]
 
 
 def _has_random_delays(network: Network) -> bool:
@@ -81,7 +81,7 @@ def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: in
     Each entry of `metrics` has the "mean", and the number of "runs" that measured the metric.
     """
     lines = default_notes(scenario)
-    has_many_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
+    has_many_stale = metrics.get("stale-rate", {}).get("mean", 0) > NOTICEABLE_STALE_PERCENT
     if (
         has_many_stale
         and scenario.fidelity != "instant"

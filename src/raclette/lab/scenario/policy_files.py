@@ -22,7 +22,7 @@ def with_policies(raw: Mapping[str, Any], folder: Path) -> Mapping[str, Any]:
     protocol = raw.get("protocol")
     protocol_name = protocol.get("name") if isinstance(protocol, Mapping) else protocol
 
-    def located(table: Any, key: str, table_path: str) -> Any:
+    def resolve_file(table: Any, key: str, table_path: str) -> Any:
         """Return the table with the file name at `key` resolved. `table_path` names the table in errors."""
         if not isinstance(table, Mapping) or not isinstance(table.get(key), str) or not table[key]:
             return table
@@ -37,10 +37,12 @@ def with_policies(raw: Mapping[str, Any], folder: Path) -> Mapping[str, Any]:
 
     updated = dict(raw)
     if "attacker" in raw:
-        updated["attacker"] = located(raw["attacker"], "policy", "attacker")
+        updated["attacker"] = resolve_file(raw["attacker"], "policy", "attacker")
     if isinstance(raw.get("liars"), list):
         updated["liars"] = [
-            located(liar, "file", f"liars[{i}]") if isinstance(liar, Mapping) and liar.get("kind") == "policy" else liar
+            resolve_file(liar, "file", f"liars[{i}]")
+            if isinstance(liar, Mapping) and liar.get("kind") == "policy"
+            else liar
             for i, liar in enumerate(raw["liars"])
         ]
     return updated

@@ -57,17 +57,17 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
     if scenario.fidelity == "instant":
         return _resolve_race(scenario, seed)
     power, stake = _divide_hash_power(scenario, seed), divide_stake(scenario, seed)
-    votes = _votes(scenario, seed, power, stake)
-    members = _choose_liars(scenario, seed, votes.amounts)
+    votes = _voting_power(scenario, seed, power, stake)
+    liar_groups = _choose_liars(scenario, seed, votes.amounts)
     # A group of liars may set its own share of the hash power, which changes everyone's voting power.
-    power_shares = [(members[i], group.power) for i, group in enumerate(scenario.liars) if group.power is not None]
+    power_shares = [(liar_groups[i], group.power) for i, group in enumerate(scenario.liars) if group.power is not None]
     if power_shares:
         power = set_shares(power, power_shares, "liars")
-        votes = _votes(scenario, seed, power, stake)
+        votes = _voting_power(scenario, seed, power, stake)
     liars = {
-        node: _spec(group, scenario.protocol.name, f"liars[{i}]")
+        node: _liar_spec(group, scenario.protocol.name, f"liars[{i}]")
         for i, group in enumerate(scenario.liars)
-        for node in members[i]
+        for node in liar_groups[i]
     }
     faults = tuple(plan_faults(scenario.faults, scenario.nodes, votes.amounts, scenario.groups, seed))
     return Resolved(
@@ -77,9 +77,9 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
         stake=stake,
         liars={node: liars[node] for node in sorted(liars)},
         faults=faults,
-        beyond=_beyond(scenario, sorted(liars), votes),
+        beyond=_describe_excess(scenario, sorted(liars), votes),
         votes=votes,
-        empty_shares=_empty_shares(scenario, members, faults),
+        empty_shares=_empty_shares(scenario, liar_groups, faults),
     )
 
 
@@ -92,7 +92,10 @@ def is_code_found(scenario: Scenario) -> bool:
 
 
 def resolve_finished(scenario: Scenario, seeds: Iterable[int]) -> list[Resolved]:
-    """Repeat the choice of liars and faults for finished runs; empty without any, or if the code is not found."""
+    """Repeat the choice of liars and faults for the seeds of finished runs.
+
+    Return [] if the scenario has neither liars nor faults, or if its protocol or ledger cannot be loaded.
+    """
     if not (scenario.liars or scenario.faults) or not is_code_found(scenario):
         return []
     return [resolve(scenario, seed) for seed in seeds]
@@ -122,7 +125,7 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
     )
 
 
-def _votes(scenario: Scenario, seed: int, power: tuple[int, ...], stake: tuple[int, ...]) -> VotingPower:
+def _voting_power(scenario: Scenario, seed: int, power: tuple[int, ...], stake: tuple[int, ...]) -> VotingPower:
     """Return the voting power under this hash power and stake."""
     # Prefer the exact relative amounts, since rounding to wei can push an exact tenth above "10%". Wei are needed only
     # if some voters' accounts are outside `stake`, so that all balances have the same unit.
@@ -134,7 +137,7 @@ def _votes(scenario: Scenario, seed: int, power: tuple[int, ...], stake: tuple[i
         return VotingPower(amounts=power)
 
 
-def _beyond(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> str:
+def _describe_excess(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> str:
     """Describe how the liars exceed the protocol's bound, or return ""."""
     protocol, voters = scenario.protocol, scenario.nodes - scenario.observers
     if scenario.changes:
@@ -146,10 +149,12 @@ def _beyond(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> s
     return too_many(protocol.name, liars, voters, votes.amounts, protocol.parameters)
 
 
-def _empty_shares(scenario: Scenario, members: list[tuple[int, ...]], faults: tuple[FaultPlan, ...]) -> dict[str, int]:
+def _empty_shares(
+    scenario: Scenario, liar_groups: list[tuple[int, ...]], faults: tuple[FaultPlan, ...]
+) -> dict[str, int]:
     """Return the shares of liars and faults that select no node, by their keys."""
     planned = {plan.path for plan in faults}
-    empty = {f"liars[{i}]": group.nodes for i, group in enumerate(scenario.liars) if not members[i]}
+    empty = {f"liars[{i}]": group.nodes for i, group in enumerate(scenario.liars) if not liar_groups[i]}
     for index, fault in enumerate(scenario.faults):
         if (path := f"faults[{index}]") not in planned:
             empty[path] = fault.nodes
@@ -170,11 +175,11 @@ def _seats_by_term(scenario: Scenario) -> list[Mapping[int, int]]:
 def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
     """Resolve instant fidelity: a mining race without random choices, whose only liar is the attacking pool, node 0."""
     attacker = scenario.attacker
-    pool, *groups = attacker.powers
-    power = (pool, *(each for each in groups if each))
-    beyond = too_many(scenario.protocol.name, (0,), len(power), power)
-    # The empty tuples are the stake and the faults.
-    return Resolved(scenario, seed, power, (), {0: attacker.lie}, (), beyond, VotingPower("hash power", power))
+    pool, *honest_groups = attacker.powers
+    power = (pool, *(each for each in honest_groups if each))
+    beyond = too_many(scenario.protocol.name, liars=(0,), voters=len(power), power=power)
+    votes = VotingPower("hash power", power)
+    return Resolved(scenario, seed, power, stake=(), liars={0: attacker.lie}, faults=(), beyond=beyond, votes=votes)
 
 
 def refuse_beyond(resolved: Resolved) -> None:
@@ -197,37 +202,37 @@ def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:
     # Choose the liars again with equal weights, which is what `_divide_hash_power` returns without mining.
     groups = _choose_liars(scenario, seed, _divide_hash_power(scenario, seed))
     equal = (1,) * (scenario.nodes - scenario.observers) + (0,) * scenario.observers
-    return not _beyond(scenario, [node for group in groups for node in group], VotingPower(amounts=equal))
+    return not _describe_excess(scenario, [node for group in groups for node in group], VotingPower(amounts=equal))
 
 
 def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list[tuple[int, ...]]:
     """Return the nodes of each group of liars; groups are disjoint."""
     voters = scenario.nodes - scenario.observers
-    seals = find_protocol(scenario.protocol.name).seals
+    uses_mining = find_protocol(scenario.protocol.name).seals
     taken: set[int] = set()
-    members = []
+    liar_groups = []
     for index, group in enumerate(scenario.liars):
         path = f"liars[{index}]"
-        if group.power is not None and not seals:
+        if group.power is not None and not uses_mining:
             raise ScenarioError(f"{path}.power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
-        named = isinstance(group.nodes, (tuple, str))
-        eligible = range(scenario.nodes) if named else [node for node in range(voters) if node not in taken]
+        is_explicit = isinstance(group.nodes, (tuple, str))
+        eligible = range(scenario.nodes) if is_explicit else [node for node in range(voters) if node not in taken]
         random = Random(seed, STREAM_LIARS << 32 | index)  # a separate stream for each group
         nodes = choose(
             group.nodes, eligible=eligible, weights=power, groups=scenario.groups, random=random, path=f"{path}.nodes"
         )
         if taken.intersection(nodes):
-            both = min(taken.intersection(nodes))
-            raise ScenarioError(f"{path}.nodes", f"node {both} lies already; accepted is one lie for each node")
+            duplicate = min(taken.intersection(nodes))
+            raise ScenarioError(f"{path}.nodes", f"node {duplicate} lies already; accepted is one lie for each node")
         taken.update(nodes)
-        members.append(nodes)
+        liar_groups.append(nodes)
     if len(taken) >= scenario.nodes:
         raise ScenarioError("liars", "every node lies; accepted is at least one honest node")
-    return members
+    return liar_groups
 
 
-def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
-    """Return the lie with its parameters as integers in the units of their names."""
+def _liar_spec(group: Liars, protocol: str, path: str) -> LiarSpec:
+    """Return the group's behaviour, with each parameter converted to the unit in its name (as in `delay_ms`)."""
     try:
         kind = find_liar(group.kind, protocol, path="")
     except ConfigError as error:
@@ -235,7 +240,7 @@ def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
     values: dict[str, Any] = {}
     for key, value in group.parameters.items():
         try:
-            name, number = _parameter(kind.parameters, key, value)
+            name, number = _convert_parameter(kind.parameters, key, value)
         except ValueError as error:
             raise ScenarioError(f"{path}.{key}", str(error)) from None
         values[name] = number
@@ -247,7 +252,7 @@ def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
     return LiarSpec.of(group.kind, **values)
 
 
-def _parameter(known: Mapping[str, Any], key: str, value: Any) -> tuple[str, Any]:
+def _convert_parameter(known: Mapping[str, Any], key: str, value: Any) -> tuple[str, Any]:
     """Convert a value with a unit: delay = "300ms" gives ("delay_ms", 300). Raises ValueError."""
     if key not in known and f"{key}_ppm" in known:
         return f"{key}_ppm", parse_share(value)

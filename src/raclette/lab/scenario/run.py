@@ -62,7 +62,7 @@ class Outcome:
     @property
     def numbers(self) -> dict[str, float]:
         """The metrics, and the number of `elections` where mining elects committees."""
-        # A "day" is one committee's period of office. That of day 1 comes from genesis, and is not elected.
+        # A "day" is one committee's period of office. The committee of day 1 comes from genesis, and is not elected.
         days = [day["day"] for day in self.committees.get("committees", ())]
         return self.metrics | ({"elections": max(days) - 1} if days else {})
 
@@ -101,7 +101,7 @@ def run_seed(
     except ConfigError:
         raise
     except Exception as error:
-        return _broken(scenario, seed, EXCEPTION, f"{type(error).__name__}: {error}")
+        return _aborted_outcome(scenario, seed, EXCEPTION, f"{type(error).__name__}: {error}")
     if result.agreed and not result.height:
         no_progress = {
             "checker": Progress.name,
@@ -113,11 +113,11 @@ def run_seed(
     report = result.to_json()
     if run_record is not None and resolved.beyond:
         run_record.conditions.caveats.append(resolved.beyond)
-    race = scenario.fidelity == "instant"
-    metrics = measure(scenario.metrics, report, run_record, race=race) if run_record is not None else {}
-    course = follow(run_record) if run_record is not None and not race else RunAnalysis()
+    is_race = scenario.fidelity == "instant"
+    metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}
+    analysis = follow(run_record) if run_record is not None and not is_race else RunAnalysis()
     committees = committees_of(run_record) if run_record is not None else {}
-    return Outcome(seed, report, metrics, run_record if record else None, course, committees)
+    return Outcome(seed, report, metrics, run_record if record else None, analysis, committees)
 
 
 def check_start(resolved: Resolved, folder: Path = Path()) -> None:
@@ -131,7 +131,7 @@ def check_start(resolved: Resolved, folder: Path = Path()) -> None:
         Simulation(to_config(resolved, folder))
 
 
-def _broken(scenario: Scenario, seed: int, checker: str, detail: str) -> Outcome:
+def _aborted_outcome(scenario: Scenario, seed: int, checker: str, detail: str) -> Outcome:
     """Return the outcome of a run that did not finish."""
     report = {
         "protocol": scenario.protocol.name,
@@ -144,7 +144,7 @@ def _broken(scenario: Scenario, seed: int, checker: str, detail: str) -> Outcome
         "digest": "",
         "violations": [{"checker": checker, "time_ms": -1, "node": -1, "detail": detail}],
     }
-    return Outcome(seed, report, {})
+    return Outcome(seed, report, metrics={})
 
 
 class Job(NamedTuple):
@@ -163,7 +163,7 @@ def run_job(job: Job) -> Outcome:
 
 def outcome_of(job: Job, result: Outcome | Died) -> Outcome:
     """Return a worker's result; its death is a violation."""
-    return _broken(job.scenario, job.seed, WORKER_DIED, str(result)) if isinstance(result, Died) else result
+    return _aborted_outcome(job.scenario, job.seed, WORKER_DIED, str(result)) if isinstance(result, Died) else result
 
 
 def run_scenario(
@@ -193,25 +193,25 @@ def as_expected(scenario: Scenario, outcomes: Sequence[Outcome]) -> bool:
 
 def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[str, Any]:
     """Return the results for JSON. `runs` has all reports; a single run's keys are also at the top level."""
-    single = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
-    first, race = outcomes[0].report, scenario.fidelity == "instant"
+    single_run = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
+    first_report, is_race = outcomes[0].report, scenario.fidelity == "instant"
     beyond_reason = next((reason for o in outcomes if (reason := resolve(scenario, o.seed).beyond)), "")
     metrics = summarise([outcome.metrics for outcome in outcomes])
     # For some mining attacks a paper's formula predicts a metric. Show that value beside the measured one.
-    for metric, value in first.get("attack", {}).get("published", {}).items():
+    for metric, value in first_report.get("attack", {}).get("published", {}).items():
         if metric in metrics:
             metrics[metric]["published"] = value
     digests = "".join(outcome.report["digest"] for outcome in outcomes)
     setting_notes = seed_notes(scenario, [outcome.numbers | outcome.report for outcome in outcomes])
-    return single | {
+    return single_run | {
         "scenario": name,
         "title": scenario.title,
         "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),  # summary sentences
         "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],
         "protocol": scenario.protocol.name,
-        "ledger": first["ledger"] if race else scenario.ledger,
-        "nodes": first["nodes"] if race else scenario.nodes,
-        "network": first["network"],
+        "ledger": first_report["ledger"] if is_race else scenario.ledger,
+        "nodes": first_report["nodes"] if is_race else scenario.nodes,
+        "network": first_report["network"],
         "fidelity": scenario.fidelity,
         "beyond": bool(beyond_reason),
         "beyond_why": beyond_reason,
@@ -219,7 +219,7 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
         "agreed": all(outcome.agreed for outcome in outcomes),
         "expect": scenario.expect,
         "as_expected": as_expected(scenario, outcomes),
-        "digest": first["digest"] if single else sha256(digests.encode()).hexdigest(),
+        "digest": first_report["digest"] if single_run else sha256(digests.encode()).hexdigest(),
         "violations": [{"seed": o.seed, **violation} for o in outcomes for violation in o.violations],
         "metrics": metrics,
         "runs": [outcome.report | outcome.committees | {"metrics": outcome.metrics} for outcome in outcomes],

@@ -14,7 +14,7 @@ from raclette.lab.report.statistics import Estimate, mean, mean_count, mean_shar
 Row: TypeAlias = Mapping[str, Any]
 
 # Metrics that are shares, each with its scale: 100 for a percentage, 1 for a fraction.
-_SHARES = {
+_SHARE_SCALES = {
     "stale-rate": 100,
     "liars-blocks": 100,
     "attacker-stale": 100,
@@ -23,7 +23,7 @@ _SHARES = {
     "revenue": 1,
 }
 # Counts of events that may be rare. `mean_count` gives them an interval even if every run counted 0.
-_COUNTS = frozenset(
+_EVENT_COUNTS = frozenset(
     {
         "stale-blocks",
         "successes",
@@ -44,7 +44,7 @@ _RANGES = {
     "trades.slippage_percent": (-inf, 100.0),
 }
 # Prefix of a flattened report's columns about the "attacker" and the "honest" miners.
-_GROUPS = "attack.groups."
+_GROUP_PREFIX = "attack.groups."
 
 
 def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
@@ -61,34 +61,38 @@ def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
         return None
     if all(isinstance(value, bool) for value in values):
         return share(sum(values), len(values))
-    if metric in _SHARES:
-        return _share(metric, rows).scaled(_SHARES[metric])
-    if metric in _COUNTS:
+    if metric in _SHARE_SCALES:
+        return _estimate_share(metric, rows).scaled(_SHARE_SCALES[metric])
+    if metric in _EVENT_COUNTS:
         return mean_count(values)
     estimate = mean(values)
-    if metric == "gain" and (of_revenue := _gain(rows)) is not None:
-        # The gain is a linear function of the revenue, so it takes its interval from that share's.
-        estimate = estimate._replace(low=of_revenue.low, high=of_revenue.high) if estimate.has_interval else estimate
+    if metric == "gain" and (derived := _estimate_gain(rows)) is not None:
+        # The gain is a linear function of the revenue, so its interval is derived from the revenue's interval.
+        estimate = estimate._replace(low=derived.low, high=derived.high) if estimate.has_interval else estimate
     return estimate.within(*_RANGES.get(metric, (0.0 if min(values) >= 0 else -inf, inf)))
 
 
 def _with_success_rate(row: Row) -> Row:
     """Add `success-rate` to a row that has only its counts, such as a flattened report."""
-    counts = None if "success-rate" in row else _counts("success-rate", row)
-    return {**row, "success-rate": counts[0] / counts[1]} if counts and counts[1] else row
+    counts = None if "success-rate" in row else _hits_and_trials("success-rate", row)
+    successes, attempts = counts or (0, 0)
+    return {**row, "success-rate": successes / attempts} if attempts else row
 
 
-def _share(metric: str, rows: Sequence[Row]) -> Estimate:
+def _estimate_share(metric: str, rows: Sequence[Row]) -> Estimate:
     """Estimate a share from 0 to 1: pooled where the runs count its hits and trials, else the mean of the runs."""
-    counts = [count for row in rows if (count := _counts(metric, row)) is not None and count[1]]
+    # Pooling needs a pair (hits, trials) with at least one trial from every run.
+    counts = [count for row in rows if (count := _hits_and_trials(metric, row)) is not None and count[1]]
     if len(counts) == len(rows):
-        hits, tried = zip(*counts, strict=True)
-        return pooled_share(hits, tried, independent=metric == "success-rate")
-    trials = [max(1.0, size) for row in rows if (size := _trials(metric, row))]
-    return mean_share([row[metric] / _SHARES[metric] for row in rows], trials if len(trials) == len(rows) else None)
+        hits, exact_trials = zip(*counts, strict=True)
+        return pooled_share(hits, exact_trials, independent=metric == "success-rate")
+    trials = [max(1.0, size) for row in rows if (size := _approximate_trials(metric, row))]
+    return mean_share(
+        [row[metric] / _SHARE_SCALES[metric] for row in rows], trials if len(trials) == len(rows) else None
+    )
 
 
-def _counts(metric: str, row: Row) -> tuple[float, float] | None:
+def _hits_and_trials(metric: str, row: Row) -> tuple[float, float] | None:
     """Return a run's hits and trials, or None if the row does not count both."""
     hits = trials = None
     if metric == "stale-rate":
@@ -96,12 +100,12 @@ def _counts(metric: str, row: Row) -> tuple[float, float] | None:
     elif metric == "success-rate":
         hits, trials = row.get("successes"), row.get("attempts")
         if hits is None or trials is None:
-            hits, misses = row.get(f"{_GROUPS}attacker.successes"), row.get(f"{_GROUPS}attacker.failures")
+            hits, misses = row.get(f"{_GROUP_PREFIX}attacker.successes"), row.get(f"{_GROUP_PREFIX}attacker.failures")
             trials = None if hits is None or misses is None else hits + misses
     return None if hits is None or trials is None else (hits, trials)
 
 
-def _trials(metric: str, row: Row) -> float | None:
+def _approximate_trials(metric: str, row: Row) -> float | None:
     """Return about how many trials a run's share rests on, or None if the row does not tell."""
     made, stale = row.get("blocks-made"), row.get("stale-blocks")
     chain_length = row.get("height") if made is None or stale is None else made - stale
@@ -112,20 +116,20 @@ def _trials(metric: str, row: Row) -> float | None:
         trials = made or chain_length
     elif metric in ("attacker-stale", "honest-stale"):
         # The trials are the blocks that the group mined ("found"). Without that count, estimate them by hash power.
-        trials = row.get(f"{_GROUPS}{metric.removesuffix('-stale')}.found")
-        if trials is None and (made or chain_length) and (power := row.get("share")) is not None:
-            trials = (made or chain_length) * (power if metric == "attacker-stale" else 1 - power)
+        trials = row.get(f"{_GROUP_PREFIX}{metric.removesuffix('-stale')}.found")
+        if trials is None and (made or chain_length) and (hash_share := row.get("share")) is not None:
+            trials = (made or chain_length) * (hash_share if metric == "attacker-stale" else 1 - hash_share)
     else:
         trials = chain_length
     return trials
 
 
-def _gain(rows: Sequence[Row]) -> Estimate | None:
+def _estimate_gain(rows: Sequence[Row]) -> Estimate | None:
     """Derive the gain from the revenue, or return None unless all runs have a revenue and the same hash power."""
-    power = rows[0].get("share")
-    if not power or any(row.get("share") != power or row.get("revenue") is None for row in rows):
+    hash_share = rows[0].get("share")
+    if not hash_share or any(row.get("share") != hash_share or row.get("revenue") is None for row in rows):
         return None
-    return _share("revenue", rows).scaled(100 / power, offset=-100)  # 100 * (revenue / power - 1)
+    return _estimate_share("revenue", rows).scaled(100 / hash_share, offset=-100)  # 100 * (revenue / hash_share - 1)
 
 
 def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:

@@ -16,10 +16,10 @@ from raclette.primitives.spelling import did_you_mean, quoted
 from raclette.primitives.text import TextError, parse_toml
 from raclette.protocols import known_protocol
 
-# Longest file read: the library's largest is about 3 KB.
+# Maximum size of a scenario file. The largest built-in scenario has about 3 KB.
 FILE_BYTES_MAX = 1_048_576
 # One part of a path: a key (group 1), or an index in brackets (group 2).
-_PART = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
+_PATH_PART = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
 # A line "[table]" or "[[table]]". Group 1 is the second opening bracket, if any, and group 2 the name.
 _HEADER = re.compile(r"\s*\[(\[?)([^\[\]]+)\]\]?\s*(?:#.*)?")
 _KEY = re.compile(r"\s*([A-Za-z0-9_.-]+|\"[^\"]*\")\s*=")
@@ -48,7 +48,7 @@ def find_lines(text: str) -> dict[str, int]:
         if header:
             name = ".".join(part.strip().strip('"') for part in header[2].split("."))
             table = name
-            if header[1]:
+            if header[1]:  # "[[name]]" starts the next entry of a list
                 last_indices[name] = last_indices.get(name, -1) + 1
                 table = f"{name}[{last_indices[name]}]"
             lines.setdefault(table, number)
@@ -70,26 +70,27 @@ def line_of(lines: Mapping[str, int], path: str) -> int:
 def split(path: str) -> list[str | int]:
     """Split "faults[2].node" or "faults.2.node" into ["faults", 2, "node"]. Raises ScenarioError."""
     parts: list[str | int] = []
-    for match in _PART.finditer(path):
-        parts.append(int(match[2]) if match[2] else int(match[1]) if match[1].isdigit() and parts else match[1])
+    for match in _PATH_PART.finditer(path):
+        key, index = match.groups()
+        parts.append(int(index) if index else int(key) if key.isdigit() and parts else key)
     # `finditer` skips malformed text, so check that the parts give the path again, with ".2" written as "[2]".
     if not parts or join("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
         raise ScenarioError(path, "is no path; accepted is a key as stop.seconds or faults[2].node")
     return parts
 
 
-def _keys(fidelity: Any) -> tuple[str, ...]:
+def _top_level_keys(fidelity: Any) -> tuple[str, ...]:
     return KEYS if fidelity == "instant" else tuple(key for key in KEYS if key not in _INSTANT_KEYS)
 
 
 def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy with `values` set by key path or variable name. Raises ScenarioError for unknown paths only."""
     changed = deepcopy(dict(raw))
-    keys = _keys(values.get("fidelity", raw.get("fidelity")))
+    keys = _top_level_keys(values.get("fidelity", raw.get("fidelity")))
     mistakes = []
     for path, value in values.items():
         try:
-            _put(changed, _resolve_path(path, keys, changed), value, path)
+            _set_at_path(changed, _resolve_path(path, keys, changed), value, path)
         except ScenarioError as error:
             mistakes.append(error)
     if mistakes:
@@ -103,11 +104,11 @@ def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> l
     parts, variables = split(path), raw.get("variables", {})
     if parts[0] in keys:
         return parts
-    if _is_in(variables, parts):
+    if _has_path(variables, parts):
         return ["variables", *parts]
     if path in _parameters_of(raw):
         return ["protocol", path]
-    names = _names(variables)
+    names = _flatten_variables(variables)
     nested_matches = [f"{key}.{path}" for key in keys if isinstance(raw.get(key), Mapping) and path in raw[key]]
     suggestion = f'did you mean "{nested_matches[0]}"? ' if nested_matches else ""
     suggestion = suggestion or did_you_mean(path, names) or did_you_mean(str(parts[0]), keys)
@@ -122,7 +123,7 @@ def _parameters_of(raw: Mapping[str, Any]) -> Container[str]:
     return () if protocol is None else protocol.parameters.model_fields
 
 
-def _is_in(tree: Any, parts: list[str | int]) -> bool:
+def _has_path(tree: Any, parts: list[str | int]) -> bool:
     for part in parts:
         if not isinstance(tree, Mapping) or part not in tree:
             return False
@@ -130,7 +131,7 @@ def _is_in(tree: Any, parts: list[str | int]) -> bool:
     return True
 
 
-def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) -> None:
+def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) -> None:
     """Set the value, creating missing tables; list indices must exist."""
     container: Any = tree
     for depth, part in enumerate(parts):
@@ -143,7 +144,7 @@ def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) ->
             raise ScenarioError(path, f"{join('', parts[:depth])} is no {'list' if isinstance(part, int) else 'table'}")
         elif not is_last and not isinstance(container.get(part), (dict, list)):
             # Expand a shorthand such as `network = "wan"` to `{ model = "wan" }`, so that its value is not lost.
-            selecting_key = _choice(part) if depth == 0 else ""
+            selecting_key = _variant_key(part) if depth == 0 else ""
             container[part] = {selecting_key: container[part]} if selecting_key and part in container else {}
         if is_last:
             container[part] = value
@@ -151,7 +152,7 @@ def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) ->
             container = container[part]
 
 
-def _choice(key: str) -> str:
+def _variant_key(key: str) -> str:
     """Return the key that a string in place of the top-level table `key` sets ("model" for "network"), or ""."""
     field = next(field for name, field in Scenario.model_fields.items() if (field.alias or name) == key)
     kind = field.annotation
@@ -164,25 +165,27 @@ def fill_in(raw: Mapping[str, Any]) -> dict[str, Any]:
     if not isinstance(variables, Mapping):
         raise ScenarioError("variables", f"{variables!r}; accepted is a table of names and values")
     for name in variables:
-        if name in _keys(raw.get("fidelity")):
+        if name in _top_level_keys(raw.get("fidelity")):
             raise ScenarioError(f"variables.{name}", "is a key of the file; accepted is another name")
     used: set[str] = set()
-    filled = {key: value if key == "variables" else _filled(value, key, variables, used) for key, value in raw.items()}
-    for name in _names(variables):
+    filled = {
+        key: value if key == "variables" else _substitute(value, key, variables, used) for key, value in raw.items()
+    }
+    for name in _flatten_variables(variables):
         if name not in used:
             raise ScenarioError(f"variables.{name}", f'is never used; accepted is "${name}" somewhere in the file')
     return filled
 
 
-def _filled(value: Any, path: str, variables: Mapping[str, Any], used: set[str]) -> Any:
+def _substitute(value: Any, path: str, variables: Mapping[str, Any], used: set[str]) -> Any:
     """Substitute the variables in `value` recursively, and add their names to `used`."""
     if isinstance(value, Mapping):
-        return {key: _filled(part, join(path, [key]), variables, used) for key, part in value.items()}
+        return {key: _substitute(part, join(path, [key]), variables, used) for key, part in value.items()}
     if isinstance(value, list):
-        return [_filled(part, join(path, [index]), variables, used) for index, part in enumerate(value)]
+        return [_substitute(part, join(path, [index]), variables, used) for index, part in enumerate(value)]
     if not isinstance(value, str) or not value.startswith("$"):
         return value
-    known = _names(variables)
+    known = _flatten_variables(variables)
     if value[1:] not in known:
         raise ScenarioError(
             path, f"{quoted(value)} is not defined; accepted are {', '.join(f'${name}' for name in known)}"
@@ -191,12 +194,12 @@ def _filled(value: Any, path: str, variables: Mapping[str, Any], used: set[str])
     return known[value[1:]]
 
 
-def _names(variables: Any, prefix: str = "") -> dict[str, Any]:
+def _flatten_variables(variables: Any, prefix: str = "") -> dict[str, Any]:
     """Return the variables by dotted name."""
     flattened: dict[str, Any] = {}
     for name, value in variables.items() if isinstance(variables, Mapping) else ():
         if isinstance(value, Mapping):
-            flattened |= _names(value, f"{prefix}{name}.")
+            flattened |= _flatten_variables(value, f"{prefix}{name}.")
         else:
             flattened[f"{prefix}{name}"] = value
     return flattened

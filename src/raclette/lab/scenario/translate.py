@@ -41,7 +41,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
     scenario = resolved.scenario
     stop, machine = scenario.stop, scenario.machine
     uses_mining = find_protocol(scenario.protocol.name).seals
-    plan = plan_of(scenario, folder)
+    plan = plan_contracts(scenario, folder)
     return SimConfig(
         protocol=scenario.protocol.name,
         ledger=scenario.ledger,
@@ -55,8 +55,8 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         accounts=max(scenario.workload.accounts, len(resolved.stake)),
         balances=in_wei(resolved.stake),
         contracts=plan.creations,
-        workload=with_calls(workload(scenario.workload), plan),
-        faults=tuple(plan.fault for plan in resolved.faults),
+        workload=with_calls(to_sim_workload(scenario.workload), plan),
+        faults=tuple(planned.fault for planned in resolved.faults),
         liars=dict(resolved.liars),
         hash_shares=resolved.power if uses_mining else (),
         checkers=scenario.checkers,
@@ -67,7 +67,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         settle=stop.settle,
         fsync_us=machine.fsync // MICROSECOND,
         cpu_us=machine.cpu // MICROSECOND,
-        slowness=slowness(machine.slowness, scenario.nodes),
+        slowness=slowness_by_node(machine.slowness, scenario.nodes),
         real_keys=machine.real_keys,
         beyond=bool(resolved.beyond),
         changes=tuple(entry.change for entry in scenario.changes),
@@ -82,7 +82,7 @@ def network_spec(network: Network, nodes: int) -> NetworkSpec:
         return replace(spec, latency=network.latency, jitter=network.jitter, bits_per_s=network.bandwidth)
     if network.model not in ("internet-2019", "regions"):
         return spec
-    table = internet_2019() if network.model == "internet-2019" else _table(network)
+    table = internet_2019() if network.model == "internet-2019" else _region_table(network)
     unknown = [name for name in network.nodes if name not in table.names]
     if unknown:
         raise ScenarioError(f"network.nodes.{unknown[0]}", f"is no region; accepted are {', '.join(table.names)}")
@@ -92,7 +92,7 @@ def network_spec(network: Network, nodes: int) -> NetworkSpec:
     return replace(spec, table=table, counts=counts)
 
 
-def _table(network: Network) -> RegionTable:
+def _region_table(network: Network) -> RegionTable:
     return RegionTable(
         names=network.regions,
         latency_ms=tuple(tuple(map(_milliseconds, row)) for row in network.latencies),
@@ -127,7 +127,7 @@ def topology_name(scenario: Scenario, folder: Path) -> str:
     return topology.kind
 
 
-def workload(load: Workload) -> SimWorkload:
+def to_sim_workload(load: Workload) -> SimWorkload:
     """Convert to the simulator's workload."""
     return SimWorkload(
         count=load.count,
@@ -142,7 +142,7 @@ def workload(load: Workload) -> SimWorkload:
     )
 
 
-def plan_of(scenario: Scenario, folder: Path) -> Plan:
+def plan_contracts(scenario: Scenario, folder: Path) -> Plan:
     """Plan the contracts and their calls. Raises ScenarioError."""
     load = scenario.workload
     for key in ("contracts", "calls"):
@@ -164,11 +164,11 @@ def time_for(items: int, load: Workload) -> int:
     return max(1, round(min(DURATION_MAX, items * SECOND / load.rate)))
 
 
-def slowness(written: tuple[int, ...], nodes: int) -> tuple[int, ...]:
+def slowness_by_node(factors: tuple[int, ...], nodes: int) -> tuple[int, ...]:
     """Expand the file's CPU slowdown factors to one for each node. Return () if all are 0, which turns them off."""
-    if not any(written):
+    if not any(factors):
         return ()
-    return written * nodes if len(written) == 1 else written
+    return factors * nodes if len(factors) == 1 else factors
 
 
 def check_run(resolved: Resolved, folder: Path = Path()) -> None:

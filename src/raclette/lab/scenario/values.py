@@ -15,7 +15,7 @@ from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, NA
 
 MILLION = 1_000_000
 # Nanoseconds and bits per second for each unit. The `show_` functions rely on the ascending order.
-_TIMES: dict[str, int] = {
+_NS_PER_UNIT: dict[str, int] = {
     "ns": NANOSECOND,
     "us": MICROSECOND,
     "ms": MILLISECOND,
@@ -23,7 +23,7 @@ _TIMES: dict[str, int] = {
     "min": MINUTE,
     "h": HOUR,
 }
-_RATES: dict[str, int] = {"bit/s": 1, "kbit/s": 10**3, "Mbit/s": 10**6, "Gbit/s": 10**9}
+_BITS_PER_S_PER_UNIT: dict[str, int] = {"bit/s": 1, "kbit/s": 10**3, "Mbit/s": 10**6, "Gbit/s": 10**9}
 # Longest virtual time of a scenario: within 63 bits of nanoseconds, with room to add.
 DURATION_MAX = 1_000_000 * HOUR
 DURATION_ACCEPTED = 'a duration with its unit, as "250ms", "1.5s" or "10min" (ns, us, ms, s, min, h)'
@@ -33,13 +33,13 @@ RATE_ACCEPTED = 'a rate, as "20Mbit/s" (bit/s, kbit/s, Mbit/s, Gbit/s), or "unli
 
 def _split_unit(value: Any) -> tuple[Decimal | None, str]:
     """Split into number (None if invalid) and unit."""
-    text = bare(value) if isinstance(value, str) else ""
+    text = bare(value) if isinstance(value, str) else ""  # `bare` strips white space and invisible characters
     number = text.rstrip(ascii_letters + "/%")
     return parse_decimal(number), text[len(number) :]
 
 
-def _exact(number: Decimal, factor: int) -> int | None:
-    """Return number * factor, or None if that is no integer."""
+def _exact_product(number: Decimal, factor: int) -> int | None:
+    """Return number * factor, or None if that is not an integer."""
     product = number * factor
     return int(product) if product == product.to_integral_value() else None
 
@@ -49,7 +49,7 @@ def parse_duration(value: Any, *, negative: bool = False) -> int:
     if value == 0 and isinstance(value, int) and not isinstance(value, bool):
         return 0
     number, unit = _split_unit(value)
-    time = None if number is None or unit not in _TIMES else _exact(number, _TIMES[unit])
+    time = None if number is None or unit not in _NS_PER_UNIT else _exact_product(number, _NS_PER_UNIT[unit])
     if time is None or abs(time) > DURATION_MAX or (time < 0 and not negative):
         raise ValueError(f"{quoted(value)}; accepted is {DURATION_ACCEPTED}{', of at least 0' if not negative else ''}")
     return time
@@ -61,16 +61,16 @@ def in_common_unit(durations: Sequence[Any]) -> tuple[list[int | float], str]:
     units = [_split_unit(each)[1] for each in durations if isinstance(each, str)]
     if not units:
         raise ValueError(f"{quoted(durations)}; accepted is {DURATION_ACCEPTED}")
-    unit = min(units, key=_TIMES.__getitem__)
-    size = _TIMES[unit]
-    return [time / size if time % size else time // size for time in times], unit
+    unit = min(units, key=_NS_PER_UNIT.__getitem__)
+    unit_ns = _NS_PER_UNIT[unit]
+    return [time / unit_ns if time % unit_ns else time // unit_ns for time in times], unit
 
 
 def parse_seconds(value: Any) -> int:
     """Parse seconds, or a duration with a unit, into nanoseconds. Raises ValueError."""
     if isinstance(value, (int, float)) and not isinstance(value, bool) and value >= 0:
         number = Decimal(repr(value))
-        time = _exact(number, SECOND) if number.is_finite() else None
+        time = _exact_product(number, SECOND) if number.is_finite() else None
         if time is not None and time <= DURATION_MAX:
             return time
     if isinstance(value, str):
@@ -96,7 +96,11 @@ def parse_rate(value: Any) -> int:
     if value == "unlimited":
         return 0
     number, unit = _split_unit(value)
-    rate = None if number is None or unit not in _RATES else _exact(number, _RATES[unit])
+    rate = (
+        None
+        if number is None or unit not in _BITS_PER_S_PER_UNIT
+        else _exact_product(number, _BITS_PER_S_PER_UNIT[unit])
+    )
     if rate is None or rate < 1:
         raise ValueError(f"{quoted(value)}; accepted is {RATE_ACCEPTED}")
     return rate
@@ -104,8 +108,8 @@ def parse_rate(value: Any) -> int:
 
 def show_duration(time: int) -> str:
     """Format nanoseconds in the largest exact unit."""
-    unit = next(name for name in reversed(_TIMES) if time % _TIMES[name] == 0) if time else "s"
-    return f"{time // _TIMES[unit]}{unit}"
+    unit = next(name for name in reversed(_NS_PER_UNIT) if time % _NS_PER_UNIT[name] == 0) if time else "s"
+    return f"{time // _NS_PER_UNIT[unit]}{unit}"
 
 
 def show_share(ppm: int) -> str:
@@ -117,8 +121,8 @@ def show_rate(rate: int) -> str:
     """Format bits per second in the largest exact unit."""
     if not rate:
         return "unlimited"
-    unit = next(name for name in reversed(_RATES) if rate % _RATES[name] == 0)
-    return f"{rate // _RATES[unit]}{unit}"
+    unit = next(name for name in reversed(_BITS_PER_S_PER_UNIT) if rate % _BITS_PER_S_PER_UNIT[name] == 0)
+    return f"{rate // _BITS_PER_S_PER_UNIT[unit]}{unit}"
 
 
 Duration = Annotated[int, BeforeValidator(parse_duration), PlainSerializer(show_duration)]

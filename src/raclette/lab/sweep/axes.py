@@ -57,15 +57,17 @@ def parse_axis(text: str) -> Axis:
     if not (key and values_text and all(map(bare, values_text.split(",")))):
         raise ConfigError(f"--over {text}: accepted is key=first:last:count, key=first:last:count:log or key=a,b,c")
     if "," in key:
-        return _linked(text, [bare(part) for part in key.split(",")], values_text)
+        return _parse_linked_axis(text, [bare(part) for part in key.split(",")], values_text)
     parts = values_text.split(":")
-    values = _range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in values_text.split(",")]
+    values = (
+        _expand_range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in values_text.split(",")]
+    )
     if len(set(map(repr, values))) != len(values):
         raise ConfigError(f"--over {text}: a value occurs twice")
     return Axis(key, tuple(values))
 
 
-def _linked(text: str, keys: Sequence[str], values_text: str) -> Axis:
+def _parse_linked_axis(text: str, keys: Sequence[str], values_text: str) -> Axis:
     """Parse the points of several linked keys. `text` is the whole argument, for errors."""
     if not all(keys):
         raise ConfigError(f"--over {text}: a key is empty; expected a,b=1:10,2:20")
@@ -106,7 +108,7 @@ def parse_value(text: str) -> Value:
     return text if number is None else number
 
 
-def _range(text: str, parts: Sequence[str]) -> list[Value]:
+def _expand_range(text: str, parts: Sequence[str]) -> list[Value]:
     """Expand the `parts` of first:last:count[:log]. `text` is the whole argument, for errors."""
     first, last = map(parse_decimal, parts[:2])
     count = parse_number(parts[2]) if len(parts) > 2 else None
@@ -126,6 +128,7 @@ def _range(text: str, parts: Sequence[str]) -> list[Value]:
     for i in range(count):
         fraction = Decimal(i) / (count - 1)
         value = first * (last / first) ** fraction if is_logarithmic else first + (last - first) * fraction
+        # `adjusted() + 1` is the number of digits before the decimal point.
         rounded = round(value, _DIGITS - max(0, value.adjusted() + 1)) if value else value
         values.append(int(rounded) if has_integer_ends and rounded == rounded.to_integral_value() else float(rounded))
     return values

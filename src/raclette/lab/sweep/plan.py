@@ -115,9 +115,9 @@ class Plan:
 def check_size(axes: Sequence[Axis], seeds: Sequence[int]) -> None:
     """Raise ConfigError for a key on two axes, and for no runs or too many."""
     keys = [key for axis in axes for key in axis.keys]
-    twice = sorted({key for key in keys if keys.count(key) > 1})
-    if twice:
-        raise ConfigError(f"--over {twice[0]}: occurs twice")
+    duplicates = sorted({key for key in keys if keys.count(key) > 1})
+    if duplicates:
+        raise ConfigError(f"--over {duplicates[0]}: occurs twice")
     if not seeds:
         raise ConfigError("--seeds: accepted is at least one")
     count = len(seeds)
@@ -145,9 +145,9 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
     return Plan(scenario, tuple(axes), tuple(seeds), tuple(cells))
 
 
-def revisions_of(protocols: Iterable[str]) -> str:
-    """Return the suffix of a sweep's model. `protocols` names all its features; only those in `REVISIONS` count."""
-    return "".join(f", {name} {REVISIONS[name]}" for name in sorted(REVISIONS.keys() & set(protocols)))
+def revisions_of(features: Iterable[str]) -> str:
+    """Return the model's suffix for a sweep that uses `features`, such as ", full 1, senate 2" (see `REVISIONS`)."""
+    return "".join(f", {name} {REVISIONS[name]}" for name in sorted(REVISIONS.keys() & set(features)))
 
 
 def former_forms(name: str, raw: Mapping[str, Any]) -> list[dict[str, Any]]:

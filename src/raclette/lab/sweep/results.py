@@ -24,7 +24,7 @@ from raclette.version import UNIDENTIFIED, software
 Row: TypeAlias = dict[str, Any]
 JOURNAL, TABLE, SHEET, PLAN = "rows.jsonl", "results.parquet", "results.csv", "sweep.json"
 # Prefix for a result's column if a swept key has the same name.
-RESULT = "result."
+RESULT_PREFIX = "result."
 
 
 class Journal:
@@ -44,7 +44,7 @@ class Journal:
         elif stored_name != plan["plan"]:
             raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
-        self.rows: dict[str, Row] = {row["cell"]: row for row in _rows_in(path)}
+        self.rows: dict[str, Row] = {row["cell"]: row for row in _read_and_repair_journal(path)}
         self._plan = read_json(directory / PLAN)
         stored_versions = self._plan.get("software")
         self.software: list[str] = (
@@ -115,7 +115,7 @@ def stored_plan(directory: Path) -> Any:
     return (isinstance(description, dict) and description.get("plan")) or ""
 
 
-def _rows_in(path: Path) -> list[Row]:
+def _read_and_repair_journal(path: Path) -> list[Row]:
     """Read the rows without a torn last line, and rewrite the file if it differs from them. Raises ConfigError."""
     if not path.exists():
         return []
@@ -128,16 +128,16 @@ def _rows_in(path: Path) -> list[Row]:
             continue
         try:
             row = parse_json(line.strip(" \t,"))
-        except TextError as wrong:
+        except TextError as error:
             if number == len(lines):  # no newline follows, so the write was torn
                 break
-            raise TextError(wrong.said, number, str(path)) from None
+            raise TextError(error.said, number, str(path)) from None  # the same message, with line and file
         if not isinstance(row, dict) or not isinstance(row.get("cell"), str):
             raise TextError("no row of a sweep: it has no cell", number, str(path))
         rows.append(row)
-    written = "".join(json.dumps(row) + "\n" for row in rows).encode()
-    if written != data:
-        write_file(path, written)
+    normalised = "".join(json.dumps(row) + "\n" for row in rows).encode()
+    if normalised != data:
+        write_file(path, normalised)
     return rows
 
 
@@ -181,12 +181,14 @@ def read_rows(path: Path) -> list[Row]:
 
 def beside_values(values: Mapping[str, Any], results: Mapping[str, Any]) -> Row:
     """Join a run's swept values and its results. A result with the name of such a value becomes `result.NAME`."""
-    return {**values, **{RESULT + name if name in values else name: value for name, value in results.items()}}
+    return {**values, **{RESULT_PREFIX + name if name in values else name: value for name, value in results.items()}}
 
 
 def results_of(row: Mapping[str, Any]) -> Row:
     """Return the row with each `result.NAME` also under `NAME`, where it replaces the swept value of that name."""
-    displaced = {name.removeprefix(RESULT): value for name, value in row.items() if name.startswith(RESULT)}
+    displaced = {
+        name.removeprefix(RESULT_PREFIX): value for name, value in row.items() if name.startswith(RESULT_PREFIX)
+    }
     return {**row, **displaced}
 
 

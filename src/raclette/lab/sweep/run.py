@@ -56,11 +56,11 @@ _Answer = Row | _OtherCode
 
 
 @contextmanager
-def client_of(scheduler: str) -> Iterator[Any]:
+def connect_to_scheduler(scheduler: str) -> Iterator[Any]:
     """Connect to the dask scheduler at that address. Raises ConfigError."""
     from distributed import Client
 
-    with _silent(("distributed", "distributed.client")):
+    with _silence_loggers(("distributed", "distributed.client")):
         try:
             client = Client(scheduler, timeout=CONNECT_S)
         except (OSError, ValueError) as error:
@@ -70,7 +70,7 @@ def client_of(scheduler: str) -> Iterator[Any]:
 
 
 @contextmanager
-def _silent(names: Sequence[str]) -> Iterator[None]:
+def _silence_loggers(names: Sequence[str]) -> Iterator[None]:
     """Silence these loggers: dask logs a traceback for each reconnection attempt."""
     loggers = [logging.getLogger(name) for name in names]
     levels = [logger.level for logger in loggers]
@@ -99,9 +99,9 @@ def run_sweep(
     """
     missing = [cell for cell in plan.cells if cell.name not in journal.rows]
 
-    def keep(row: _Answer) -> None:
+    def save_row(row: _Answer) -> None:
         if isinstance(row, _OtherCode):
-            raise _own_code_refusal(plan.code, row, on_cluster=scheduler is not None)
+            raise _changed_files_error(plan.code, row, on_cluster=scheduler is not None)
         journal.add(row)
         if progress is not None:
             progress(row)
@@ -110,13 +110,13 @@ def run_sweep(
         return
     if scheduler is None:
         for row in _run_locally(plan, missing, run, usable_cores() if workers is None else workers):
-            keep(row)
+            save_row(row)
         return
     # This sends nothing. It warns if the code depends on objects that exist only in this process.
     plan.code.send_to("the workers of dask")
     try:
-        with client_of(scheduler) as client:
-            _run_on_cluster(client, plan, missing, run, keep)
+        with connect_to_scheduler(scheduler) as client:
+            _run_on_cluster(client, plan, missing, run, save_row)
     except CancelledError:
         kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {journal.directory}"
         raise SchedulerGone(
@@ -133,13 +133,13 @@ def _run_locally(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) 
         return
     with Workers(work, count) as processes:
         for cell, row in processes.run(iter(cells)):
-            yield _failed(cell, f"KilledWorker: {row}") if isinstance(row, Died) else row
+            yield _error_row(cell, f"KilledWorker: {row}") if isinstance(row, Died) else row
 
 
 def _run_on_cluster(
-    client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[_Answer], None]
+    client: Any, plan: Plan, missing: list[Cell], run: RunCell, save_row: Callable[[_Answer], None]
 ) -> None:
-    """Keep one cell submitted for each worker thread until all are done, and pass each answer to `keep`."""
+    """Keep one cell submitted for each worker thread until all are done, and pass each answer to `save_row`."""
     from distributed import KilledWorker
 
     scenario = dict(plan.scenario)
@@ -169,8 +169,8 @@ def _run_on_cluster(
         cell, error = running.pop(future), future.exception()
         # `run_cell` catches the run's own exceptions, so any other error means that the run could not start.
         if error is not None and not isinstance(error, KilledWorker):
-            raise _refusal(client, error)
-        keep(future.result() if error is None else _failed(cell, f"KilledWorker: {error}"))
+            raise _worker_version_error(client, error)
+        save_row(future.result() if error is None else _error_row(cell, f"KilledWorker: {error}"))
         if error is not None:
             # Recount at once. Otherwise the next cell would queue behind another, on a worker that may die too.
             recount_at = 0.0
@@ -218,7 +218,7 @@ def _run_with_own_code(code: MeasuredCode, run: RunCell, scenario: Mapping[str, 
     return row
 
 
-def _own_code_refusal(code: MeasuredCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
+def _changed_files_error(code: MeasuredCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
     """Explain a mismatch of the user's files: if the local ones still match the plan, a remote worker has others."""
     if on_cluster and not code.difference():
         return ConfigError(
@@ -232,20 +232,20 @@ def _own_code_refusal(code: MeasuredCode, answer: _OtherCode, *, on_cluster: boo
     )
 
 
-def _refusal(client: Any, error: BaseException) -> ConfigError:
+def _worker_version_error(client: Any, error: BaseException) -> ConfigError:
     """Describe the workers with other code, after one has failed to start a cell with `error`."""
     # Each worker's address maps to its version, or to the exception raised while it imported `software`.
     versions = client.run(pickle.loads, _pickled_call(software), on_error="return")
     templates = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
-    others = [
+    mismatches = [
         f"worker {address} has {templates[type(answer)].format(answer)}"
         for address, answer in sorted(versions.items())
         if type(answer) in templates and answer != software()
     ]
-    more = f" ({len(others)} of {len(versions)} workers differ)" if len(others) > 1 else ""
-    what = others[0] + more if others else f"a worker cannot start a run ({type(error).__name__}: {error})"
+    more = f" ({len(mismatches)} of {len(versions)} workers differ)" if len(mismatches) > 1 else ""
+    problem = mismatches[0] + more if mismatches else f"a worker cannot start a run ({type(error).__name__}: {error})"
     return ConfigError(
-        f"--scheduler: {what}; expected Raclette {software()}, as here. Install it and restart the workers; "
+        f"--scheduler: {problem}; expected Raclette {software()}, as here. Install it and restart the workers; "
         "the same command then resumes the sweep"
     )
 
@@ -255,7 +255,7 @@ def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
     try:
         results = run(scenario, cell.values, cell.seed)
     except Exception:
-        return _failed(cell, traceback.format_exc())
+        return _error_row(cell, traceback.format_exc())
     return beside_values(_identifying_columns(cell), {"error": ""} | results)
 
 
@@ -263,5 +263,5 @@ def _identifying_columns(cell: Cell) -> Row:
     return {"cell": cell.name, **dict(cell.values), "seed": cell.seed}
 
 
-def _failed(cell: Cell, why: str) -> Row:
+def _error_row(cell: Cell, why: str) -> Row:
     return _identifying_columns(cell) | {"error": why, "agreed": False}

@@ -23,14 +23,14 @@ _IGNORED_KEYS = {"title", "about", "variables", "seeds"}
 _RESERVED_COLUMNS = {"cell", "error", "agreed", "as_expected", "violated"}
 
 
-def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
-    """Run `given["scenario"]` with `values` under `seed`, and return its row. Raises ScenarioError.
+def run_scenario_cell(inputs: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
+    """Run `inputs["scenario"]` with `values` under `seed`, and return its row. Raises ScenarioError.
 
-    `given["scenario"]` is the parsed TOML, `given["folder"]` the base of its relative paths, and `given["beyond"]`
+    `inputs["scenario"]` is the parsed TOML, `inputs["folder"]` the base of its relative paths, and `inputs["beyond"]`
     allows more Byzantine nodes than the protocol tolerates.
     """
-    folder = Path(given["folder"])
-    scenario = scenario_from(with_values(given["scenario"], dict(values)), beyond=given["beyond"], folder=folder)
+    folder = Path(inputs["folder"])
+    scenario = scenario_from(with_values(inputs["scenario"], dict(values)), beyond=inputs["beyond"], folder=folder)
     outcome = run_seed(scenario, seed, folder)
     return row_of(scenario, outcome.report, outcome.numbers)
 
@@ -56,10 +56,12 @@ def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]]
     """Raise ConfigError for an axis that does not change the run, or whose name a sweep needs for its verdicts."""
     for key in (key for axis in axes for key in axis.keys if key in _RESERVED_COLUMNS):
         raise ConfigError(f"--over {key}: a sweep has a column of that name; give the variable another name")
-    first = dict(pair for axis in axes for pair in axis.settings()[0])
+    first_point = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
         # Compare the axis's first two points, with every other axis at its first.
-        runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_IGNORED_KEYS) for pairs in axis.settings()[:2]]
+        runs = [
+            scenario_of(first_point | dict(pairs)).model_dump(exclude=_IGNORED_KEYS) for pairs in axis.settings()[:2]
+        ]
         if len(runs) > 1 and runs[0] == runs[1]:
             raise ConfigError(
                 f"--over {','.join(axis.keys)}: changes nothing in a run; the seeds are --seeds and --first"
