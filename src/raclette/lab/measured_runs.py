@@ -11,7 +11,7 @@ from raclette.lab.workers import Died, Item, Result, each
 from raclette.sim.measured_code import MeasuredCode
 
 
-def run_confirmed(code: MeasuredCode, run: Callable[[Item], Result], item: Item) -> Result:
+def run_with_code_check(code: MeasuredCode, run: Callable[[Item], Result], item: Item) -> Result:
     """Return `run(item)`. Raises ConfigError if this process's code differs from `code` before or after the run."""
     code.confirm()
     result = run(item)
@@ -27,4 +27,4 @@ def each_run(
     All runs stay in this process if a worker could not load the same code from files (`code.processes` decides that).
     Raises ConfigError if a fingerprinted file is edited meanwhile.
     """
-    return each(partial(run_confirmed, code, run), items, code.processes(min(jobs, len(items))))
+    return each(partial(run_with_code_check, code, run), items, code.processes(min(jobs, len(items))))

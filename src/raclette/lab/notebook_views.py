@@ -29,7 +29,7 @@ from raclette.store.installation import install_command
 ROWS_SHOWN = 10
 
 
-def of_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence[str] = ()) -> str:
+def render_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence[str] = ()) -> str:
     """Render one run: its summary, `notes`, figures and metrics."""
     figures = main_figures(Run(outcome.report, outcome.record)) if outcome.record is not None else []
     metrics = rows_html(("metric", "value"), list(outcome.metrics.items()))
@@ -39,7 +39,7 @@ def of_run(title: str, scenario: Scenario, outcome: Outcome, notes: Sequence[str
     )
 
 
-def of_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: Sequence[Row]) -> str:
+def render_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: Sequence[Row]) -> str:
     """Render runs of one scenario: their summary, the figures if their records were kept, and estimates."""
     sentences = answer([each.report for each in outcomes], [each.course for each in outcomes], scenario)
     sentences += seed_notes(scenario, rows)
@@ -52,7 +52,7 @@ def of_seeds(title: str, scenario: Scenario, outcomes: Sequence[Outcome], rows: 
     return _page(title, sentences, main_figures(*runs) if runs else [], table + _excerpt_html((), rows))
 
 
-def of_sweep(title: str, axes: Sequence[Axis], rows: Sequence[Row], notes: Sequence[str] = ()) -> str:
+def render_sweep(title: str, axes: Sequence[Axis], rows: Sequence[Row], notes: Sequence[str] = ()) -> str:
     """Render a sweep: its summary, `notes`, and a figure for each default metric (`usual_metrics`) that varies."""
     sentences, figures = sweep_overview(rows, axes)
     return _page(title, [*sentences, *notes], figures, _excerpt_html(axes, rows))

@@ -15,7 +15,7 @@ from os import PathLike
 from typing import Any, NamedTuple
 
 from raclette.lab import notebook_views
-from raclette.lab.measured_runs import run_confirmed
+from raclette.lab.measured_runs import run_with_code_check
 from raclette.lab.python_values import read_axes, read_overrides, read_seeds, read_source, whole_number
 from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario, with_values
 from raclette.lab.scenario.idle_settings import seed_notes, sweep_notes
@@ -23,7 +23,7 @@ from raclette.lab.scenario.named_files import named_files
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
 from raclette.lab.sweep.plan import check_size, combinations
-from raclette.lab.sweep.results import beside_values
+from raclette.lab.sweep.results import join_values_and_results
 from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
 from raclette.primitives.errors import ConfigError
@@ -49,7 +49,7 @@ class Run(dict[str, Any]):
         self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: MeasuredCode | None = None
     ) -> None:
         results = row_of(job.scenario, outcome.report, outcome.numbers)
-        super().__init__(beside_values({**values, "seed": job.seed}, results))
+        super().__init__(join_values_and_results({**values, "seed": job.seed}, results))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
         self._code = code or MeasuredCode()
@@ -62,7 +62,7 @@ class Run(dict[str, Any]):
                 self._outcome = self._repeat_with_record()
             except ConfigError as error:
                 notes.append(f"The run cannot be repeated for its figures: {error}.")
-        return notebook_views.of_run(self._title, self._job.scenario, self._outcome, notes)
+        return notebook_views.render_run(self._title, self._job.scenario, self._outcome, notes)
 
     def _repeat_with_record(self) -> Outcome:
         [(_, outcome)] = _execute([self._job._replace(record=True)], self._code, jobs=1)
@@ -84,8 +84,8 @@ class Table(list[Run]):
         if self._axes or not self:
             keys = [key for axis in self._axes for key in axis.keys]
             notes = sweep_notes(((run._job.scenario, run) for run in self), keys)
-            return notebook_views.of_sweep(self._title, self._axes, self, notes)
-        return notebook_views.of_seeds(self._title, self[0]._job.scenario, [run._outcome for run in self], self)
+            return notebook_views.render_sweep(self._title, self._axes, self, notes)
+        return notebook_views.render_seeds(self._title, self[0]._job.scenario, [run._outcome for run in self], self)
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
         """Give IPython a few rows as the text form, which a notebook stores beside the figures."""
@@ -191,7 +191,7 @@ def _run(
 
 def _run_numbered(code: MeasuredCode, item: tuple[int, Job]) -> Outcome:
     _index, job = item
-    return run_confirmed(code, run_job, job)
+    return run_with_code_check(code, run_job, job)
 
 
 def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tuple[int, Outcome]]:

@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import BeforeValidator, Field, PlainSerializer, model_validator
 
-from raclette.lab.scenario.section import Section, wrong
+from raclette.lab.scenario.section import Section, key_error
 from raclette.lab.scenario.values import MILLION, parse_share, show_share
 from raclette.primitives.spelling import quoted
 from raclette.sim.attacks import Honest, PrivateChain, SavedPolicy, Selfish, Strategy, Stubborn, Withhold
@@ -99,8 +99,7 @@ class Attacker(Section):
     @model_validator(mode="after")
     def _has_policy(self) -> Self:
         if self.strategy == "policy" and not self.policy:
-            # `wrong(key, message)` builds a validation error that points to that key.
-            raise wrong("policy", "is missing; accepted is a file from `raclette lab attack --save FILE`")
+            raise key_error("policy", "is missing; accepted is a file from `raclette lab attack --save FILE`")
         return self
 
     def make(self) -> Strategy:

@@ -1,4 +1,4 @@
-"""Scenarios at engine fidelity (*light* runs): up to thousands of consensus engines without clients or ledgers.
+"""Scenarios at engine fidelity: up to thousands of consensus engines without clients or ledgers.
 
 An *engine* is a protocol's state machine without the node around it. A protocol that `seals` its blocks by proof of
 work runs on the block relay of `sim.relay`; voting protocols run on `sim.engines`. A `Resolved` is a scenario with the
@@ -14,10 +14,10 @@ from typing import Any
 from raclette.chain.header import Header
 from raclette.lab.scenario.instant import PARAMETERS as RACE_PARAMETERS
 from raclette.lab.scenario.instant import PROTOCOL as NAKAMOTO
-from raclette.lab.scenario.instant import check_rule
+from raclette.lab.scenario.instant import check_difficulty_parameters
 from raclette.lab.scenario.resolve import Resolved
 from raclette.lab.scenario.section import ScenarioError, Section
-from raclette.lab.scenario.translate import time_for, to_config
+from raclette.lab.scenario.translate import arrival_span_ns, to_config
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -54,7 +54,7 @@ _LIVENESS, _AGREEMENT = "liveness", "agreement"
 CHECKERS = (_AGREEMENT, _LIVENESS)
 
 
-def check_light(resolved: Resolved) -> None:
+def check_engine_scenario(resolved: Resolved) -> None:
     """Raise ScenarioError if the scenario cannot run at engine fidelity."""
     scenario = resolved.scenario
     uses_mining = find_protocol(scenario.protocol.name).seals
@@ -102,10 +102,10 @@ def _check_miners(resolved: Resolved) -> None:
                 f"protocol.{key}",
                 f"does not apply at engine fidelity, where blocks are empty; accepted: name, {', '.join(PARAMETERS)}",
             )
-    check_rule(protocol.parameters, default_rule(protocol.parameters))
+    check_difficulty_parameters(protocol.parameters, default_difficulty_rule(protocol.parameters))
 
 
-def default_rule(parameters: Mapping[str, Any]) -> str:
+def default_difficulty_rule(parameters: Mapping[str, Any]) -> str:
     """Return the difficulty rule of a scenario that names none: "fixed", unless it sets an adaptive rule's parameter.
 
     An adaptive rule is not the default because it needs many half-lives to settle, and until then the stale rate
@@ -123,7 +123,7 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
             )
 
 
-def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
+def run_engines(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     """Run the scenario at engine fidelity. Raises ScenarioError."""
     config = to_config(resolved)
     report, record = (_run_relay if find_protocol(config.protocol).seals else _run_votes)(resolved, config)
@@ -131,7 +131,7 @@ def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     return report, record
 
 
-def prepare_light(resolved: Resolved) -> None:
+def prepare_engines(resolved: Resolved) -> None:
     """Set up a run without starting it, only to raise any ScenarioError that the setup causes."""
     config = to_config(resolved)
     if find_protocol(config.protocol).seals:
@@ -254,7 +254,7 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
 
 
 def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
-    parameters = {"difficulty_rule": default_rule(config.parameters), **config.parameters}
+    parameters = {"difficulty_rule": default_difficulty_rule(config.parameters), **config.parameters}
     if "block_interval_s" not in parameters:
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
     parameters.pop("initial_difficulty", None)  # `_hash_rates` expresses it through the miners' rates
@@ -376,7 +376,7 @@ def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
             blocks=blocks,
             items=batch_size,
             block_items=0,  # the default block size: one batch
-            pace=time_for(batch_size, workload),
+            pace=arrival_span_ns(batch_size, workload),
             seed=config.seed,
             policy="quorum",  # votes are delivered together once their count reaches a threshold
             kernel=resolved.scenario.kernel,

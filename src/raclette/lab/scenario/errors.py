@@ -13,7 +13,7 @@ from typing import Any
 
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.section import ScenarioError, Section
-from raclette.lab.scenario.text import fill_in
+from raclette.lab.scenario.text import substitute_variables
 from raclette.primitives.error_collector import TOLD_MAX
 
 # Keys on which the validity of others depends.
@@ -22,12 +22,12 @@ _PREREQUISITE_KEYS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.nam
 _LIST_ENTRY = re.compile(r"(\w+)\[(\d+)\]")
 
 
-def all_mistakes(raw: Mapping[str, Any], validate: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
+def collect_errors(raw: Mapping[str, Any], validate: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
     """Return the errors that `validate` raises for the parsed TOML `raw`. Stop at `TOLD_MAX` errors."""
     remaining: dict[str, Any] = dict(raw)
     # Substitute the "$name" variables first. Otherwise removing a value could cause an error about an unused variable.
     with suppress(ScenarioError):
-        remaining = fill_in(raw) | {"variables": {}}
+        remaining = substitute_variables(raw) | {"variables": {}}
     remaining = deepcopy(remaining)
     # For each top-level list, the index that each remaining entry has in the file.
     file_indices: dict[str, list[int]] = {

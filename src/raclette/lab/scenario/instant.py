@@ -81,7 +81,7 @@ _RULES_BY_PARAMETER = {
 }
 
 
-def check_rule(parameters: Mapping[str, Any], default_rule: str) -> None:
+def check_difficulty_parameters(parameters: Mapping[str, Any], default_rule: str) -> None:
     """Raise ScenarioError for a parameter that the difficulty rule (default: `default_rule`) would ignore."""
     rule = parameters.get("difficulty_rule", default_rule)
     for key, rules in _RULES_BY_PARAMETER.items():
@@ -123,7 +123,7 @@ def check_instant(scenario: Scenario) -> None:
     except ConfigError as error:
         path, _, message = str(error).removeprefix("config.").partition(": ")
         raise ScenarioError(path, message) from None
-    check_rule(scenario.protocol.parameters, "fixed")
+    check_difficulty_parameters(scenario.protocol.parameters, "fixed")
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(

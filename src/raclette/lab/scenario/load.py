@@ -4,7 +4,7 @@ file = open_scenario("flaky-network")
 scenario = read_scenario(file, {"stop.seconds": 30})
 
 A scenario's *fidelity* selects what is simulated, and so which checks apply: whole nodes ("full"), only consensus
-engines ("engine", `check_light`), or a mining race ("instant"). *Liars* are Byzantine nodes, and `beyond` allows more
+engines ("engine"), or a mining race ("instant"). *Liars* are Byzantine nodes, and `beyond` allows more
 of them than the protocol tolerates. A `ScenarioError` has the key's `path` (empty for the whole file), the message in
 `said`, and further errors in `more`.
 """
@@ -19,17 +19,17 @@ from typing import Any, get_args
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
-from raclette.lab.scenario.engine import check_light
-from raclette.lab.scenario.errors import all_mistakes
+from raclette.lab.scenario.engine import check_engine_scenario
+from raclette.lab.scenario.errors import collect_errors
 from raclette.lab.scenario.instant import check_instant
 from raclette.lab.scenario.latency_files import with_latencies
 from raclette.lab.scenario.library import library_text, scenario_names
 from raclette.lab.scenario.metrics import check_metrics
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.policy_files import with_policies
-from raclette.lab.scenario.resolve import refuse_beyond, resolve
-from raclette.lab.scenario.section import KEYED, ScenarioError, join
-from raclette.lab.scenario.text import FILE_BYTES_MAX, fill_in, find_lines, line_of, parse, with_values
+from raclette.lab.scenario.resolve import refuse_excess_liars, resolve
+from raclette.lab.scenario.section import KEYED, ScenarioError, join_path
+from raclette.lab.scenario.text import FILE_BYTES_MAX, find_lines, line_of, parse, substitute_variables, with_values
 from raclette.lab.scenario.translate import check_run
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are, did_you_mean
@@ -127,7 +127,7 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
     try:
         scenario = scenario_from(overridden, file.folder, beyond=beyond)
     except ScenarioError:
-        errors += all_mistakes(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
+        errors += collect_errors(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
     if not errors:
         return scenario
     first, *others = sorted(map(with_location, errors), key=lambda error: error.line)
@@ -138,7 +138,7 @@ def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool
     """Validate a scenario given as a mapping. Raises ScenarioError without file and line."""
     try:
         # First substitute the "$name" variables, then read the files of latencies and mining policies.
-        expanded, _summary = with_latencies(fill_in(raw), folder)
+        expanded, _summary = with_latencies(substitute_variables(raw), folder)
         scenario = Scenario.model_validate(with_policies(expanded, folder))
     except ValidationError as error:
         raise explain(Scenario, error) from None
@@ -150,7 +150,7 @@ def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool
 
 def table_summaries(raw: Mapping[str, Any], folder: Path) -> list[str]:
     """Return lines that tell the user what was read from a valid scenario's files of latencies and links."""
-    filled, summaries = with_latencies(fill_in(raw), folder)
+    filled, summaries = with_latencies(substitute_variables(raw), folder)
     topology = filled.get("topology")
     if isinstance(topology, Mapping) and topology.get("file"):
         summaries += read_edges(folder / parse_path(topology["file"], folder)).summary
@@ -160,21 +160,21 @@ def table_summaries(raw: Mapping[str, Any], folder: Path) -> list[str]:
 def check(scenario: Scenario, folder: Path = Path()) -> None:
     """Check names, references between tables and the simulator's limits. Raises ScenarioError.
 
-    `resolve` draws the liars and faults of a seed, and `refuse_beyond` rejects liars that exceed the protocol's bound.
+    `resolve` draws the liars and faults of a seed.
     """
     if scenario.fidelity == "instant":
         check_instant(scenario)
-        refuse_beyond(resolve(scenario, scenario.seeds[0]))
+        refuse_excess_liars(resolve(scenario, scenario.seeds[0]))
         _check_metrics(scenario)
         return
     resolved = resolve(scenario, scenario.seeds[0])
     for seed in scenario.seeds if scenario.liars else ():
-        refuse_beyond(resolve(scenario, seed))  # the liars may depend on the seed
+        refuse_excess_liars(resolve(scenario, seed))  # the liars may depend on the seed
     _check_metrics(scenario)
     try:
         check_run(resolved, folder)
         if scenario.fidelity == "engine":
-            check_light(resolved)
+            check_engine_scenario(resolved)
     except ScenarioError:
         raise
     except ConfigError as error:
@@ -200,10 +200,10 @@ def explain(model: type[BaseModel], error: ValidationError) -> ScenarioError:
 def _path_and_message(model: type[BaseModel], detail: ErrorDetails) -> tuple[str, str]:
     """Return the key path and the message for one of pydantic's errors."""
     location = detail["loc"]
-    path = join("", location)
+    path = join_path("", location)
     context = detail.get("ctx", {})
-    if detail["type"] == KEYED:  # raised by a table's own validator through `section.wrong`
-        return join(path, [context["key"]]), context["said"]
+    if detail["type"] == KEYED:  # raised by a table's own validator through `section.key_error`
+        return join_path(path, [context["key"]]), context["said"]
     if detail["type"] == "extra_forbidden":
         return path, f"unknown key; {accepted_are(str(location[-1]), _table_keys(model, location[:-1]))}"
     if detail["type"] == "missing":

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.lab.scenario.model import Scenario
-from raclette.lab.scenario.text import fill_in
+from raclette.lab.scenario.text import substitute_variables
 from raclette.ledgers.evm.compiled import file_of
 from raclette.store.paths import parse_path
 
@@ -19,7 +19,7 @@ def named_files(raw: Mapping[str, Any], scenario: Scenario, folder: Path) -> set
     `raw` is the parsed TOML. It is needed because validation replaces the name of a latency file with its contents.
     Relative names start at `folder`.
     """
-    filled, folder = fill_in(raw), folder.resolve()  # `fill_in` substitutes the "$name" variables
+    filled, folder = substitute_variables(raw), folder.resolve()
     # (table, key in it that may name a file). A "liars" table describes Byzantine nodes, and may name a mining policy.
     file_keys = [
         (filled.get("network"), "latencies"),

@@ -8,7 +8,7 @@ beginning of a run, which metrics leave out.
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.lab.scenario.engine import default_rule
+from raclette.lab.scenario.engine import default_difficulty_rule
 from raclette.lab.scenario.model import Network, Scenario
 from raclette.lab.scenario.nodes import power_notes
 from raclette.lab.scenario.stake import stake_notes
@@ -109,6 +109,8 @@ def _difficulty_rule(scenario: Scenario) -> str:
     if "difficulty_rule" not in model.model_fields:
         return ""
     default = (
-        default_rule(parameters) if scenario.fidelity == "engine" else model.model_fields["difficulty_rule"].default
+        default_difficulty_rule(parameters)
+        if scenario.fidelity == "engine"
+        else model.model_fields["difficulty_rule"].default
     )
     return str(parameters.get("difficulty_rule", default))

@@ -51,7 +51,7 @@ class Resolved:
 
 
 def resolve(scenario: Scenario, seed: int) -> Resolved:
-    """Make all random choices. Raises ScenarioError, but not for `beyond`: see `refuse_beyond`."""
+    """Make all random choices. Raises ScenarioError, but not for `beyond`: see `refuse_excess_liars`."""
     if problem := unknown_protocol(scenario.protocol.name):
         raise ScenarioError("protocol.name", problem)
     if scenario.fidelity == "instant":
@@ -182,7 +182,7 @@ def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
     return Resolved(scenario, seed, power, stake=(), liars={0: attacker.lie}, faults=(), beyond=beyond, votes=votes)
 
 
-def refuse_beyond(resolved: Resolved) -> None:
+def refuse_excess_liars(resolved: Resolved) -> None:
     """Raise ScenarioError if the liars exceed the protocol's bound and the scenario does not allow that by `beyond`.
 
     If they exceed it only because stakes or seats are unequal, the run goes ahead and its report says so. This keeps

@@ -1,6 +1,6 @@
 """Execution of a scenario's seeds, and their combined verdict. An exception is a violation and is not retried.
 
-The *fidelity* selects the simulator: whole nodes ("full"), only consensus engines ("engine", also called *light*), or a
+The *fidelity* selects the simulator: whole nodes ("full"), only consensus engines ("engine"), or a
 mining *race* without a network ("instant"). *Checkers* watch a run and report violations; a violation's node or time is
 -1 if it has none. A run is *beyond* if its Byzantine nodes exceed what the protocol tolerates.
 """
@@ -15,13 +15,13 @@ from raclette.lab.measured_runs import each_run
 from raclette.lab.report.committees import committees_of
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
-from raclette.lab.scenario.engine import prepare_light, run_light
+from raclette.lab.scenario.engine import prepare_engines, run_engines
 from raclette.lab.scenario.idle_settings import seed_notes
 from raclette.lab.scenario.instant import run_instant
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.notes import notes
-from raclette.lab.scenario.resolve import Resolved, refuse_beyond, resolve
+from raclette.lab.scenario.resolve import Resolved, refuse_excess_liars, resolve
 from raclette.lab.scenario.summary import summarise
 from raclette.lab.scenario.translate import to_config
 from raclette.lab.workers import Died
@@ -84,11 +84,11 @@ def run_seed(
     # Called only for its check that any loaded custom code still matches its files.
     measured_code([scenario.protocol.name], [scenario.ledger])
     resolved = resolve(scenario, seed)  # draws hash power, stake, Byzantine nodes and faults
-    refuse_beyond(resolved)
+    refuse_excess_liars(resolved)
     run_record: RunRecord | None
     try:
         if scenario.fidelity == "engine":
-            result, run_record = run_light(resolved)
+            result, run_record = run_engines(resolved)
         elif scenario.fidelity == "instant":
             result, run_record = run_instant(resolved)
         else:
@@ -126,7 +126,7 @@ def check_start(resolved: Resolved, folder: Path = Path()) -> None:
     This is separate from validation because it is too costly to do whenever a file is read.
     """
     if resolved.scenario.fidelity == "engine":
-        prepare_light(resolved)
+        prepare_engines(resolved)
     elif resolved.scenario.fidelity == "full":
         Simulation(to_config(resolved, folder))
 

@@ -8,7 +8,7 @@ from pydantic_core import PydanticCustomError
 
 from raclette.primitives.errors import ConfigError
 
-# Pydantic's error type for the errors of `wrong`. Their context has the key's path, relative to its table.
+# Pydantic's error type for the errors of `key_error`. Their context has the key's path, relative to its table.
 KEYED = "keyed"
 
 
@@ -32,12 +32,12 @@ class ScenarioError(ConfigError):
         return ScenarioError(self.path, self.said, file, line)
 
 
-def wrong(key: str, said: str) -> PydanticCustomError:
-    """Create the error that a validator raises about `key` of its table, with the message `said`."""
-    return PydanticCustomError(KEYED, "{said}", {"key": key, "said": said})
+def key_error(key: str, message: str) -> PydanticCustomError:
+    """Create the error that a validator raises about `key` of its table."""
+    return PydanticCustomError(KEYED, "{said}", {"key": key, "said": message})
 
 
-def join(path: str, parts: Sequence[str | int]) -> str:
+def join_path(path: str, parts: Sequence[str | int]) -> str:
     """Append keys and indices to a path such as "faults[2].node"."""
     for part in parts:
         path += f"[{part}]" if isinstance(part, int) else f".{part}" if path else str(part)
@@ -77,5 +77,7 @@ class Section(BaseModel):
             for key in type(self).model_fields:
                 if key in self.model_fields_set and key != self.choice and key not in self.belong[chosen]:
                     accepted = ", ".join(sorted(self.belong[chosen])) or "no other key"
-                    raise wrong(key, f"does not apply with {self.choice} = {chosen!r}; accepted with it: {accepted}")
+                    raise key_error(
+                        key, f"does not apply with {self.choice} = {chosen!r}; accepted with it: {accepted}"
+                    )
         return self

@@ -10,7 +10,7 @@ from copy import deepcopy
 from typing import Any
 
 from raclette.lab.scenario.model import Scenario
-from raclette.lab.scenario.section import ScenarioError, Section, join
+from raclette.lab.scenario.section import ScenarioError, Section, join_path
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.spelling import did_you_mean, quoted
 from raclette.primitives.text import TextError, parse_toml
@@ -53,7 +53,7 @@ def find_lines(text: str) -> dict[str, int]:
                 table = f"{name}[{last_indices[name]}]"
             lines.setdefault(table, number)
         elif key:
-            lines.setdefault(join(table, [key[1].strip('"')]), number)
+            lines.setdefault(join_path(table, [key[1].strip('"')]), number)
     return lines
 
 
@@ -67,14 +67,14 @@ def line_of(lines: Mapping[str, int], path: str) -> int:
     return 0
 
 
-def split(path: str) -> list[str | int]:
+def split_path(path: str) -> list[str | int]:
     """Split "faults[2].node" or "faults.2.node" into ["faults", 2, "node"]. Raises ScenarioError."""
     parts: list[str | int] = []
     for match in _PATH_PART.finditer(path):
         key, index = match.groups()
         parts.append(int(index) if index else int(key) if key.isdigit() and parts else key)
     # `finditer` skips malformed text, so check that the parts give the path again, with ".2" written as "[2]".
-    if not parts or join("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
+    if not parts or join_path("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
         raise ScenarioError(path, "is no path; accepted is a key as stop.seconds or faults[2].node")
     return parts
 
@@ -101,7 +101,7 @@ def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, 
 
 def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> list[str | int]:
     """Return the full path of an override, which may name a key, a variable or a protocol parameter, in that order."""
-    parts, variables = split(path), raw.get("variables", {})
+    parts, variables = split_path(path), raw.get("variables", {})
     if parts[0] in keys:
         return parts
     if _has_path(variables, parts):
@@ -139,9 +139,11 @@ def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path:
         if isinstance(container, list):
             if not isinstance(part, int) or part >= len(container):
                 accepted = f"[0] to [{len(container) - 1}]" if container else "none: the list is empty"
-                raise ScenarioError(path, f"{join('', parts[:depth])} is a list; accepted are places {accepted}")
+                raise ScenarioError(path, f"{join_path('', parts[:depth])} is a list; accepted are places {accepted}")
         elif not isinstance(container, dict) or isinstance(part, int):
-            raise ScenarioError(path, f"{join('', parts[:depth])} is no {'list' if isinstance(part, int) else 'table'}")
+            raise ScenarioError(
+                path, f"{join_path('', parts[:depth])} is no {'list' if isinstance(part, int) else 'table'}"
+            )
         elif not is_last and not isinstance(container.get(part), (dict, list)):
             # Expand a shorthand such as `network = "wan"` to `{ model = "wan" }`, so that its value is not lost.
             selecting_key = _variant_key(part) if depth == 0 else ""
@@ -159,7 +161,7 @@ def _variant_key(key: str) -> str:
     return kind.choice if isinstance(kind, type) and issubclass(kind, Section) else ""
 
 
-def fill_in(raw: Mapping[str, Any]) -> dict[str, Any]:
+def substitute_variables(raw: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy with each "$name" substituted. Raises ScenarioError for undefined and unused variables."""
     variables = raw.get("variables", {})
     if not isinstance(variables, Mapping):
@@ -180,9 +182,9 @@ def fill_in(raw: Mapping[str, Any]) -> dict[str, Any]:
 def _substitute(value: Any, path: str, variables: Mapping[str, Any], used: set[str]) -> Any:
     """Substitute the variables in `value` recursively, and add their names to `used`."""
     if isinstance(value, Mapping):
-        return {key: _substitute(part, join(path, [key]), variables, used) for key, part in value.items()}
+        return {key: _substitute(part, join_path(path, [key]), variables, used) for key, part in value.items()}
     if isinstance(value, list):
-        return [_substitute(part, join(path, [index]), variables, used) for index, part in enumerate(value)]
+        return [_substitute(part, join_path(path, [index]), variables, used) for index, part in enumerate(value)]
     if not isinstance(value, str) or not value.startswith("$"):
         return value
     known = _flatten_variables(variables)

@@ -16,7 +16,7 @@ from pydantic import ValidationError
 from raclette.lab.scenario.contracts import Plan, make_plan
 from raclette.lab.scenario.model import Network, Scenario, Workload
 from raclette.lab.scenario.resolve import Resolved
-from raclette.lab.scenario.section import ScenarioError, join
+from raclette.lab.scenario.section import ScenarioError, join_path
 from raclette.lab.scenario.stake import in_wei
 from raclette.lab.scenario.values import DURATION_MAX
 from raclette.ledgers import traits_of, unknown_ledger
@@ -131,7 +131,7 @@ def to_sim_workload(load: Workload) -> SimWorkload:
     """Convert to the simulator's workload."""
     return SimWorkload(
         count=load.count,
-        interval=time_for(1, load),
+        interval=arrival_span_ns(1, load),
         start=load.start,
         patience=load.patience,
         poisson=load.arrivals == "poisson",
@@ -159,7 +159,7 @@ def with_calls(load: SimWorkload, plan: Plan) -> SimWorkload:
     return replace(load, count=len(plan.calls), calls=plan.calls) if plan.calls else load
 
 
-def time_for(items: int, load: Workload) -> int:
+def arrival_span_ns(items: int, load: Workload) -> int:
     """Return the nanoseconds in which `items` transactions arrive, from 1 to `DURATION_MAX`."""
     return max(1, round(min(DURATION_MAX, items * SECOND / load.rate)))
 
@@ -221,7 +221,7 @@ def check_parameters(config: SimConfig) -> None:
         model.model_validate(dict(parameters))
     except ValidationError as error:
         detail = error.errors()[0]
-        path = join("protocol", detail["loc"])
+        path = join_path("protocol", detail["loc"])
         if path == "protocol.validators":  # this list is generated from `nodes`, so that is the key to correct
             raise ScenarioError("nodes", f"{config.nodes - config.observers} that vote; {accepts(detail)}") from None
         if detail["type"] == "extra_forbidden":

@@ -179,7 +179,7 @@ def read_rows(path: Path) -> list[Row]:
     return rows
 
 
-def beside_values(values: Mapping[str, Any], results: Mapping[str, Any]) -> Row:
+def join_values_and_results(values: Mapping[str, Any], results: Mapping[str, Any]) -> Row:
     """Join a run's swept values and its results. A result with the name of such a value becomes `result.NAME`."""
     return {**values, **{RESULT_PREFIX + name if name in values else name: value for name, value in results.items()}}
 

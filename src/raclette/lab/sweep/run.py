@@ -25,7 +25,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 from raclette.lab.sweep.plan import Cell, Plan
-from raclette.lab.sweep.results import Journal, Row, beside_values
+from raclette.lab.sweep.results import Journal, Row, join_values_and_results
 from raclette.lab.workers import Died, Workers
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.measured_code import MeasuredCode
@@ -256,7 +256,7 @@ def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
         results = run(scenario, cell.values, cell.seed)
     except Exception:
         return _error_row(cell, traceback.format_exc())
-    return beside_values(_identifying_columns(cell), {"error": ""} | results)
+    return join_values_and_results(_identifying_columns(cell), {"error": ""} | results)
 
 
 def _identifying_columns(cell: Cell) -> Row:
