@@ -99,8 +99,8 @@ def test_sim_blames_a_fork_and_limits_violations_per_checker(shell: Shell, tmp_p
 
 
 def test_mistakes_have_exit_code_2_and_one_line(shell: Shell, file: str) -> None:
-    assert "no such file, and no scenario of the library" in shell.refusal(2, "sim", "nowhere.toml")
-    assert "is no key and no variable" in shell.refusal(2, "sim", file, "--set", "cuont=3")
+    assert "no such file or built-in scenario" in shell.refusal(2, "sim", "nowhere.toml")
+    assert "is neither a key nor a variable" in shell.refusal(2, "sim", file, "--set", "cuont=3")
     assert "write it as KEY=VALUE" in shell.refusal(2, "sim", file, "--set", "count")
     assert "use --set" in shell.refusal(2, "sim", file, "--nodes", "5")
     assert "needs a scenario file" in shell.refusal(2, "sim", "--seeds", "3")

@@ -86,7 +86,7 @@ def test_contract_workload_error_names_its_key(workload: dict[str, Any], said: s
 
 
 def test_other_ledgers_refuse_contract_calls_and_front_running() -> None:
-    with pytest.raises(ScenarioError, match=r"workload.calls: does not apply with ledger = .bank.; accepted"):
+    with pytest.raises(ScenarioError, match=r"workload.calls: does not apply with ledger = .bank.; set ledger to"):
         scenario_from({"workload": {"calls": [{"contract": "RAC", "function": "totalSupply"}]}})
     with pytest.raises(
         ScenarioError, match="'front-run' does not work on the ledger bank; use one of these ledgers: evm"

@@ -243,7 +243,7 @@ def test_the_example_of_the_page_is_as_it_expects() -> None:
         (race() + "[stop]\nblocks = 9", "the number of blocks is attacker.blocks"),
         (race(more="nodes = 9"), "mine.toml:3: nodes: does not apply at instant fidelity, where miners race without"),
         (race() + '[[liars]]\nkind = "selfish"', "liars: does not apply at instant fidelity"),
-        ('fidelity = "instant"', "protocol.name: 'pbft' has no miners; accepted at instant fidelity is 'nakamoto'"),
+        ('fidelity = "instant"', "protocol.name: 'pbft' cannot run at instant fidelity; use 'nakamoto'"),
         (
             'fidelity = "instant"\n[protocol]\nname = "nakamoto"\nreward = 3',
             "mine.toml:4: protocol.reward: does not apply at instant fidelity; accepted are name, fork_choice",
@@ -253,14 +253,14 @@ def test_the_example_of_the_page_is_as_it_expects() -> None:
             "mine.toml:4: protocol.fork_choice: 'longest' cannot be used; accepted: heaviest, ghost",
         ),
         (race(more='checkers = ["liveness"]'), "checkers[0]: 'liveness' does not apply at instant fidelity"),
-        (race(more='checkers = ["double-spend"]'), 'accepted with it is attacker.strategy = "private-chain"'),
+        (race(more='checkers = ["double-spend"]'), 'needs payments; set attacker.strategy = "private-chain"'),
         (
             race(more='metrics = ["propagation-p50"]'),
             "metrics[0]: 'propagation-p50' does not apply at instant fidelity",
         ),
         ('metrics = ["revenue"]', "metrics[0]: 'revenue' does not apply without fidelity = \"instant\""),
-        ("[attacker]\nshare = 0.3", "mine.toml:1: attacker: does not apply at full fidelity; accepted with it is fid"),
-        (race(more="[variables]\nattacker = 3"), "variables.attacker: is a key of the file"),
+        ("[attacker]\nshare = 0.3", "mine.toml:1: attacker: does not apply at full fidelity; set fidelity"),
+        (race(more="[variables]\nattacker = 3"), "variables.attacker: has the name of a scenario key"),
     ],
 )
 def test_instant_scenario_error_names_place_and_accepted_values(text: str, said: str) -> None:

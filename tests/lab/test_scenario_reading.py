@@ -344,12 +344,12 @@ def test_values_are_put_at_paths_without_touching_the_original() -> None:
 @pytest.mark.parametrize(
     ("path", "said"),
     [
-        ("frobnicate", "is no key and no variable"),
+        ("frobnicate", "is neither a key nor a variable"),
         ("faults[3].node", "the list is empty"),
-        ("nodes.x.y", "is no table"),
-        ("a..b", "is no path"),
-        ("", "is no path"),
-        ("workload[0]", "is no list"),
+        ("nodes.x.y", "is not a table"),
+        ("a..b", "is not a valid key path"),
+        ("", "is not a valid key path"),
+        ("workload[0]", "is not a list"),
     ],
 )
 def test_invalid_override_path_is_refused(path: str, said: str) -> None:
@@ -367,7 +367,7 @@ def test_invalid_override_paths_are_reported_with_other_errors() -> None:
         read("nodes = 4", {"stp.seconds": 1, "workload.cont": 2, "faults[3].node": 1, "stop.blocks": 1})
     said = str(caught.value).splitlines()
     assert len(said) == 3
-    assert 'stp.seconds: is no key and no variable; did you mean "stop"? ' in said[0]
+    assert 'stp.seconds: is neither a key nor a variable; did you mean "stop"? ' in said[0]
     assert "faults" in said[1]
     assert 'workload.cont: unknown key; did you mean "count"? ' in said[2]
 
@@ -395,8 +395,11 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ('ledger = "gold"', "ledger: 'gold' is unknown; accepted are "),
         ('network = "moon"', "network.model: 'moon'; accepted are 'lan', 'wan'"),
         ('[network]\nmodel = "lan"\nlatency = "3ms"', "network.latency: does not apply with model = 'lan'"),
-        ('[network]\nmodel = "internet-2019"\nnodes = { mars = 4 }', "network.nodes.mars: is no region"),
-        ('[network]\nmodel = "internet-2019"\nnodes = { japan = 3 }', "network.nodes: 3 nodes in all; accepted are 4"),
+        ('[network]\nmodel = "internet-2019"\nnodes = { mars = 4 }', "network.nodes.mars: is not a region"),
+        (
+            '[network]\nmodel = "internet-2019"\nnodes = { japan = 3 }',
+            "network.nodes: 3 nodes in all; the counts must add up to nodes = 4",
+        ),
         (
             '[topology]\nkind = "regular"\ndegree = 4',
             "mine.toml:3: topology.degree: no graph has 4 neighbours for each of 4 nodes",
@@ -410,7 +413,7 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         (FAULT + "node = 9", "mine.toml:4: faults[0].node: 9; accepted are 0 to 3"),
         (FAULT, "mine.toml:1: faults[0].node: is missing; accepted is a node number"),
         (FAULT + 'node = 1\nmode = "burn"', "faults[0].mode: 'burn'; accepted are clean, lose, tear"),
-        (FAULT + "node = 1\nnodes = 2", "faults[0].node: stands beside nodes"),
+        (FAULT + "node = 1\nnodes = 2", "faults[0].node: cannot be combined with nodes"),
         (FAULT + "node = 1\nloss = 0.5", "faults[0].loss: unknown for 'crash'; accepted are at, for, node"),
         (FAULT + "nodes = 5", "faults[0].nodes: 5 nodes; accepted are at most 4"),
         (FAULT + "node = 1\nrepeat = 2", "faults[0].every: is missing"),
@@ -436,14 +439,14 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ("seeds = []", "seeds: []; accepted is a seed"),
         ("[variables]\nx = 1", "variables.x: is never used"),
         ('[variables]\nx = -1\n[workload]\ncount = "$x"', "mine.toml:4: workload.count: -1; accepted is 0 and more"),
-        ("[variables]\nnodes = 1", "variables.nodes: is a key of the file"),
+        ("[variables]\nnodes = 1", "variables.nodes: has the name of a scenario key"),
         ('nodes = "$many"', "mine.toml:1: nodes: '$many' is not defined"),
         ("nodes = = 3", "mine.toml:1: invalid TOML: Invalid value"),
         ('fidelity = "engine"\n[stop]\nseconds = 3', "stop.seconds: does not apply at engine fidelity"),
         ('fidelity = "engine"\n[machine]\ncpu = "1us"', "machine: does not apply at engine fidelity"),
-        ("[workload]\nblock_bytes = 9", "workload.block_bytes: does not apply with whole nodes"),
-        ('kernel = "fast"', 'kernel: "fast" carries engines'),
-        ("nodes = 200", "mine.toml:1: nodes: 200 that vote; "),
+        ("[workload]\nblock_bytes = 9", "workload.block_bytes: does not apply at full fidelity"),
+        ('kernel = "fast"', 'kernel: "fast" works only with fidelity = "engine"'),
+        ("nodes = 200", "mine.toml:1: nodes: 200 voting nodes; "),
         ("nodes = 5000", 'nodes: 5000; accepted are 1 to 1000 whole nodes (more with fidelity = "engine")'),
         ('fidelity = "engine"\n[[liars]]\nkind = "silent"\n', "liars: engine fidelity has no liars"),
         (
@@ -488,7 +491,7 @@ def test_error_in_command_line_value_has_no_line_number() -> None:
 
 
 def test_unknown_scenario_name_suggests_nearest_in_library_or_folder(tmp_path: Path) -> None:
-    with pytest.raises(ScenarioError, match=r'did you mean "pbft-partition"\? all of them: raclette scenarios$'):
+    with pytest.raises(ScenarioError, match=r'did you mean "pbft-partition"\? `raclette scenarios` lists them all$'):
         open_scenario("pbft-partitoin")
     (tmp_path / "mine.toml").write_text("")
     with pytest.raises(ScenarioError, match=r'did you mean ".*/mine\.toml"'):

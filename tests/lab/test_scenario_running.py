@@ -255,7 +255,7 @@ def test_engine_fidelity_refuses_idle_interval() -> None:
     [("fixed", "half_life_s = 30"), ("fixed", "minimum_difficulty = 9"), ("asert", "rise_bits_per_step = 2")],
 )
 def test_parameter_unused_by_difficulty_rule_is_refused(rule: str, key: str) -> None:
-    said = rf'protocol\.{key.split()[0]}: does not apply under difficulty_rule = "{rule}"; accepted with it is'
+    said = rf'protocol\.{key.split()[0]}: does not apply under difficulty_rule = "{rule}"; remove it, or use'
     protocol = f'protocol = {{ name = "nakamoto", difficulty_rule = "{rule}", {key} }}\n'
     for text in (f'fidelity = "engine"\n{protocol}', f'fidelity = "instant"\n{protocol}attacker = {{ share = 0.3 }}\n'):
         with pytest.raises(ScenarioError, match=said):

@@ -149,7 +149,7 @@ def test_a_scenario_says_how_slow_its_machines_are() -> None:
     ("text", "message"),
     [
         ("machine.slowness = 1.5", r"machine\.slowness: 1\.5; accepted is an integer from 0 to 1,000"),
-        ("machine.slowness = [1, 2]", r"machine\.slowness: 2 nodes; accepted is one integer, or one for each of 4"),
+        ("machine.slowness = [1, 2]", r"machine\.slowness: 2 values; give one integer, or one for each of 4"),
         (
             'faults = [{ kind = "slow-processor", at = "1s", for = "2s", node = 1, times = 0 }]',
             r"faults\[0\]\.times: 0; accepted is an integer from 1",

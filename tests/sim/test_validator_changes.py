@@ -52,7 +52,7 @@ def read(text, **values):
         ("observers = 1\n" + SIX + "add = [5]", "node 5 cannot vote; accepted are 0 to 4, the nodes that are not obs"),
         (SIX + "remove = [0, 1, 2, 3]", "0 validators; accepted: 1 to"),
         (SIX + "weights = { 0 = 0 }", r"weights \[0, 1, 1, 1\]; accepted"),
-        (SIX + "weights = { ann = 2 }", "is no node number"),
+        (SIX + "weights = { ann = 2 }", "is not a node number"),
         (SIX + "parameters = { delta = 1 }", r"changes\[0\]: .*delta"),
         (SIX + "parameters = { weights = [1] }", "cannot be set here; use the keys add, remove, replace or weights"),
         (SIX + "parameters = { idle_interval_ms = 1979-05-27 }", r"changes\[0\]: .*1979-05-27 cannot be used"),

@@ -42,7 +42,7 @@ def read_seeds(given: Any, first: int) -> list[int]:
         return list(range(first, first + whole_number("seeds (a count, or a list)", given, 1, SEEDS_MAX)))
     seeds = [whole_number(f"seeds[{i}]", seed) for i, seed in enumerate(_bounded_list("seeds", given, SEEDS_MAX))]
     if not seeds or len(set(seeds)) < len(seeds):
-        raise ConfigError(f"seeds: {short(seeds)}; accepted are different seeds, at least one")
+        raise ConfigError(f"seeds: {short(seeds)}; give a list of one or more different seeds")
     return seeds
 
 
@@ -73,7 +73,7 @@ def _make_axis(key: Any, given: Any) -> Axis:
     """Build an axis. A tuple of keys varies together, and each of its points has one value for each key."""
     keys = key if isinstance(key, tuple) else (key,)
     if not keys or not all(isinstance(each, str) for each in keys):
-        raise ConfigError(f"over: the key {short(key)}; accepted is a text, or a tuple of texts")
+        raise ConfigError(f"over: the key {short(key)} must be a string, or a tuple of strings")
     name = ",".join(keys)
     if isinstance(given, str):
         return parse_axis(f"{name}={given}")
@@ -83,7 +83,7 @@ def _make_axis(key: Any, given: Any) -> Axis:
     points = values if isinstance(key, tuple) else [[value] for value in values]
     for value, point in zip(values, points, strict=True):
         if not isinstance(point, list) or len(point) != len(keys) or any(isinstance(v, list | dict) for v in point):
-            raise ConfigError(f"over {name}: {short(value)}; accepted is one number, text or boolean for each key")
+            raise ConfigError(f"over {name}: {short(value)}; give one number, string or boolean for each key")
     if len(set(map(tuple, points))) < len(points):
         raise ConfigError(f"over {name}: a value occurs twice")
     # Transpose the points into one axis for each key, and link the others to the first.
@@ -124,7 +124,7 @@ def _to_toml_types(name: str, value: Any, depth: int = 0) -> Any:
     if isinstance(value, Mapping):
         for key in value:
             if not isinstance(key, str):
-                raise ConfigError(f"{name}: the key {short(key)}; accepted is a text")
+                raise ConfigError(f"{name}: the key {short(key)} must be a string")
         return {
             key: _to_toml_types(f"{name}{'.' if depth else ' '}{key}", item, depth + 1) for key, item in value.items()
         }

@@ -136,7 +136,7 @@ def run_sweep(
     seed_list = read_seeds(SWEEP_SEEDS if seeds is None else seeds, first=1)
     keys = [key for axis in axes for key in axis.keys]
     if "seeds" in (*keys, *values):
-        raise ConfigError("seeds: given in over or overrides; accepted in a sweep is the argument seeds")
+        raise ConfigError("seeds: given in over or overrides; in a sweep, use the argument seeds instead")
     for key in values.keys() & keys:
         raise ConfigError(f"overrides {key}: also given in over; use only one of them")
 

@@ -27,7 +27,7 @@ def too_many(
         return ""
     definition = known_protocol(protocol)
     if definition is None:
-        return f"{protocol} declares no tolerance of Byzantine nodes; accepted are none"
+        return f"{protocol} declares no tolerance of Byzantine nodes, so all nodes must be honest"
     claim = definition.declared.claim
     if claim is None:
         byzantine_voters, tolerated = sum(1 for node in liars if node < voters), definition.liars(voters)

@@ -99,7 +99,7 @@ class Attacker(Section):
     @model_validator(mode="after")
     def _has_policy(self) -> Self:
         if self.strategy == "policy" and not self.policy:
-            raise key_error("policy", "is missing; accepted is a file from `raclette lab attack --save FILE`")
+            raise key_error("policy", "is missing; give a file saved by `raclette lab attack --save FILE`")
         return self
 
     def make(self) -> Strategy:

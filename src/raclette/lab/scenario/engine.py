@@ -59,13 +59,13 @@ def check_engine_scenario(resolved: Resolved) -> None:
     scenario = resolved.scenario
     uses_mining = find_protocol(scenario.protocol.name).seals
     if resolved.liars:
-        raise ScenarioError("liars", 'engine fidelity has no liars; accepted with them is fidelity = "full"')
+        raise ScenarioError("liars", 'engine fidelity has no liars; set fidelity = "full", or remove [[liars]]')
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:
-            raise ScenarioError(key, 'does not apply at engine fidelity; accepted with it is fidelity = "full"')
+            raise ScenarioError(key, 'does not apply at engine fidelity; remove it, or set fidelity = "full"')
     _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if uses_mining else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
-        message = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
+        message = f"{scenario.warm_up.blocks} blocks; it must be less than the run's {BLOCKS_DEFAULT} (stop.blocks)"
         raise ScenarioError("stop.warm_up", message)
     _check_keys(scenario.workload, "workload", ("block_bytes",) if uses_mining else ("count", "rate"))
     for index, name in enumerate(scenario.checkers):
@@ -76,14 +76,12 @@ def check_engine_scenario(resolved: Resolved) -> None:
     if uses_mining:
         _check_miners(resolved)
     elif "idle_interval_ms" in scenario.protocol.parameters:
-        message = (
-            'does not apply at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
-        )
+        message = 'does not apply at engine fidelity, which makes no idle blocks; remove it, or set fidelity = "full"'
         raise ScenarioError("protocol.idle_interval_ms", message)
     if uses_mining and scenario.observers:
-        raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; accepted is 0")
+        raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; set observers = 0")
     if not uses_mining and scenario.nodes > VOTERS_MAX:
-        raise ScenarioError("nodes", f"{scenario.nodes}; accepted are 1 to {VOTERS_MAX} that vote")
+        raise ScenarioError("nodes", f"{scenario.nodes}; a voting protocol supports 1 to {VOTERS_MAX} nodes")
     if not uses_mining and scenario.topology.kind not in ("full", "fanout", "regular"):
         raise ScenarioError("topology.kind", f"{scenario.topology.kind!r}; accepted are 'full', 'fanout' and 'regular'")
 
@@ -209,8 +207,8 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
         return uniform(graph, model.latency, config.seed, transmit=transmit_ns, **options)
     raise ScenarioError(
         "network",
-        "engine fidelity relays blocks over latencies without jitter (lan, constant) or drawn by the Pareto "
-        'law (internet-2019, regions with spread = "pareto")',
+        "engine fidelity cannot relay blocks over this network; use the model lan, internet-2019, "
+        'constant without jitter, or regions with spread = "pareto"',
     )
 
 
@@ -229,8 +227,8 @@ def _fault_options(resolved: Resolved, graph: Graph) -> dict[str, Any]:
         else:
             raise ScenarioError(
                 plan.path,
-                f"engine fidelity cannot do this {plan.kind}; accepted are partition (both ways), cut-link, and one "
-                'impair of every link from at = "0s" on that loses or duplicates',
+                f"engine fidelity cannot do this {plan.kind}; it supports two-way partition and cut-link faults, and "
+                'one impair fault that starts at "0s" and only loses or duplicates messages, on all links',
             )
     return {"cuts": tuple(cuts), **options}
 
@@ -243,13 +241,13 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
     if blocks > (limit := blocks_max(interval_s)):
         raise ScenarioError(
             "stop.blocks",
-            f"{blocks:,}; accepted at engine fidelity are at most {limit:,} with a block every {interval_s:,} s",
+            f"{blocks:,}; engine fidelity supports at most {limit:,} with a block every {interval_s:,} s",
         )
     rates = split_power(
         int(parameters.get("initial_difficulty", TOTAL_HASHES_PER_S * interval_s)), interval_s, resolved.power
     )
     if not min(rates):
-        raise ScenarioError("hash-power", "a node has none; accepted at engine fidelity is some for every node")
+        raise ScenarioError("hash-power", "a node has no hash power; at engine fidelity, every node needs some")
     return rates
 
 

@@ -126,7 +126,7 @@ def _reader_for_field(name: str, hint: Any) -> tuple[str, Callable[[Any, str, in
     if name == "times":  # a slowdown factor
         return f"an integer from 1 to {SLOWNESS_MAX:,}", _read_slowdown
     if name == "groups":
-        return 'groups of nodes: lists of numbers, how many, shares, or "rest"', _read_groups
+        return 'groups of nodes: lists of node numbers, counts, shares, or "rest"', _read_groups
     if get_origin(hint) is tuple:
         return "a list of node numbers", lambda value, path, nodes: _read_node_list(value, path, nodes)
     if get_origin(hint) is Literal:
@@ -190,7 +190,7 @@ def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ..
     """Parse groups: lists name nodes, counts and shares take the lowest free ones, "rest" takes all that remain."""
     if not isinstance(value, list) or len(value) < 2:
         raise ScenarioError(
-            path, 'accepted is a list of at least two groups: lists of numbers, counts, "30%" or "rest"'
+            path, 'give a list of at least two groups; each is a list of node numbers, a count, "30%" or "rest"'
         )
     explicit_groups = [
         _read_node_list(group, f"{path}[{i}]", nodes) if isinstance(group, list) else ()
@@ -220,7 +220,7 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
         share: int = _reader_from(parse_share)(group, path, nodes)
         size = share * nodes // MILLION
     if not 1 <= size <= free:
-        raise ScenarioError(path, f"{group!r} is {size} nodes; accepted are 1 to {free}, those that are left")
+        raise ScenarioError(path, f"{group!r} is {size} nodes; a group needs at least 1, and {free} are left")
     return size
 
 
@@ -268,9 +268,9 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
     has_nodes = fault.nodes is not None
     if has_nodes and not kind.takes_nodes:
         accepted = ", ".join(kind.keys) or "no other key"
-        raise ScenarioError(f"{path}.nodes", f"does not apply to {kind.name!r}; accepted with it: {accepted}")
+        raise ScenarioError(f"{path}.nodes", f"does not apply to {kind.name!r}, which takes {accepted}")
     if fault.stagger and not (has_nodes and kind.unfolds):
-        raise ScenarioError(f"{path}.stagger", "does not apply without several nodes, one fault each")
+        raise ScenarioError(f"{path}.stagger", "applies only if the key nodes creates one fault per node; remove it")
     values = {}
     for key, value in fault.details.items():
         if key not in kind.keys:
@@ -278,7 +278,7 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
             accepted = accepted_are(key, ["at", "for", *kind_keys, "repeat", "every"])
             raise ScenarioError(f"{path}.{key}", f"unknown for {kind.name!r}; {accepted}")
         if key == "node" and has_nodes:
-            raise ScenarioError(f"{path}.node", "stands beside nodes; accepted is one of the two")
+            raise ScenarioError(f"{path}.node", "cannot be combined with nodes; remove one of the two keys")
         values[kind.keys[key].name] = kind.keys[key].read(value, f"{path}.{key}", nodes)
     for key, field in kind.keys.items():
         if field.required and field.name not in values and not (key == "node" and has_nodes):

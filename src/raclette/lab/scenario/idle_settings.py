@@ -67,7 +67,7 @@ def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     # Only protocols whose miners elect committees have this column.
     if row.get("elections") == 0:
         yield (
-            "No committee was elected, so protocol.committee_size did not size any; only the validators of genesis "
+            "No committee was elected, so protocol.committee_size had no effect; only the validators of genesis "
             "served. Lengthen the run and its load."
         )
     if _is_load_short(scenario, row):

@@ -88,7 +88,7 @@ def check_difficulty_parameters(parameters: Mapping[str, Any], default_rule: str
         if key in parameters and rule not in rules:
             accepted = " or ".join(f'"{name}"' for name in rules)
             raise ScenarioError(
-                f"protocol.{key}", f'does not apply under difficulty_rule = "{rule}"; accepted with it is {accepted}'
+                f"protocol.{key}", f'does not apply under difficulty_rule = "{rule}"; remove it, or use {accepted}'
             )
 
 
@@ -98,7 +98,7 @@ def check_instant(scenario: Scenario) -> None:
     if protocol is None or not (protocol.name == PROTOCOL or protocol.has_mining_rule):
         raise ScenarioError(
             "protocol.name",
-            f"{scenario.protocol.name!r} has no miners; accepted at instant fidelity is {PROTOCOL!r} or a mining rule "
+            f"{scenario.protocol.name!r} cannot run at instant fidelity; use {PROTOCOL!r} or a mining rule "
             "(raclette docs write-a-mining-rule)",
         )
     for name, field in Scenario.model_fields.items():
@@ -132,7 +132,7 @@ def check_instant(scenario: Scenario) -> None:
         if name == DOUBLE_SPEND and scenario.attacker.strategy != "private-chain":
             raise ScenarioError(
                 f"checkers[{index}]",
-                f'{name!r} needs payments; accepted with it is attacker.strategy = "private-chain"',
+                f'{name!r} needs payments; set attacker.strategy = "private-chain"',
             )
 
 

@@ -37,7 +37,7 @@ def with_latencies(raw: Mapping[str, Any], folder: Path) -> tuple[Mapping[str, A
     try:
         reading = read_table(folder / parse_path(network["latencies"], folder), latencies_in)
     except OSError as error:
-        message = f"{quoted(network['latencies'])}: {error.strerror}; accepted is a matrix, or the name of a table"
+        message = f"{quoted(network['latencies'])}: {error.strerror}; give a matrix, or the name of a table file"
         raise ScenarioError(_KEY, message) from None
     except ConfigError as error:
         raise ScenarioError(_KEY, str(error)) from None
@@ -71,7 +71,7 @@ def latencies_in(text: str) -> Reading[Latency]:
     regions = dict.fromkeys(region for source, target, _ in reading.items for region in (source, target))
     if missing := next(((a, b) for a in regions for b in regions if (a, b) not in pairs), None):
         message = f"has no latency from {quoted(missing[0])} to {quoted(missing[1])}"
-        raise TextError(f"{message}; accepted is one for each direction, and one within each region")
+        raise TextError(f"{message}; give a latency for each direction, and one within each region")
     return reading
 
 
@@ -89,7 +89,7 @@ def _from_pairs(table: Table) -> Iterator[tuple[int, Latency]]:
     source, target = table.column(_FROM), table.column(_TO)
     column, unit = table.column_with_unit(("latency", "delay"), _UNITS)
     if source is None or target is None or column is None:
-        raise table.error("no column of one-way latencies; accepted is the header from,to,latency (ms)")
+        raise table.error("no column of one-way latencies; use the header from,to,latency (ms)")
     for row in table.rows:
         with at_line(row.line):
             # `number` returns the cell's text, with the heading's unit appended if the cell has none.
@@ -101,10 +101,10 @@ def _from_matrix(table: Table) -> Iterator[tuple[int, Latency]]:
     """Read a row for each source and a column for each target; the top left cell may name the unit."""
     header = table.header
     if header is None or not all(header.cells[1:]):
-        raise table.error("no header; accepted is from,to,latency (ms), or a matrix with the regions' names")
+        raise table.error("no header; use the header from,to,latency (ms), or a matrix with the regions' names")
     corner = table.names[0].split()
     if {"rtt", "ping", "round"} & set(corner):
-        raise table.error(f"{quoted(header.cells[0])} names round trips; accepted are one-way latencies")
+        raise table.error(f"{quoted(header.cells[0])} means round-trip times; give one-way latencies instead")
     unit = next((word for word in corner if word in _UNITS), "")
     for row in table.rows:
         for column, target in enumerate(header.cells[1:], 1):

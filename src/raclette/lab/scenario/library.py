@@ -36,7 +36,7 @@ def library_text(name: str) -> str:
     """Return the scenario's TOML. Raises ConfigError for an unknown name."""
     if name not in scenario_names():
         raise ConfigError(
-            f"{name}: no such scenario; {did_you_mean(name, scenario_names())}all of them: raclette scenarios"
+            f"{name}: no such scenario; {did_you_mean(name, scenario_names())}`raclette scenarios` lists them all"
         )
     return (files("raclette.lab") / "scenarios" / f"{name}{_SUFFIX}").read_text("utf-8")
 

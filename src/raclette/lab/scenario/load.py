@@ -95,15 +95,13 @@ def open_scenario(source: str | Path) -> ScenarioFile:
         return ScenarioFile(name, f"{name}.toml", library_text(name), Path())
     if path.is_dir():
         inside = ", ".join(f'"{each}"' for each in visible(path, "*.toml")[:SHOWN_MAX])
-        raise ScenarioError("", f"is a folder; {f'did you mean {inside}?' if inside else 'accepted is a file'}", name)
+        raise ScenarioError("", f"is a folder; {f'did you mean {inside}?' if inside else 'give a TOML file'}", name)
     siblings = [str(each) for each in visible(path.parent, "*.toml")]
     suffixed = f"{path}.toml"
     suggestion = (
         f'did you mean "{suffixed}"? ' if suffixed in siblings else did_you_mean(name, [*scenario_names(), *siblings])
     )
-    raise ScenarioError(
-        "", f"no such file, and no scenario of the library; {suggestion}all of them: raclette scenarios", name
-    )
+    raise ScenarioError("", f"no such file or built-in scenario; {suggestion}`raclette scenarios` lists them all", name)
 
 
 def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *, beyond: bool = False) -> Scenario:

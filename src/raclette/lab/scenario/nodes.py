@@ -76,7 +76,7 @@ def divide(
     if distribution.kind == "list":
         if len(distribution.values) != count or not sum(distribution.values):
             raise ScenarioError(
-                f"{path}.values", f"{len(distribution.values)} amounts; accepted are {count}, not all of them 0"
+                f"{path}.values", f"{len(distribution.values)} amounts; give {count}, at least one above 0"
             )
         return distribution.values
     if distribution.kind == "shares":
@@ -149,7 +149,7 @@ def _divide_by_shares(
             raise ScenarioError(f"{path}.shares.{name}", f"there is no such group; accepted are {known}")
         members[name] = _checked_nodes(groups[name], range(count), f"groups.{name}")
     if sum(shares.values()) > MILLION:
-        raise ScenarioError(f"{path}.shares", "they are more than 100% together")
+        raise ScenarioError(f"{path}.shares", "the shares add up to more than 100%")
     return set_shares((1,) * count, [(members[name], shares[name]) for name in shares], f"{path}.shares")
 
 
@@ -164,7 +164,10 @@ def set_shares(amounts: Sequence[int], group_shares: Sequence[tuple[Sequence[int
     total_ppm = sum(share for _, share in group_shares)
     others_total = sum(amount for owner, amount in enumerate(amounts) if owner not in set(grouped))
     if total_ppm > MILLION or (total_ppm < MILLION and not others_total):
-        raise ScenarioError(path, f"the shares make {total_ppm / 10_000:g}%; accepted is what leaves 100% in all")
+        raise ScenarioError(
+            path,
+            f"the shares make {total_ppm / 10_000:g}%; they must make 100%, or less if other nodes can take the rest",
+        )
     # The new total is MILLION * base * scale. Every group's size divides `scale`, so nothing is rounded.
     scale = lcm(*(len(owners) for owners, _ in group_shares if owners), 1)
     base = others_total or 1

@@ -223,11 +223,11 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
         )
         if taken.intersection(nodes):
             duplicate = min(taken.intersection(nodes))
-            raise ScenarioError(f"{path}.nodes", f"node {duplicate} lies already; accepted is one lie for each node")
+            raise ScenarioError(f"{path}.nodes", f"node {duplicate} is in two [[liars]] tables; remove it from one")
         taken.update(nodes)
         liar_groups.append(nodes)
     if len(taken) >= scenario.nodes:
-        raise ScenarioError("liars", "every node lies; accepted is at least one honest node")
+        raise ScenarioError("liars", "every node is Byzantine; leave at least one honest node")
     return liar_groups
 
 

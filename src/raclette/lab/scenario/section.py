@@ -77,7 +77,5 @@ class Section(BaseModel):
             for key in type(self).model_fields:
                 if key in self.model_fields_set and key != self.choice and key not in self.belong[chosen]:
                     accepted = ", ".join(sorted(self.belong[chosen])) or "no other key"
-                    raise key_error(
-                        key, f"does not apply with {self.choice} = {chosen!r}; accepted with it: {accepted}"
-                    )
+                    raise key_error(key, f"does not apply with {self.choice} = {chosen!r}, which takes {accepted}")
         return self

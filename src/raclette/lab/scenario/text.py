@@ -75,7 +75,7 @@ def split_path(path: str) -> list[str | int]:
         parts.append(int(index) if index else int(key) if key.isdigit() and parts else key)
     # `finditer` skips malformed text, so check that the parts give the path again, with ".2" written as "[2]".
     if not parts or join_path("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
-        raise ScenarioError(path, "is no path; accepted is a key as stop.seconds or faults[2].node")
+        raise ScenarioError(path, "is not a valid key path; write it like stop.seconds or faults[2].node")
     return parts
 
 
@@ -113,7 +113,7 @@ def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> l
     suggestion = f'did you mean "{nested_matches[0]}"? ' if nested_matches else ""
     suggestion = suggestion or did_you_mean(path, names) or did_you_mean(str(parts[0]), keys)
     defined = f"variables are {', '.join(names)}" if names else "no variable is defined in [variables]"
-    raise ScenarioError(path, f"is no key and no variable; {suggestion}keys are {', '.join(keys)}; {defined}")
+    raise ScenarioError(path, f"is neither a key nor a variable; {suggestion}keys are {', '.join(keys)}; {defined}")
 
 
 def _parameters_of(raw: Mapping[str, Any]) -> Container[str]:
@@ -139,10 +139,10 @@ def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path:
         if isinstance(container, list):
             if not isinstance(part, int) or part >= len(container):
                 accepted = f"[0] to [{len(container) - 1}]" if container else "none: the list is empty"
-                raise ScenarioError(path, f"{join_path('', parts[:depth])} is a list; accepted are places {accepted}")
+                raise ScenarioError(path, f"{join_path('', parts[:depth])} is a list; its indices are {accepted}")
         elif not isinstance(container, dict) or isinstance(part, int):
             raise ScenarioError(
-                path, f"{join_path('', parts[:depth])} is no {'list' if isinstance(part, int) else 'table'}"
+                path, f"{join_path('', parts[:depth])} is not a {'list' if isinstance(part, int) else 'table'}"
             )
         elif not is_last and not isinstance(container.get(part), (dict, list)):
             # Expand a shorthand such as `network = "wan"` to `{ model = "wan" }`, so that its value is not lost.
@@ -168,14 +168,14 @@ def substitute_variables(raw: Mapping[str, Any]) -> dict[str, Any]:
         raise ScenarioError("variables", f"{variables!r}; accepted is a table of names and values")
     for name in variables:
         if name in _top_level_keys(raw.get("fidelity")):
-            raise ScenarioError(f"variables.{name}", "is a key of the file; accepted is another name")
+            raise ScenarioError(f"variables.{name}", "has the name of a scenario key; rename the variable")
     used: set[str] = set()
     filled = {
         key: value if key == "variables" else _substitute(value, key, variables, used) for key, value in raw.items()
     }
     for name in _flatten_variables(variables):
         if name not in used:
-            raise ScenarioError(f"variables.{name}", f'is never used; accepted is "${name}" somewhere in the file')
+            raise ScenarioError(f"variables.{name}", f'is never used; write "${name}" as a value, or remove it')
     return filled
 
 

@@ -85,10 +85,10 @@ def network_spec(network: Network, nodes: int) -> NetworkSpec:
     table = internet_2019() if network.model == "internet-2019" else _region_table(network)
     unknown = [name for name in network.nodes if name not in table.names]
     if unknown:
-        raise ScenarioError(f"network.nodes.{unknown[0]}", f"is no region; accepted are {', '.join(table.names)}")
+        raise ScenarioError(f"network.nodes.{unknown[0]}", f"is not a region; accepted are {', '.join(table.names)}")
     counts = tuple(network.nodes.get(name, 0) for name in table.names) if network.nodes else ()
     if counts and sum(counts) != nodes:
-        raise ScenarioError("network.nodes", f"{sum(counts)} nodes in all; accepted are {nodes}, as nodes says")
+        raise ScenarioError("network.nodes", f"{sum(counts)} nodes in all; the counts must add up to nodes = {nodes}")
     return replace(spec, table=table, counts=counts)
 
 
@@ -115,7 +115,7 @@ def topology_name(scenario: Scenario, folder: Path) -> str:
     topology, nodes = scenario.topology, scenario.nodes
     if topology.kind == "file":
         if not topology.file:
-            raise ScenarioError("topology.file", "is missing; accepted is the name of a file of links")
+            raise ScenarioError("topology.file", "is missing; give the name of a file that lists the links")
         try:
             return str(folder / parse_path(topology.file, folder))
         except ConfigError as error:
@@ -148,7 +148,7 @@ def plan_contracts(scenario: Scenario, folder: Path) -> Plan:
     for key in ("contracts", "calls"):
         # Contracts are optional in some ledgers, so ask whether the ledger has them with that option switched on.
         if key in load.model_fields_set and not traits_of(scenario.ledger, {CONTRACTS: True}).contracts:
-            message = f'does not apply with ledger = "{scenario.ledger}"; accepted with it is "evm" or "community"'
+            message = f'does not apply with ledger = "{scenario.ledger}"; set ledger to "evm" or "community"'
             raise ScenarioError(f"workload.{key}", message)
     count = load.count if "count" in load.model_fields_set else None
     return make_plan(load.contracts, load.calls, count, load.accounts, folder)
@@ -186,9 +186,11 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
         return
     # The kernel is the simulator's event loop. The fast one can run only engines.
     if "kernel" in scenario.model_fields_set and scenario.kernel == "fast":
-        raise ScenarioError("kernel", '"fast" carries engines; accepted with whole nodes are auto and reference')
+        raise ScenarioError("kernel", '"fast" works only with fidelity = "engine"; use "auto" or "reference"')
     if "block_bytes" in scenario.workload.model_fields_set:
-        raise ScenarioError("workload.block_bytes", 'does not apply with whole nodes; accepted is fidelity = "engine"')
+        raise ScenarioError(
+            "workload.block_bytes", 'does not apply at full fidelity; remove it, or set fidelity = "engine"'
+        )
     config.validate()
     # The peer graph and the network model are built only for the errors that they may raise.
     graph_of(config)
@@ -223,7 +225,7 @@ def check_parameters(config: SimConfig) -> None:
         detail = error.errors()[0]
         path = join_path("protocol", detail["loc"])
         if path == "protocol.validators":  # this list is generated from `nodes`, so that is the key to correct
-            raise ScenarioError("nodes", f"{config.nodes - config.observers} that vote; {accepts(detail)}") from None
+            raise ScenarioError("nodes", f"{config.nodes - config.observers} voting nodes; {accepts(detail)}") from None
         if detail["type"] == "extra_forbidden":
             raise ScenarioError(
                 path, f"unknown key; {accepted_are(str(detail['loc'][-1]), ['name', *model.model_fields])}"

@@ -115,14 +115,14 @@ def _expand_range(text: str, parts: Sequence[str]) -> list[Value]:
     is_logarithmic = [bare(part).lower() for part in parts[3:]] == ["log"]
     if first is None or last is None or count is None or count != int(count) or (parts[3:] and not is_logarithmic):
         raise ConfigError(
-            f"--over {text}: accepted are numbers as first:last:count or first:last:count:log; decimals follow a "
-            "point, and count says how many values"
+            f"--over {text}: write a range as first:last:count or first:last:count:log; first and last are numbers "
+            "such as 0.5, and count is the number of values"
         )
     count = int(count)
     if not 2 <= count <= VALUES_MAX:
         raise ConfigError(f"--over {text}: count is {count}; accepted are 2 to {VALUES_MAX}")
     if is_logarithmic and min(first, last) <= 0:
-        raise ConfigError(f"--over {text}: a logarithmic range has positive ends")
+        raise ConfigError(f"--over {text}: both ends of a logarithmic range must be above 0")
     has_integer_ends = first == first.to_integral_value() and last == last.to_integral_value()
     values: list[Value] = []
     for i in range(count):

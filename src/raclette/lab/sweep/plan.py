@@ -119,7 +119,7 @@ def check_size(axes: Sequence[Axis], seeds: Sequence[int]) -> None:
     if duplicates:
         raise ConfigError(f"--over {duplicates[0]}: occurs twice")
     if not seeds:
-        raise ConfigError("--seeds: accepted is at least one")
+        raise ConfigError("--seeds: give at least one seed")
     count = len(seeds)
     for axis in axes:
         count *= len(axis.values)

@@ -133,7 +133,7 @@ def _read_and_repair_journal(path: Path) -> list[Row]:
                 break
             raise TextError(error.said, number, str(path)) from None  # the same message, with line and file
         if not isinstance(row, dict) or not isinstance(row.get("cell"), str):
-            raise TextError("no row of a sweep: it has no cell", number, str(path))
+            raise TextError("not a row of a sweep: the key 'cell' is missing", number, str(path))
         rows.append(row)
     normalised = "".join(json.dumps(row) + "\n" for row in rows).encode()
     if normalised != data:
