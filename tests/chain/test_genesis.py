@@ -165,9 +165,9 @@ def test_geth_or_besu_genesis_needs_only_protocol_and_ledger() -> None:
         "config.londonBlock, config.shanghaiTime, config.qbft, config.bor, mixhash, parentHash, number, baseFeePerGas"
     )
     assert str(refusal.value).startswith(
-        "a genesis of geth or Besu: add config.protocol and config.ledger, for example"
+        "this looks like a geth or Besu genesis: add config.protocol and config.ledger, for example"
     )
-    assert str(refusal.value).endswith(f"not used here: {unused}")
+    assert str(refusal.value).endswith(f"it ignores: {unused}")
     data["config"] |= {"protocol": "nakamoto", "ledger": "bank"}
     genesis = Genesis.from_json(data)
     assert (genesis.extra_data, genesis.difficulty, genesis.base_fee) == (b"Ra", 1, 0)
@@ -194,9 +194,7 @@ def test_genesis_reports_each_value_without_canonical_json() -> None:
     alloc = {f"0x{index:040x}": {"balance": value} for index, value in enumerate((math.nan, 1e18, Decimal(5), "1e18"))}
     mistakes = ErrorCollector()
     genesis = Genesis.examine(written(alloc=alloc), mistakes)
-    for index, said in enumerate(
-        ("nan; accepted: integers", "1e[+]18; accepted: integers", r"Decimal\('5'\), which JSON")
-    ):
+    for index, said in enumerate(("nan; use an integer", "1e[+]18; use an integer", r"Decimal\('5'\), which JSON")):
         assert re.search(rf"alloc\.0x0*{index}\.balance is {said}", str(mistakes.error()))
     assert list(genesis.alloc) == [f"0x{3:040x}"]  # left for the ledger to refuse
 

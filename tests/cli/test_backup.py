@@ -226,7 +226,7 @@ def test_restore_refuses_records_of_a_block_outside_the_tree(shell: Shell, table
     false = Block(replace(header_at(FINALIZED_KEY), timestamp=1), (b"a false payment",))
     value = {Table.HEADERS: false.header.encoded, Table.BODIES: false.encoded_body}
     rewrite({(table, false.hash): value.get(table, encode_receipts([Receipt(True, 21_000)]))})
-    assert f"table {table.value}, key {false.hash.hex()}: of no block" in refused(shell)
+    assert f"table {table.value}, key {false.hash.hex()}: belongs to no block" in refused(shell)
 
 
 def test_restore_refuses_an_indexed_transaction_of_a_side_block(shell: Shell) -> None:

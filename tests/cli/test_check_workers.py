@@ -145,7 +145,9 @@ def test_restore_refuses_intact_ranges_that_do_not_join(shell: Shell, store: Roc
     store.write(Batch((Table.HEADERS, twin.hash, twin.encoded), (Table.CANONICAL, number_key(EDGE), twin.hash)))
     assert shell("db", "backup", "data", "chain.backup").code == 0
     before = set(psutil.Process().children())
-    assert shell.refusal(3, *RESTORE, "--jobs", "2").endswith(f"{number_key(EDGE).hex()}: not the head's branch")
+    assert shell.refusal(3, *RESTORE, "--jobs", "2").endswith(
+        f"{number_key(EDGE).hex()}: does not point to the chain's block at this height"
+    )
     assert set(psutil.Process().children()) <= before
     assert list(Path("new").iterdir()) == []
 

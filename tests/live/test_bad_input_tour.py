@@ -270,7 +270,10 @@ def edit(change_it: Callable[[Any], object]) -> Callable[[Path], None]:
         (lambda path: path.write_bytes(bytes(range(256))), "not UTF-8 (line 3): save it as UTF-8"),
         (lambda path: path.write_text("{"), "line 1: not JSON: "),
         (lambda path: path.write_text("[]"), "genesis is not a JSON object"),
-        (edit(lambda file: file.pop("config")), "a genesis of geth or Besu: add config.protocol and config."),
+        (
+            edit(lambda file: file.pop("config")),
+            "this looks like a geth or Besu genesis: add config.protocol and config.",
+        ),
         (
             edit(lambda file: file["config"]["protocol"].update(name="raft")),
             "config.protocol.name: 'raft' is unknown; accepted are nakamoto, pbft",

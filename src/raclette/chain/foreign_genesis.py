@@ -96,8 +96,8 @@ def missing_config_message(unused: Sequence[str], used: Sequence[str]) -> str:
 
     `unused` are the paths of the file's ignored keys, and `used` the top-level keys that Raclette reads.
     """
-    ignored_note = f"; not used here: {', '.join(unused)}" if unused else ""
+    ignored_note = f"; it ignores: {', '.join(unused)}" if unused else ""
     return (
-        'a genesis of geth or Besu: add config.protocol and config.ledger, for example "protocol": "nakamoto", '
-        f'"ledger": "bank"; used are config.chainId, {", ".join(used)}{ignored_note}'
+        'this looks like a geth or Besu genesis: add config.protocol and config.ledger, for example "protocol": '
+        f'"nakamoto", "ledger": "bank"; Raclette reads config.chainId, {", ".join(used)}{ignored_note}'
     )

@@ -277,7 +277,7 @@ def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def _check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str, mistakes: ErrorCollector) -> None:
     unknown = [key for key in data if key not in accepted]
     for key in filter(lambda key: key.lower() == "mixhash", unknown):
-        mistakes.add(f"{path}{key} cannot be chosen: it commits to this file")
+        mistakes.add(f"{path}{key} cannot be chosen, since it is computed from this file; remove it")
         unknown.remove(key)
     if unknown:
         names = ", ".join(f"{path}{key}" for key in unknown)
@@ -304,7 +304,7 @@ def _protocol_and_ledger(config: Mapping[str, Any], mistakes: ErrorCollector) ->
 
 def _chain_id(config: Mapping[str, Any]) -> int:
     if "chainId" not in config:
-        raise ConfigError(f"config.chainId is missing; accepted: 1 to {CHAIN_ID_MAX}")
+        raise ConfigError(f"config.chainId is missing; set it to a number from 1 to {CHAIN_ID_MAX}")
     return quantity(config["chainId"], "config.chainId", low=1, high=CHAIN_ID_MAX)
 
 
@@ -329,7 +329,7 @@ def _extra_data(value: Any, path: str) -> bytes:
         except ValueError:
             data = None
     if data is None or len(data) > EXTRA_DATA_BYTES_MAX:
-        raise ConfigError(f"{path} is {_short_repr(value)}; accepted: text or 0x, at most {EXTRA_DATA_BYTES_MAX} bytes")
+        raise ConfigError(f"{path} is {_short_repr(value)}; use text or 0x hex of at most {EXTRA_DATA_BYTES_MAX} bytes")
     return data
 
 

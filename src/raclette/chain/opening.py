@@ -40,7 +40,7 @@ def begin(
     if stored_hash is None:
         nodes = nodes_of_state(state) if nodes is None else nodes
         if genesis.transactions or root_of_nodes(nodes) != genesis.header.state_root:
-            raise Misuse("the genesis block has transactions, or not the root of its state")
+            raise Misuse("the genesis block must have no transactions, and its state root must match the given state")
         _delete_partial_state(store)
         batch = write_state(store, state, nodes)
         put_genesis(batch, genesis, chain_id)
@@ -50,12 +50,12 @@ def begin(
     # These are the oldest and the newest format; the newest adds internal transfers ("moves") to receipts.
     if not records.FORMAT <= version <= records.FORMAT_WITH_MOVES:
         newest = records.FORMAT_WITH_MOVES
-        raise StoreRefused(f"the chain's records have format {version}, this program reads up to {newest}")
+        raise StoreRefused(f"the chain is stored in format {version}, but this Raclette reads formats 1 to {newest}")
     if stored_hash != genesis.hash:
-        raise StoreRefused(f"the store has the chain of genesis {stored_hash.hex()}, not {genesis.hash.hex()}")
+        raise StoreRefused(f"the database was made from genesis {stored_hash.hex()}, not {genesis.hash.hex()}")
     stored_id = int.from_bytes(store.get(Table.META, records.CHAIN_ID_KEY) or b"", "big")
     if stored_id != chain_id:
-        raise StoreRefused(f"the store has chain {stored_id}, not {chain_id}")
+        raise StoreRefused(f"the database belongs to chain {stored_id}, not {chain_id}; use another data folder")
 
 
 def _delete_partial_state(store: Store) -> None:

@@ -114,7 +114,7 @@ class BlockStates:
                 encoded = [receipt.encode() for receipt in receipts or ()]
                 if receipts is not None and ordered_root(encoded, repeat=True) != node.header.receipts_root:
                     key = node.header.hash.hex()
-                    yield f"table receipts, key {key}: not the receipts that the header names"
+                    yield f"table receipts, key {key}: the receipts do not match the block's header"
             except StoreDamaged as damage:
                 yield damage.what
             except InvalidBlock as problem:
@@ -205,7 +205,7 @@ class BlockStates:
 
     def _with_verified_root(self, header: Header, trie: StateTrie) -> StateTrie:
         if trie.root_hash != header.state_root:
-            raise damaged(Table.UNDO, header.hash, "records (or history) do not give the state root of this block")
+            raise damaged(Table.UNDO, header.hash, "the state rebuilt for this block does not match its state root")
         return trie
 
     def _replay(self, node: TreeNode) -> None:

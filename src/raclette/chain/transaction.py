@@ -395,11 +395,11 @@ def sign_transaction(
     tip = max_fee if max_priority_fee is None else max_priority_fee
     is_dynamic = kind in (DYNAMIC_FEE, SET_CODE)
     if kind not in (*ORDINARY, SET_CODE) or (not is_dynamic and tip != max_fee) or (kind == LEGACY and access_list):
-        raise Misuse(f"type {kind} cannot carry these fees or this access list")
+        raise Misuse(f"cannot sign a transaction of type {kind} with these fees and this access list; use kind=2")
     if authorizations and kind != SET_CODE:
-        raise Misuse(f"type {kind} cannot carry authorizations")
+        raise Misuse(f"a transaction of type {kind} cannot carry authorizations; use kind={SET_CODE}")
     if chain_id is None and kind != LEGACY:
-        raise Misuse("only legacy transactions can do without a chain id")
+        raise Misuse("chain_id is None, which only a legacy transaction allows; give a chain id")
     if gas is None:
         gas = enough_gas(data, access_list, is_creation=to is None)
     fees = (tip, max_fee) if is_dynamic else (max_fee,)
@@ -418,7 +418,7 @@ def sign_transfer(
 ) -> bytes:
     """Return a raw EIP-1559 transfer of `value` wei at `fee` wei per gas. Raises Misuse if `to` is no address."""
     if len(to) != ADDRESS_BYTES:
-        raise Misuse(f"a receiver has {ADDRESS_BYTES} bytes, not {len(to)}")
+        raise Misuse(f"the receiver's address must have {ADDRESS_BYTES} bytes, not {len(to)}")
     body = b"".join(
         (
             _encode_integer(chain_id),

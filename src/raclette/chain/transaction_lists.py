@@ -38,13 +38,13 @@ def read_access_list(raw: bytes, position: int, end: int) -> AccessList:
     while position < end:
         is_list, body, position = header_at(raw, position, end)
         if not is_list:
-            raise DecodeError("rlp-type", "an access list entry is a list")
+            raise DecodeError("rlp-type", "an access list entry must be a list")
         is_list, start, stop = header_at(raw, body, position)
         if is_list or stop - start != ADDRESS_BYTES:
-            raise DecodeError("rlp-size", "an access list entry begins with an address of 20 bytes")
+            raise DecodeError("rlp-size", "an access list entry must begin with an address of 20 bytes")
         is_list, slot, slots_end = header_at(raw, stop, position)
         if not is_list or slots_end != position:
-            raise DecodeError("rlp-type", "an access list entry is an address and a list of slots")
+            raise DecodeError("rlp-type", "an access list entry must be an address and a list of slots")
         entries.append((raw[start:stop], read_hashes(raw, slot, slots_end)))
     return tuple(entries)
 
@@ -55,7 +55,7 @@ def read_hashes(raw: bytes, position: int, end: int) -> tuple[bytes, ...]:
     while position < end:
         is_list, start, position = header_at(raw, position, end)
         if is_list or position - start != 32:
-            raise DecodeError("rlp-size", "a slot of an access list and the hash of a blob have 32 bytes")
+            raise DecodeError("rlp-size", "each access list slot and each blob hash must have 32 bytes")
         hashes.append(raw[start:position])
     return tuple(hashes)
 

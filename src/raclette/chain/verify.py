@@ -47,7 +47,7 @@ def verify_chain(
     # `kept.block` and `kept.header` are the lowest numbers whose bodies and headers have not been pruned.
     kept, headers_below = read_kept(archive.store), windows.headers_below
     if kept.block > base.number or kept.header > max(0, kept.block - headers_below):
-        yield problem(Table.META, FIRST_BLOCK_KEY, f"above the state's block, or without {headers_below} headers below")
+        yield problem(Table.META, FIRST_BLOCK_KEY, "blocks or headers that are still needed are marked as pruned")
     is_linked = yield from BlockCheck(archive, genesis, head, base, plan).verify()
     if is_linked:  # the head's branch has no missing header
         plan.progress("the state", 0, None)
@@ -67,12 +67,12 @@ def _verify_base(
     nodes = nodes_of_state(state)
     if root_of_nodes(nodes) != base.header.state_root:
         actual_root = root_of_nodes(nodes).hex()
-        yield f"table {Table.STATE.value}: its root is {actual_root}, block {base.number} says otherwise"
+        yield f"table {Table.STATE.value}: its root is {actual_root}, but block {base.number} has another state root"
         return
     expected = dict(nodes)
     for path, encoded in archive.store.scan(Table.TRIE):
         if expected.pop(path, None) != encoded:
-            yield problem(Table.TRIE, path, "not the node of the base state's trie")
+            yield problem(Table.TRIE, path, "this trie node does not match the stored state")
     has_all_nodes = not expected
     for path in expected:
         yield problem(Table.TRIE, path, "missing")
@@ -110,7 +110,7 @@ def _verify_past(
     rows_number, next_rows = next(history, _HISTORY_END)
     while rows_number > base.number:
         for key in next_rows:
-            yield problem(Table.UNDO, history_row(key, rows_number), f"behind the last state, of block {base.number}")
+            yield problem(Table.UNDO, history_row(key, rows_number), f"newer than the state (block {base.number})")
         rows_number, next_rows = next(history, _HISTORY_END)
     oldest = max(base.undo_from if history_from is None else min(base.undo_from, history_from), genesis.number + 1)
     while header.number >= oldest:
@@ -139,7 +139,7 @@ def _verify_past(
             if header.number >= base.undo_from:
                 yield problem(Table.UNDO, header.hash, what)
             else:
-                yield f"table {Table.UNDO.value}: the history by key of block {header.number} {what}"
+                yield f"table {Table.UNDO.value}: the state history of block {header.number} {what}"
             return
         for key, value in overwritten.items():
             if is_code(key) and value is not None and code_key(keccak256(value)) != key:
@@ -152,4 +152,4 @@ def _compare_history(header: Header, undo: Changes, rows: Changes) -> Iterator[s
     for key in {**undo, **rows}:
         if key not in undo or key not in rows or (undo[key] or None) != rows[key]:
             row = history_row(key, header.number)
-            yield problem(Table.UNDO, row, f"not what the undo record of block {header.number} says")
+            yield problem(Table.UNDO, row, f"this history row differs from the undo record of block {header.number}")

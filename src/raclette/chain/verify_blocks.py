@@ -93,7 +93,7 @@ class BlockCheck:
         """Yield the problems of all blocks. Return False if the head's branch breaks off, which ends the check."""
         head, plan, row_counts = self._head, self._plan, Counter[Table]()
         for key, _ in self._store.scan(Table.CANONICAL, number_key(head.number + 1)):
-            yield problem(Table.CANONICAL, key, f"above the head, block {head.number}")
+            yield problem(Table.CANONICAL, key, f"lists a block above the head, which is block {head.number}")
         yield from self._verify_canonical(head.number, head.hash)
         with closing(plan.verify_ranges(self.verify_range, range(head.number, self._lowest - 1, -1))) as reports:
             for report in reports:
@@ -137,13 +137,13 @@ class BlockCheck:
         for number in numbers:
             header = self._archive.need_header(block_hash)
             if header.number != number:
-                raise damaged(Table.HEADERS, block_hash, f"number {number + 1} on a parent at {header.number}")
+                raise damaged(Table.HEADERS, block_hash, f"the header has number {header.number}, expected {number}")
             yield header
             block_hash = header.parent_hash
 
     def _verify_canonical(self, number: int, block_hash: bytes) -> Iterator[str]:
         if self._store.get(Table.CANONICAL, number_key(number)) != block_hash:
-            yield problem(Table.CANONICAL, number_key(number), "not the head's branch")
+            yield problem(Table.CANONICAL, number_key(number), "does not point to the chain's block at this height")
 
     def _verify_blocks(self, headers: list[Header], row_counts: Counter[Table]) -> Iterator[str]:
         """Check what is kept of canonical blocks, and count their readable rows.
@@ -166,16 +166,16 @@ class BlockCheck:
             row_counts[Table.BODIES] += 1
             row_counts[Table.INDEX] += len(transactions)
             if ordered_root(transactions) != header.transactions_root:
-                yield problem(Table.BODIES, header.hash, "not the body that the header names")
+                yield problem(Table.BODIES, header.hash, "the transactions do not match the block's header")
             for index, raw in enumerate(transactions):
                 if archive.place(keccak256(raw)) != (header.hash, index):
-                    yield problem(Table.INDEX, keccak256(raw), f"not at {index} of block {header.number}")
+                    yield problem(Table.INDEX, keccak256(raw), f"should name block {header.number}, position {index}")
             receipts = archive.receipts(header.hash)
             row_counts[Table.RECEIPTS] += receipts is not None
             if receipts is None:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
             elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:
-                yield problem(Table.RECEIPTS, header.hash, "not the receipts that the header names")
+                yield problem(Table.RECEIPTS, header.hash, "the receipts do not match the block's header")
             # These blocks must have an undo record, with the state values that they overwrote. Reading it is the check.
             if base.undo_from <= header.number <= base.number:
                 base.need_undo(header)
@@ -195,7 +195,7 @@ class BlockCheck:
                 yield damage.what
                 continue
             if number_key(header.number) != key:
-                yield problem(Table.CANONICAL, key, "names a header of another number")
+                yield problem(Table.CANONICAL, key, "points to a block with a different number")
             else:
                 yield from self._verify_blocks([header], row_counts)
 
@@ -212,7 +212,7 @@ class BlockCheck:
             for done, (key, _) in enumerate(self._store.scan(table)):
                 self._plan.progress(f"table {table.value}", done, stored)
                 if key not in tree and not self._is_kept_canonical(table, key):
-                    yield problem(table, key, "of no block of the head's branch or the tree")
+                    yield problem(table, key, "belongs to no block of the chain or its side branches")
 
     def _verify_transaction_index(self, count: int) -> Iterator[str]:
         """Check that the index has no transactions besides the `count` of the head's branch.
