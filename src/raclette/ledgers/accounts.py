@@ -102,7 +102,7 @@ class Accounts(ABC):
         return Transaction(raw, hash_, sender, detail.nonce, fee=0, gas=gas, conflicts=(), detail=detail)
 
     def changes_permissions(self, detail: EthereumTransaction) -> bool:
-        """Return whether the transaction is for `permission_rules`, which validate and apply it, and has no action."""
+        """Return whether the transaction grants or revokes permissions. `permission_rules` then handles its data."""
         return self.permission_rules is not None and detail.to == PERMISSIONS_ADDRESS
 
     @abstractmethod
@@ -124,9 +124,9 @@ class Accounts(ABC):
     def enter(self, transaction: Transaction, state: StateWriter) -> bool:
         """Add the sender's node to the validator registry, or remove it. Return False if that is impossible."""
         node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)  # None asks for removal
-        roll = ValidatorRegistry(read_roll(state))
-        is_changed = roll.change(transaction.sender, node_id)
-        roll.write(state)
+        registry = ValidatorRegistry(read_roll(state))
+        is_changed = registry.change(transaction.sender, node_id)
+        registry.write(state)
         return is_changed
 
     def obstacle_to_enter(self, sender: bytes, state: StateReader) -> tuple[str, str] | None:
@@ -149,7 +149,8 @@ class Accounts(ABC):
 
     def stake(self, account: bytes, state: StateReader) -> int:
         """Return the balance, which comes only from genesis and rewards."""
-        return decode_account(state.get(account))[1]
+        _, balance = decode_account(state.get(account))
+        return balance
 
 
 def _read_balance(entry: Any, path: str) -> int:

@@ -122,8 +122,8 @@ class OpenBook(Book):
     def keys(self, prefix: str = "") -> list[str]:
         """Return keys like `Book.keys`, but use a `prefix` of several letters.
 
-        Without one it raises, and the action fails, once an account's address starts with the record prefix. Blocks of
-        older nodes record that failure, so replicas must keep it.
+        With an empty prefix, this raises and the action fails as soon as some account's address starts with the record
+        prefix. That cannot be fixed, since existing blocks record such failures and replicas must reproduce them.
         """
         # Unlike `Book.keys`, this does not skip accounts whose addresses begin like a record's state key. Decoding such
         # an address as text is what raises.
@@ -197,9 +197,12 @@ class OwnLedger(Accounts):
     def usage(self) -> list[str]:
         """Return one command line for each action and query."""
         lines = []
-        for command, prefix, implicit in (("send", _DO, ("self", "book", "who")), ("query", _ASK, ("self", "book"))):
+        for command, prefix, implicit_arguments in (
+            ("send", _DO, ("self", "book", "who")),
+            ("query", _ASK, ("self", "book")),
+        ):
             for name in [name for name in dir(self) if name.startswith(prefix)]:
-                arguments = list(_signature(getattr(type(self), name)).parameters)[len(implicit) :]
+                arguments = list(_signature(getattr(type(self), name)).parameters)[len(implicit_arguments) :]
                 lines.append(
                     " ".join(["raclette ledger", command, name.removeprefix(prefix), *map(str.upper, arguments)])
                 )
@@ -213,7 +216,7 @@ class OwnLedger(Accounts):
             text = detail.data.decode()
             if text.count("[") + text.count("{") > BRACKETS_MAX:
                 raise ValueError(f"more than {BRACKETS_MAX} brackets")
-            action = json.loads(text, parse_int=_integer, parse_float=_no_float, parse_constant=_no_float)
+            action = json.loads(text, parse_int=_parse_integer, parse_float=_reject_float, parse_constant=_reject_float)
         except ValueError as error:
             raise Refused("bad-action", f"invalid JSON action: {error}") from None
         if not (isinstance(action, list) and action and isinstance(action[0], str)):
@@ -258,16 +261,16 @@ class OwnLedger(Accounts):
     ) -> Execution:
         """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
 
-        A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
-        out do not count: they stay in the mempool for a while, and would close every block.
+        A proposer adds no further action once the included ones have used `steps_max` together. Actions that it
+        leaves out do not count, since they stay in the mempool for a while and would use up every proposal's steps.
         """
         # `strict` means validating a block, and `is_ordered` that all replicas build it from the same ordered actions.
         # Otherwise (`is_local`) this node proposes the block and may leave actions out.
-        used, is_local = 0, not strict and not context.is_ordered
+        steps_used, is_local = 0, not strict and not context.is_ordered
 
         def run(transaction: Transaction) -> bool | str:
             """Return whether the included action succeeded, or the reason code if the block cannot include it."""
-            nonlocal used
+            nonlocal steps_used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
@@ -284,14 +287,13 @@ class OwnLedger(Accounts):
                     state.revert(before_nonce)
                     return RAISED
                 rejection = RAISED, str(excess)
-            used += steps.used
+            steps_used += steps.used
             if rejection is not None:
                 state.revert(before_action)
             return rejection is None
 
         if is_local:
-            # `used` omits actions that were left out, or one of them could use up the steps of every proposal.
-            transactions = takewhile(lambda _: used < self.steps_max, transactions)
+            transactions = takewhile(lambda _: steps_used < self.steps_max, transactions)
         result = run_in_order(context, transactions, run, strict=strict)
         self.reward(context, state)
         return result
@@ -306,7 +308,7 @@ class OwnLedger(Accounts):
         # `GuardedState` charges steps for each access to the state.
         book = Book(GuardedState(state))
 
-        def ask() -> Any:
+        def run_query() -> Any:
             # If an argument is a large integer, first try the method with instrumented (`watched`) integers, which stop
             # it before it computes a huge value.
             probe_sizes(getattr(self, _ASK + path), list(arguments), lambda watched: (book, *watched))
@@ -316,9 +318,9 @@ class OwnLedger(Accounts):
 
         try:
             # A query may nest as many calls as an action in a block that is being validated (`CALLS_CHECKED`).
-            return call_user_code(ask, steps=Steps(self.steps_max, CALLS_CHECKED, is_local=True))
-        except TooLarge as wrong:
-            raise Misuse(f"query {path!r} needs {wrong}") from None
+            return call_user_code(run_query, steps=Steps(self.steps_max, CALLS_CHECKED, is_local=True))
+        except TooLarge as excess:
+            raise Misuse(f"query {path!r} needs {excess}") from None
         except Refused as refused:
             raise Misuse(text_of(refused)) from None
         except (KeyboardInterrupt, StoreDamaged, StoreRefused):
@@ -340,8 +342,8 @@ class OwnLedger(Accounts):
                 return obstacle
             return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
         action, *arguments = self.read(transaction.detail, transaction.sender)
-        method, guarded = getattr(self, _DO + action), GuardedState(state)
-        book, who = OpenBook(guarded), checksum_address(transaction.sender)
+        method, guarded_state = getattr(self, _DO + action), GuardedState(state)
+        book, who = OpenBook(guarded_state), checksum_address(transaction.sender)
         before_action = state.checkpoint()
 
         def reset_for_call(action_arguments: Sequence[Any]) -> Sequence[Any]:
@@ -349,20 +351,20 @@ class OwnLedger(Accounts):
             state.revert(before_action)
             return book, who, *action_arguments
 
-        def act() -> None:
+        def run_action() -> None:
             probe_sizes(method, arguments, reset_for_call)
             method(*reset_for_call(arguments))
 
         rejection: tuple[str, str] | None = None
         try:
-            call_user_code(act, steps=steps)
+            call_user_code(run_action, steps=steps)
         except Refused as refused:
             rejection = refused.reason, text_of(refused)
         except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide the outcome
         except Exception as error:
             rejection = RAISED, f"{action}: {describe_error(error)}"
-        guarded.check()  # raises a failure of the store even if the method has caught it
+        guarded_state.check()  # raises a failure of the store even if the method has caught it
         return rejection
 
     def _method(self, prefix: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:
@@ -391,13 +393,13 @@ _STANDARD_QUERIES: Mapping[str, Callable[[Sequence[Any], StateReader], Any]] = {
 _signature = cache(signature)
 
 
-def _integer(digits: str) -> int:
+def _parse_integer(digits: str) -> int:
     if len(digits) > DIGITS_MAX:
         raise ValueError(f"an integer of {len(digits)} digits")
     return int(digits)
 
 
-def _no_float(text: str) -> Any:
+def _reject_float(text: str) -> Any:
     raise ValueError(f"{text:.20} is no integer")
 
 

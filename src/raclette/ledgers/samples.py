@@ -62,7 +62,7 @@ class SampleKit:
     splits: bool = False
 
 
-def _declared_kit(ledger: str) -> SampleKit:
+def _kit_from_module(ledger: str) -> SampleKit:
     """Build the workload from the functions that the ledger's module defines."""
     module: Any = module_of(ledger)
     parameters, turns = getattr(module, "sample_parameters", _no_parameters), getattr(module, "sample_turns", _in_turn)
@@ -71,19 +71,19 @@ def _declared_kit(ledger: str) -> SampleKit:
 
 
 # Workloads by ledger name. It starts with the built-in ledgers, and imports each on first access.
-SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared_kit)
+SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_kit_from_module)
 
 
 def is_kit_registered(ledger: str) -> bool:
     """Return whether a program has added a ledger's workload to `SAMPLES`, or replaced it there."""
-    return ledger in SAMPLES and (ledger not in BUILT_IN or SAMPLES[ledger] != _declared_kit(ledger))
+    return ledger in SAMPLES and (ledger not in BUILT_IN or SAMPLES[ledger] != _kit_from_module(ledger))
 
 
 def kit_of(ledger: str) -> SampleKit | None:
     """Return a ledger's workload, or None if it has none."""
     if ledger in SAMPLES:
         return SAMPLES[ledger]
-    return _declared_kit(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
+    return _kit_from_module(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:

@@ -29,12 +29,12 @@ SMALL_MAX = 1_000
 # Operations on watched integers after which a local trial is aborted for the plain run: a few hundredths of a second.
 OPERATIONS_MAX = 30_000
 # Steps for each item of a list or dictionary that is checked and encoded.
-STEPS_OF_ITEM = 4
+STEPS_PER_ITEM = 4
 _ARITHMETIC = ("add", "sub", "mul", "floordiv", "mod", "divmod", "pow", "lshift", "rshift", "and", "or", "xor")
 _UNARY = ("abs", "neg", "pos", "invert", "round")
 
 
-class _CutShort(BaseException):
+class _TrialAborted(BaseException):
     """End of a trial that has reached `OPERATIONS_MAX`."""
 
 
@@ -48,20 +48,23 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
     if steps is None or largest_integer(value) <= SMALL_MAX:
         return
     used_before = steps.used
-    watched_builtins = {"range": _Range, "int": _Watched, "type": _type}
+    watched_builtins = {"range": _ChargingRange, "int": _WatchedInt, "type": _trial_type}
     # The runs still to do, as (replaced builtins, copy of `value`).
-    trials = [(watched_builtins, _watched(value))]
+    trials = [(watched_builtins, _watched_copy(value))]
     steps.operations_left = OPERATIONS_MAX if steps.is_local else 0  # 0 means that the trial is never aborted
     while trials:
         replaced, trial_value = trials.pop(0)
         try:
-            # The function's own errors are left to the real run. Neither `OutOfSteps` nor `_CutShort` is an
+            # The function's own errors are left to the real run. Neither `OutOfSteps` nor `_TrialAborted` is an
             # `Exception`.
             with suppress(Exception):
                 _with_builtins(function, replaced)(*arguments(trial_value))
-        except _CutShort:
+        except _TrialAborted:
             # Queue the second and third run. `uncounted` makes the copy without charging steps.
-            trials = [({"range": _Range}, steps.uncounted(deepcopy, value)), (watched_builtins, _watched(value))]
+            trials = [
+                ({"range": _ChargingRange}, steps.uncounted(deepcopy, value)),
+                (watched_builtins, _watched_copy(value)),
+            ]
         # The function may have caught an interruption: restore tracing, and raise if it has exceeded the limit.
         steps.resume()
         steps.spend(0)
@@ -80,7 +83,7 @@ def charge_size(value: Any) -> None:
         if isinstance(part, str):
             spend(len(part) // ITEMS_OF_STEP)
         elif isinstance(part, (dict, list, tuple)):
-            spend(len(part) * STEPS_OF_ITEM)
+            spend(len(part) * STEPS_PER_ITEM)
             parts += [*part, *part.values()] if isinstance(part, dict) else part
 
 
@@ -94,35 +97,35 @@ def largest_integer(value: Any) -> int:
 
 
 class _AnyInteger(type):
-    """Metaclass that keeps `isinstance(x, int)` true for plain integers while `_Watched` replaces `int`."""
+    """Metaclass that keeps `isinstance(x, int)` true for plain integers while `_WatchedInt` replaces `int`."""
 
     def __instancecheck__(cls, value: object) -> bool:
         return isinstance(value, int)
 
 
-class _Watched(int, metaclass=_AnyInteger):
-    """An argument, or an integer computed from one. It stands for `int` in the trial."""
+class _WatchedInt(int, metaclass=_AnyInteger):
+    """An integer argument, or a value computed from it. This class replaces the builtin `int` in the trial."""
 
 
-def _type(value: object) -> type:
+def _trial_type(value: object) -> type:
     """Replace `type` in the trial, so that `type(x) is int` holds for plain and watched integers."""
-    return _Watched if type(value) is int else type(value)
+    return _WatchedInt if type(value) is int else type(value)
 
 
-def _watched(value: Any) -> Any:
+def _watched_copy(value: Any) -> Any:
     """Return a copy of a JSON value in which all integers are watched."""
     if isinstance(value, dict):
-        return {key: _watched(part) for key, part in value.items()}
+        return {key: _watched_copy(part) for key, part in value.items()}
     if type(value) in (list, tuple):
-        return type(value)(map(_watched, value))
-    return _Watched(value) if type(value) is int else value
+        return type(value)(map(_watched_copy, value))
+    return _WatchedInt(value) if type(value) is int else value
 
 
-def _cost(operation: str, left: Any, right: Any) -> int:
+def _operation_steps(operation: str, left: Any, right: Any) -> int:
     """Return the steps of an operation whose result can be much larger than its operands.
 
     A power costs about a step per bit of its result, unless its base is 0, 1 or -1. A left shift costs a step per
-    `ITEMS_OF_STEP` added bits, and a repeated sequence one per that many items. Everything else costs 0.
+    `ITEMS_OF_STEP` added bits, and repeating a sequence costs a step per that many items. All else costs 0.
     """
     if isinstance(left, int) and isinstance(right, int):
         if operation == "pow" and left.bit_length() > 1:
@@ -133,7 +136,7 @@ def _cost(operation: str, left: Any, right: Any) -> int:
 
 
 def _install_operator(operation: str, *, is_reflected: bool) -> None:
-    """Give `_Watched` a method such as `__mul__` or `__rmul__` that charges `_cost` and returns a watched result."""
+    """Give `_WatchedInt` a method such as `__mul__` or `__rmul__` that charges steps and returns a watched result."""
     name = f"__r{operation}__" if is_reflected else f"__{operation}__"
 
     compute = getattr(int, name)
@@ -143,15 +146,19 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
         if (steps := RUNNING.get()) is not None and steps.operations_left:
             steps.operations_left -= 1
             if not steps.operations_left:
-                raise _CutShort
+                raise _TrialAborted
         if len(others) == 1:  # otherwise it is a unary operation or `pow` with a modulus, and both are cheap
             other = others[0]
             if operation in ("pow", "lshift") or not isinstance(other, int):
-                spend(_cost(operation, other, self) if is_reflected else _cost(operation, self, other))
+                spend(
+                    _operation_steps(operation, other, self)
+                    if is_reflected
+                    else _operation_steps(operation, self, other)
+                )
         result = compute(self, *others)
-        return _Watched(result) if type(result) is int else _watched(result)
+        return _WatchedInt(result) if type(result) is int else _watched_copy(result)
 
-    setattr(_Watched, name, apply)
+    setattr(_WatchedInt, name, apply)
 
 
 for _operation in _ARITHMETIC + _UNARY:
@@ -160,7 +167,7 @@ for _operation in _ARITHMETIC:
     _install_operator(_operation, is_reflected=True)
 
 
-class _Range(Sequence[Any]):
+class _ChargingRange(Sequence[Any]):
     """A `range` that charges a step for each item, also where compiled code such as `sum` iterates."""
 
     def __init__(self, *bounds: int) -> None:
@@ -188,7 +195,7 @@ class _Range(Sequence[Any]):
 
     def __reversed__(self) -> Iterator[int]:
         backwards = self._range[::-1]
-        return iter(_Range(backwards.start, backwards.stop, backwards.step))
+        return iter(_ChargingRange(backwards.start, backwards.stop, backwards.step))
 
 
 def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) -> Any:
@@ -196,29 +203,30 @@ def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) ->
     module_globals = getattr(function, "__globals__", {})
     trial_globals = {"__builtins__": {**vars(builtins), **replaced}}
 
-    def copy(member: Any) -> Any:
+    def rebind(member: Any) -> Any:
         """Rebind a function or method of this module to `trial_globals`; return anything else unchanged."""
         if type(member) is MethodType and getattr(member, "__globals__", None) is module_globals:
-            return MethodType(copy(member.__func__), _Proxy(member.__self__, copy))
+            return MethodType(rebind(member.__func__), _SelfProxy(member.__self__, rebind))
         if type(member) is not FunctionType or member.__globals__ is not module_globals:
             return member
         copied = FunctionType(member.__code__, trial_globals, member.__name__, member.__defaults__, member.__closure__)
         copied.__kwdefaults__, copied.__dict__ = member.__kwdefaults__, member.__dict__
         return copied
 
-    trial_globals |= {name: copy(member) for name, member in dict(module_globals).items() if name != "__builtins__"}
-    return copy(function)
+    trial_globals |= {name: rebind(member) for name, member in dict(module_globals).items() if name != "__builtins__"}
+    return rebind(function)
 
 
-class _Proxy:
-    """The `self` of a method in the trial. Attributes pass through `copy`, so other methods get the same builtins."""
+class _SelfProxy:
+    """Stand-in for `self` in the trial. It rebinds each method that is looked up to the replaced builtins."""
 
-    def __init__(self, target: object, copy: Callable[[Any], Any]) -> None:
-        object.__setattr__(self, "parts", (target, copy))
+    def __init__(self, target: object, rebind: Callable[[Any], Any]) -> None:
+        object.__setattr__(self, "parts", (target, rebind))
 
     def __getattribute__(self, name: str) -> Any:
-        target, copy = object.__getattribute__(self, "parts")
-        return copy(getattr(target, name))
+        target, rebind = object.__getattribute__(self, "parts")
+        return rebind(getattr(target, name))
 
     def __setattr__(self, name: str, value: object) -> None:
-        setattr(object.__getattribute__(self, "parts")[0], name, value)
+        target, _ = object.__getattribute__(self, "parts")
+        setattr(target, name, value)

@@ -35,18 +35,18 @@ class StepBudget:
 
     def __init__(self) -> None:
         # The message of `TooLarge` for each refused transaction, by its hash.
-        self._excessive: dict[bytes, str] = {}
-        self._used = 0
-        # When to clear `_excessive` (ns). It is 0 until the first turn, which disables both rules for a ledger that is
+        self._refusals: dict[bytes, str] = {}
+        self._steps_this_turn = 0
+        # When to clear `_refusals` (ns). It is 0 until the first turn, which disables both rules for a ledger that is
         # used without a node.
-        self._forget_at = 0
+        self._forget_at_ns = 0
 
     def begin_turn(self, now: int) -> None:
         """Renew the budget. `now` is the node's time in nanoseconds."""
-        self._used = 0
-        if now >= self._forget_at or len(self._excessive) >= REMEMBERED_MAX:
-            self._excessive.clear()
-            self._forget_at = now + FORGET_INTERVAL
+        self._steps_this_turn = 0
+        if now >= self._forget_at_ns or len(self._refusals) >= REMEMBERED_MAX:
+            self._refusals.clear()
+            self._forget_at_ns = now + FORGET_INTERVAL
 
     @contextmanager
     def run(self, transaction_hash: bytes, steps: Steps) -> Iterator[None]:
@@ -55,13 +55,13 @@ class StepBudget:
         `steps` is the run's counter, whose `limit` this may lower. The rules apply only if `steps.is_local`, which
         marks an admission or this node's own proposal.
         """
-        if not (steps.is_local and self._forget_at):
+        if not (steps.is_local and self._forget_at_ns):
             yield
             return
-        if (cause := self._excessive.get(transaction_hash)) is not None:
+        if (cause := self._refusals.get(transaction_hash)) is not None:
             raise TooLarge(cause)
         steps_max = steps.limit
-        if self._used >= steps_max:
+        if self._steps_this_turn >= steps_max:
             steps.limit = min(steps_max, SHORT_RUN_STEPS)
         try:
             yield
@@ -69,7 +69,7 @@ class StepBudget:
             # The limit was lowered for a short run, and the run exceeded that lower limit.
             if steps.limit < min(steps.used, steps_max):
                 raise Undecided from None
-            self._excessive[transaction_hash] = str(excess)
+            self._refusals[transaction_hash] = str(excess)
             raise
         finally:
-            self._used += steps.used
+            self._steps_this_turn += steps.used

@@ -33,10 +33,10 @@ CALLS_WITHOUT_STEP_LIMIT = 2_002
 # Up to this depth, user code fits into Python's default recursion limit, so that limit need not be raised.
 CALLS_SHALLOW = 200
 # How much of Python's recursion limit must be free when user code starts, and once it nests beyond `CALLS_SHALLOW`.
-# Python 3.11 also counts comprehensions and compiled functions against that limit, so `_ROOM_DEEP` allows about two
-# levels for each of `CALLS_CHECKED`, and five for each of `CALLS_PROPOSED`.
-_ROOM_SHALLOW = 850
-_ROOM_DEEP = 3_900
+# Python 3.11 also counts comprehensions and compiled functions against that limit, so `_HEADROOM_DEEP` allows about
+# two levels for each of `CALLS_CHECKED`, and five for each of `CALLS_PROPOSED`.
+_HEADROOM_SHALLOW = 850
+_HEADROOM_DEEP = 3_900
 # Python's recursion limit for deeply nested code. With 5,000, recursion through `sorted` overflows a C stack of 8 MiB
 # on Python 3.11.
 RECURSION_LIMIT_RAISED = 4_200
@@ -48,23 +48,23 @@ STEPS_OF_ACCESS = 20
 ITEMS_OF_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python:
 # 3.14 counts a generator inside `any` twice as high as 3.11.
-CHECKED_FACTOR = 4
+VALIDATION_FACTOR = 4
 # Name of the genesis parameter that makes the step limit apply to the validation of blocks too.
 STEP_LIMIT = "stepLimit"
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
-_UNCOUNTED = frozenset(
+_UNCOUNTED_PACKAGES = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
 )
 # An instruction that jumps to itself, as in `while True: pass`. Python 3.11 reports no line for it.
 _SELF_JUMP = bytes((opmap["JUMP_BACKWARD"], 1)) if sys.version_info < (3, 12) else None
 
-# The counter of the running call.
+# The step counter of the user code that is now running in this thread; None outside user code.
 RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
 
 Result = TypeVar("Result")
 
 
-class _Resumption:
+class _ResumeOnDelete:
     """Finaliser that restarts counting when user code catches and drops the exception that holds this object.
 
     Python removes a trace function that raises, so the code would otherwise continue without limits.
@@ -81,18 +81,18 @@ class OutOfSteps(BaseException):
     """Interruption of user code that has used all its steps. `except Exception` does not catch it."""
 
     def __init__(self, steps: "Steps") -> None:
-        self.resumption = _Resumption(steps)
+        self.resumption = _ResumeOnDelete(steps)
 
 
-def _too_deep(steps: "Steps") -> RecursionError:
+def _recursion_error(steps: "Steps") -> RecursionError:
     """Return the interruption of user code that nests too many calls: Python's own error, which code may catch."""
     error = RecursionError("maximum recursion depth exceeded")
-    vars(error)["resumption"] = _Resumption(steps)
+    vars(error)["resumption"] = _ResumeOnDelete(steps)
     return error
 
 
 class Steps:
-    """Counter of one call, which may nest `calls` functions. `used` exceeds `limit` once it is out of steps.
+    """Step counter for one call of user code. `calls` is the maximum call depth; `used > limit` means out of steps.
 
     With the limit None, only depth is counted. `is_local` means that the result only decides an admission, a proposal
     or a query of this node, so other nodes need not agree on it.
@@ -108,8 +108,8 @@ class Steps:
         # does.
         self.operations_left = 0
         # The frame of `call` while it runs; None otherwise.
-        self._caller: FrameType | None = None
-        self._is_paused = False  # true inside `uncounted` and `_UNCOUNTED` packages
+        self._call_frame: FrameType | None = None
+        self._is_paused = False  # true inside `uncounted` and `_UNCOUNTED_PACKAGES`
         self._is_collecting = False  # true while the garbage collector runs in this thread
         # The depth of each frame by its id. A frame that reuses an id overwrites the entry.
         self._depths: dict[int, int] = {}
@@ -147,12 +147,12 @@ class Steps:
         """
         gc.callbacks.append(Steps._on_collection)
         previous_trace, token = sys.gettrace(), RUNNING.set(self)
-        self._caller = sys._getframe()
+        self._call_frame = sys._getframe()
         sys.settrace(self._on_call)
         try:
             return function(*arguments)
         finally:
-            self._caller = None
+            self._call_frame = None
             sys.settrace(previous_trace)
             RUNNING.reset(token)
             gc.callbacks.remove(Steps._on_collection)
@@ -173,12 +173,12 @@ class Steps:
         # The collector's callback can start at any depth, before it has set `_is_collecting`, so it is exempt.
         if depth > self._safe_depth and code is not Steps._on_collection.__code__:
             if depth > self.calls:
-                raise _too_deep(self)
-            make_room(_ROOM_DEEP)
+                raise _recursion_error(self)
+            make_room(_HEADROOM_DEEP)
             self._safe_depth = self.calls
         if _is_raclette(frame):
             return None
-        if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED:
+        if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED_PACKAGES:
             self._is_paused = True
             return self._on_uncounted
         if not self.has_limit:
@@ -196,16 +196,16 @@ class Steps:
         return self._on_line
 
     def _on_uncounted(self, frame: FrameType, event: str, argument: object) -> Any:
-        """Trace the outermost frame of an `_UNCOUNTED` package: counting stays paused until it returns."""
+        """Trace the outermost frame of an uncounted package: counting stays paused until it returns."""
         self._is_paused = event != "return"
         return self._on_uncounted
 
     def resume(self) -> None:
         """Restore the trace functions of the running call, which Python removes when one of them raises."""
-        if self._caller is None or RUNNING.get() is not self:
+        if self._call_frame is None or RUNNING.get() is not self:
             return
         frame: FrameType | None = sys._getframe()
-        while frame is not None and frame is not self._caller:
+        while frame is not None and frame is not self._call_frame:
             if self.has_limit and not _is_raclette(frame):
                 frame.f_trace = self._on_line
             frame = frame.f_back
@@ -224,8 +224,8 @@ def limited_steps() -> Steps | None:
     return steps if steps is not None and steps.has_limit else None
 
 
-def make_room(needed: int = _ROOM_SHALLOW) -> None:
-    """Raise the program's recursion limit if less than `needed` is left of it in this thread.
+def make_room(needed: int = _HEADROOM_SHALLOW) -> None:
+    """Increase Python's recursion limit if this thread cannot nest `needed` more calls.
 
     It is never lowered again: Python 3.11 can abort if another thread is deeper than the new limit.
     """
@@ -254,7 +254,9 @@ def steps_for(steps_max: int, *, strict: bool, is_validated: bool, is_local: boo
     """
     if not strict:
         return Steps(steps_max, is_local=is_local)
-    return Steps(CHECKED_FACTOR * steps_max, CALLS_CHECKED) if is_validated else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
+    return (
+        Steps(VALIDATION_FACTOR * steps_max, CALLS_CHECKED) if is_validated else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
+    )
 
 
 def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:

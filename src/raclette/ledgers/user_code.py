@@ -1,7 +1,7 @@
 """Calls of user code (a custom ledger's methods, or a program's validation rule) within resource limits.
 
 User code is trusted: it runs in the node's process with the node's rights. The limits guard against mistakes, such as
-a loop over an unchecked argument. They are no sandbox, and code can evade them.
+a loop over an unchecked argument. They are not a sandbox, and code can evade them.
 
 `ledgers.steps` counts the nested calls and the *steps*, which are executed lines. This module separates failures of the
 code, which decide a transaction's outcome, from failures of the local machine, which must not.
@@ -21,7 +21,7 @@ from raclette.primitives.text import sendable
 # If a node can still allocate this many bytes after a MemoryError, the call is at fault and not the node.
 SPARE_BYTES = 64 * 1024 * 1024
 # Maximum characters kept of an exception message from user code.
-SAID_MAX = 500
+MESSAGE_CHARS_MAX = 500
 # The packages whose frames stand between a ledger and user code.
 _FRAMEWORK_PACKAGES = ("raclette", "contextlib")
 
@@ -29,11 +29,11 @@ Result = TypeVar("Result")
 
 
 class TooLarge(Exception):
-    """A call that needs more steps, stack or memory than there is for it. `str` names the cause."""
+    """A call that needs more steps, stack or memory than it may use. The message names the resource."""
 
 
 class EndsProgram(Exception):
-    """A call that tried to end the program, such as by `sys.exit`. `str` names the exception."""
+    """A call that tried to end the program, such as by `sys.exit`. The message is the exception's type name."""
 
 
 class GuardedState:
@@ -48,11 +48,11 @@ class GuardedState:
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None."""
-        return self._access(self._state.get, key)
+        return self._charged_access(self._state.get, key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the keys with this prefix."""
-        keys = self._access(self._state.keys, prefix)
+        keys = self._charged_access(self._state.keys, prefix)
         spend(len(keys))  # one more step for each key
         return keys
 
@@ -71,7 +71,7 @@ class GuardedState:
 
     def set(self, key: bytes, value: bytes | None) -> None:
         """Set a value; None deletes the key."""
-        self._access(self._writer.set, key, value)
+        self._charged_access(self._writer.set, key, value)
 
     def checkpoint(self) -> int:
         """Return a mark for `revert`."""
@@ -90,7 +90,7 @@ class GuardedState:
     def _writer(self) -> StateWriter:
         return cast(StateWriter, self._state)
 
-    def _access(self, method: Callable[..., Result], *arguments: object) -> Result:
+    def _charged_access(self, method: Callable[..., Result], *arguments: object) -> Result:
         """Call a method of the state for a fixed number of steps, and remember a failure of the store."""
         try:
             steps = RUNNING.get()
@@ -112,7 +112,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     """
     make_room()  # raises Python's recursion limit if too little of it is left
     try:
-        result = _call(function, arguments, steps)
+        result = _call_translating_errors(function, arguments, steps)
     except Exception:
         # Exceeding the step limit takes precedence over any exception. The counter interrupts the code with the
         # BaseException `OutOfSteps`, which arrives here as EndsProgram. Without a step limit, both numbers are 0.
@@ -124,7 +124,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     raise TooLarge(f"more than {steps.limit:,} steps (steps_max)")
 
 
-def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps) -> Result:
+def _call_translating_errors(function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps) -> Result:
     """Run the counted call, and translate exhausted resources and exits into the errors of `call_user_code`."""
     try:
         return steps.call(function, *arguments)
@@ -153,11 +153,11 @@ def text_of(error: BaseException) -> str:
         message = str(error)
     except Exception:
         return ""
-    return sendable(message[:SAID_MAX])
+    return sendable(message[:MESSAGE_CHARS_MAX])
 
 
 def describe_error(error: BaseException) -> str:
-    """Return an exception of user code for its author: type, text, and the last line that ran in the user's file.
+    """Describe an exception of user code: its type, its message, and the last line that ran in the user's file.
 
     Clients get this text, so it names the file without its folder.
     """

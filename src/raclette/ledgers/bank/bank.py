@@ -45,7 +45,7 @@ SUPPLY_WEI_MAX = 2**192
 _SAFE_DIGITS = 48
 _ACCOUNT_KEYS = ("balance", "nonce", "name", "publicKey", "node")
 # Keys that geth and Besu write beside a balance: comments, and contract fields (accepted if empty).
-_REMARKS = ("comment", "privateKey")
+_IGNORED_KEYS = ("comment", "privateKey")
 _CONTRACT_KEYS = ("code", "storage")
 FREE_GAS = "freeGas"
 _PARAMETERS = ("allowUnprotected", FREE_GAS, "rollByStake", PERMISSIONS)
@@ -98,7 +98,7 @@ class Bank:
         state: dict[bytes, bytes] = {}
         total = 0
         for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
-            nonce, balance = 0, _mere_balance(entry)
+            nonce, balance = 0, _parse_balance_only(entry)
             if balance is None:
                 nonce, balance = _parse_account(entry, f"alloc.{text}")
                 directory.publish_genesis(owner, entry, f"alloc.{text}", state)
@@ -248,7 +248,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
     return gas + GAS_PER_ENTRY if to == ROLL_ADDRESS else gas
 
 
-def _mere_balance(entry: Any) -> int | None:
+def _parse_balance_only(entry: Any) -> int | None:
     """Parse an entry that has only a balance (fast path for a large genesis); return None for any other."""
     if type(entry) is dict and len(entry) == 1:
         text = entry.get("balance")
@@ -272,11 +272,11 @@ def _parse_account(entry: Any, path: str) -> tuple[int, int]:
 
 
 def _check_extra_key(key: str, value: Any, path: str) -> None:
-    """Raise ConfigError unless this key of an `alloc` entry can be ignored: a remark, or an empty contract field."""
+    """Raise ConfigError unless this key of an `alloc` entry can be ignored: a comment, or an empty contract field."""
     if key in _CONTRACT_KEYS:
         if value not in (None, "", "0x", {}):
             raise ConfigError(f"{path}.{key}: the bank has no contracts; accepted: {', '.join(_ACCOUNT_KEYS)}")
-    elif key not in _REMARKS:
+    elif key not in _IGNORED_KEYS:
         suggestion = did_you_mean(key, _ACCOUNT_KEYS)
         raise ConfigError(f"{path}.{key} is unknown; {suggestion}accepted: {', '.join(_ACCOUNT_KEYS)}")
 

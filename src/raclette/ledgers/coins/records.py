@@ -31,12 +31,12 @@ from raclette.ledgers.coins.transaction import INDEX_BYTES, OUTPOINT_BYTES, Coin
 from raclette.primitives import rlp
 from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 
-_OUTPUT = b"\x05"
-_OWNER = b"\x06"
-_INDEX = b"\x07"
+_OUTPUT_PREFIX = b"\x05"
+_OWNER_PREFIX = b"\x06"
+_INDEX_PREFIX = b"\x07"
 _OUTPUT_KEY_BYTES = 1 + OUTPOINT_BYTES
-# An owner with up to this many outputs is listed in one scan of the index; one with more, in 256 batches by the first
-# byte of the outpoint.
+# An owner with up to this many outputs is listed in one scan of the index. More outputs are read in 256 batches, one
+# for each first byte of an outpoint.
 LISTED_AT_ONCE_MAX = 20_000
 
 
@@ -47,7 +47,7 @@ def encode_output(output: Output) -> bytes:
 
 def read_output(outpoint: bytes, state: StateReader) -> Output | None:
     """Return the unspent output at `outpoint`, or None."""
-    record = state.get(_OUTPUT + outpoint)
+    record = state.get(_OUTPUT_PREFIX + outpoint)
     return None if record is None else _decode_output(record)
 
 
@@ -59,7 +59,7 @@ def _decode_output(record: bytes) -> Output:
 
 def output_in(key: bytes, value: bytes) -> Output | None:
     """Decode a state entry as an unspent output; return None for other entries."""
-    return _decode_output(value) if len(key) == _OUTPUT_KEY_BYTES and key.startswith(_OUTPUT) else None
+    return _decode_output(value) if len(key) == _OUTPUT_KEY_BYTES and key.startswith(_OUTPUT_PREFIX) else None
 
 
 def amount_of(key: bytes, value: bytes) -> int:
@@ -75,21 +75,21 @@ def read_total(owner: bytes, state: StateReader) -> int:
 
 def read_coins(owner: bytes, state: StateReader, after: bytes = b"") -> Iterator[Coin]:
     """Iterate over an owner's unspent outputs by outpoint, starting after `after`."""
-    return _coins(_load_index(owner, state).outpoints(after), state)
+    return _load_coins(_load_index(owner, state).outpoints(after), state)
 
 
 def read_largest(owner: bytes, state: StateReader, count: int, least: int = 1) -> list[Coin]:
-    """Return up to `count` of an owner's outputs of at least `least`: largest first, then by outpoint."""
+    """Return up to `count` of an owner's outputs with an amount >= `least`: largest first, then by outpoint."""
     largest: list[Coin] = []
-    for outpoints in _load_index(owner, state).by_size(least):
-        coins = (coin for coin in _coins(outpoints, state) if coin.output.amount >= least)
+    for outpoints in _load_index(owner, state).groups_largest_first(least):
+        coins = (coin for coin in _load_coins(outpoints, state) if coin.output.amount >= least)
         largest += nsmallest(count - len(largest), coins, key=lambda coin: (-coin.output.amount, coin.outpoint))
         if len(largest) == count:
             break
     return largest
 
 
-def _coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
+def _load_coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
     """Load the unspent output at each outpoint, and split the outpoint into transaction hash and index."""
     for outpoint in outpoints:
         output = read_output(outpoint, state)
@@ -105,11 +105,14 @@ class _OwnerIndex(Protocol):
     def outpoints(self, after: bytes) -> Iterator[bytes]:
         """Yield the outpoints after `after`, in order."""
 
-    def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        """Yield unsorted groups of outpoints, each with smaller amounts than the last. May skip those below `least`."""
+    def groups_largest_first(self, least: int) -> Iterator[Iterable[bytes]]:
+        """Yield the outpoints in unsorted groups, each with smaller amounts than the group before.
+
+        Outputs with an amount below `least` may be skipped.
+        """
 
     def change(self, outpoint: bytes, amount: int) -> None:
-        """Add an output, or remove it if `amount` is its negated amount."""
+        """Add an output of `amount`. To remove an output, pass its amount with a minus sign."""
 
     def write(self, state: StateWriter) -> None:
         """Write the records that changed."""
@@ -118,7 +121,7 @@ class _OwnerIndex(Protocol):
 @decodes_record
 def _load_index(owner: bytes, state: StateReader, *, by_size: bool = False) -> _OwnerIndex:
     """Load an owner's index in its stored format; `by_size` chooses the format of a new one."""
-    record = state.get(_OWNER + owner)
+    record = state.get(_OWNER_PREFIX + owner)
     # The second field shows the format: a list of counts with `indexBySize`, else a bitmap. b"" is RLP's 0.
     empty_record: list[Item] = [b"", [] if by_size else b""]
     total, index = empty_record if record is None else rlp.decode_list(record, 2)
@@ -134,47 +137,48 @@ class _SizeIndex:
         self.total = total
         self._owner = owner
         self._state = state
-        # The number of outputs of each size.
-        self._counts = {bytes_to_int(size): bytes_to_int(count) for size, count in map(as_list, index)}
+        self._counts_by_size = {bytes_to_int(size): bytes_to_int(count) for size, count in map(as_list, index)}
         # Keys of added (true) and removed outputs.
         self._changes: dict[bytes, bool] = {}
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
-        if sum(self._counts.values()) <= LISTED_AT_ONCE_MAX:
-            yield from self._with_prefix(b"", after)
+        if sum(self._counts_by_size.values()) <= LISTED_AT_ONCE_MAX:
+            yield from self._outpoints_with_prefix(b"", after)
             return
         for first_byte in range(after[0] if after else 0, 256):
-            yield from self._with_prefix(bytes((first_byte,)), after)
+            yield from self._outpoints_with_prefix(bytes((first_byte,)), after)
 
-    def _with_prefix(self, prefix: bytes, after: bytes) -> list[bytes]:
+    def _outpoints_with_prefix(self, prefix: bytes, after: bytes) -> list[bytes]:
         """Return the outpoints that begin with `prefix` and follow `after`, in order."""
         if prefix:
-            keys = [key for size in self._counts for key in self._state.keys(self._key(size, prefix))]
+            keys = [key for size in self._counts_by_size for key in self._state.keys(self._key(size, prefix))]
         else:
-            keys = self._state.keys(_INDEX + self._owner)
+            keys = self._state.keys(_INDEX_PREFIX + self._owner)
         return sorted(outpoint for key in keys if (outpoint := key[-OUTPOINT_BYTES:]) > after)
 
-    def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        for size in sorted(self._counts, reverse=True):
+    def groups_largest_first(self, least: int) -> Iterator[Iterable[bytes]]:
+        for size in sorted(self._counts_by_size, reverse=True):
             if size >= least.bit_length():
                 yield [key[-OUTPOINT_BYTES:] for key in self._state.keys(self._key(size, b""))]
 
     def change(self, outpoint: bytes, amount: int) -> None:
         self.total += amount
         size = amount.bit_length()  # ignores the sign, so a removal finds the same size
-        self._counts[size] = self._counts.get(size, 0) + (1 if amount > 0 else -1)
+        self._counts_by_size[size] = self._counts_by_size.get(size, 0) + (1 if amount > 0 else -1)
         self._changes[self._key(size, outpoint)] = amount > 0
 
     def write(self, state: StateWriter) -> None:
         for key, is_unspent in self._changes.items():
             _write_if_changed(state, key, b"\x01" if is_unspent else None)
-        counts = [[int_to_bytes(size), int_to_bytes(count)] for size, count in sorted(self._counts.items()) if count]
+        counts = [
+            [int_to_bytes(size), int_to_bytes(count)] for size, count in sorted(self._counts_by_size.items()) if count
+        ]
         _write_if_changed(
-            state, _OWNER + self._owner, rlp.encode([int_to_bytes(self.total), counts]) if counts else None
+            state, _OWNER_PREFIX + self._owner, rlp.encode([int_to_bytes(self.total), counts]) if counts else None
         )
 
     def _key(self, size: int, outpoint: bytes) -> bytes:
-        return _INDEX + self._owner + bytes((size,)) + outpoint
+        return _INDEX_PREFIX + self._owner + bytes((size,)) + outpoint
 
 
 class _PageIndex:
@@ -188,7 +192,7 @@ class _PageIndex:
         # The pages loaded so far, by number.
         self._pages: dict[int, set[bytes]] = {}
 
-    def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
+    def groups_largest_first(self, least: int) -> Iterator[Iterable[bytes]]:
         """Yield a single group, since pages do not record amounts."""
         yield self.outpoints(b"")
 
@@ -210,10 +214,10 @@ class _PageIndex:
             self._page_bitmap = self._page_bitmap | bit if page else self._page_bitmap & ~bit
             _write_if_changed(state, self._page_key(number), b"".join(sorted(page)) or None)
         record = rlp.encode([int_to_bytes(self.total), int_to_bytes(self._page_bitmap)]) if self._page_bitmap else None
-        _write_if_changed(state, _OWNER + self._owner, record)
+        _write_if_changed(state, _OWNER_PREFIX + self._owner, record)
 
     def _page_key(self, number: int) -> bytes:
-        return _INDEX + self._owner + bytes((number,))
+        return _INDEX_PREFIX + self._owner + bytes((number,))
 
     def _page(self, number: int) -> set[bytes]:
         page = self._pages.get(number)
@@ -240,7 +244,7 @@ class Unspent:
         self._by_size = by_size
         # Changed outputs by outpoint, in order of first change, which is the order of writing; None if spent.
         self._outputs: dict[bytes, Output | None] = {}
-        self._owners: dict[bytes, _OwnerIndex] = {}
+        self._owner_indexes: dict[bytes, _OwnerIndex] = {}
 
     def get(self, outpoint: bytes) -> Output | None:
         """Return the unspent output at `outpoint`, or None."""
@@ -261,13 +265,13 @@ class Unspent:
     def write(self) -> None:
         """Write each changed record once."""
         for outpoint, output in self._outputs.items():
-            _write_if_changed(self._state, _OUTPUT + outpoint, None if output is None else encode_output(output))
-        for owner in self._owners.values():
+            _write_if_changed(self._state, _OUTPUT_PREFIX + outpoint, None if output is None else encode_output(output))
+        for owner in self._owner_indexes.values():
             owner.write(self._state)
 
     def _index_of(self, output: Output) -> _OwnerIndex:
         owner = owner_of(output.lock)
-        index = self._owners.get(owner)
+        index = self._owner_indexes.get(owner)
         if index is None:
-            index = self._owners[owner] = _load_index(owner, self._state, by_size=self._by_size)
+            index = self._owner_indexes[owner] = _load_index(owner, self._state, by_size=self._by_size)
         return index

@@ -47,7 +47,7 @@ _LOCK_HEAD = bytes((DATA, ADDRESS_BYTES))
 _LOCK_TAIL = bytes((CHECK_SIG,))
 _LOCK_BYTES = len(_LOCK_HEAD) + ADDRESS_BYTES + len(_LOCK_TAIL)
 # Size of the cache of analysed locking scripts: enough for the active accounts.
-_LOCKS_REMEMBERED = 4_096
+_LOCK_CACHE_SIZE = 4_096
 
 
 class Operation(NamedTuple):
@@ -109,7 +109,7 @@ def operations(script: bytes) -> Iterator[Operation]:
 def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
     """Run both scripts on one stack and return the number of signatures checked against `digest`. Raises Refused."""
     stack: list[bytes] = []
-    checked = steps = 0
+    signatures_checked = steps = 0
     for script, may_check in ((unlock, False), (lock, True)):
         for operation in operations(script):
             steps += 1
@@ -124,11 +124,11 @@ def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
                 raise Refused("script-unlock", "script: an unlocking script only pushes, and this one has CHECK_SIG")
             if len(stack) < 2:
                 raise Refused("stack-underflow", f"script: CHECK_SIG takes two items, the stack has {len(stack)}")
-            _check_signature(stack.pop(), stack.pop(), digest)
-            checked += 1
+            _check_signature(address=stack.pop(), signature=stack.pop(), digest=digest)
+            signatures_checked += 1
     if stack:
         raise Refused("stack-left", f"script: {len(stack)} items are left on the stack; expected none")
-    return checked
+    return signatures_checked
 
 
 def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
@@ -148,7 +148,7 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
         raise Refused("bad-signature", f"script: signed by 0x{signer.hex()}, not by 0x{address.hex()}")
 
 
-@lru_cache(maxsize=_LOCKS_REMEMBERED)
+@lru_cache(maxsize=_LOCK_CACHE_SIZE)
 def signatures_of_lock(lock: bytes) -> int:
     """Return how many signatures a lock requires, at least 1. Raises Refused if it is malformed or unspendable."""
     # Items that the lock itself has pushed and not yet consumed. Signatures must come from the unlocking script.

@@ -1,7 +1,7 @@
 """Transaction format of the UTXO ledger `coins`: encoding, signing and stateless validation.
 
     0x55 | RLP [chain id, [input, ...], [output, ...]]
-    input  = [hash of the transaction that made it, index, amount, locking script, unlocking script]
+    input  = [hash of the transaction that made the spent output, index, amount, locking script, unlocking script]
     output = [amount, locking script]
 
 The fee is inputs minus outputs. An input repeats the amount and locking script of the output it spends (about 30 bytes;
@@ -115,8 +115,8 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
     if signed_chain_id != chain_id:
         raise Refused("wrong-chain", f"invalid chain id: have {signed_chain_id} want {chain_id}")
     output_items = _bounded_list(outputs, OUTPUTS_MAX, "output")
-    created = tuple(_read_output(*_fields(item, 2)) for item in output_items)
-    consumed = [_read_input(*_fields(item, 5)) for item in _bounded_list(inputs, INPUTS_MAX, "input")]
+    created = tuple(_parse_output(*_byte_fields(item, 2)) for item in output_items)
+    consumed = [_parse_input(*_byte_fields(item, 5)) for item in _bounded_list(inputs, INPUTS_MAX, "input")]
     coins = tuple(coin for coin, _ in consumed)
     unlocks = tuple(unlock for _, unlock in consumed)
     _require_distinct(coins)
@@ -202,14 +202,14 @@ def _bounded_list(item: Item, count_max: int, what: str) -> list[Item]:
     return items
 
 
-def _fields(item: Item, count: int) -> list[bytes]:
+def _byte_fields(item: Item, count: int) -> list[bytes]:
     items = as_list(item)
     if len(items) != count:
         raise DecodeError("rlp-count", f"{len(items)} items, expected {count}")
     return [as_bytes(field) for field in items]
 
 
-def _read_output(amount: bytes, lock: bytes) -> Output:
+def _parse_output(amount: bytes, lock: bytes) -> Output:
     value = bytes_to_int(amount)
     if value > AMOUNT_MAX:
         # This also catches negative amounts in two's complement.
@@ -217,8 +217,8 @@ def _read_output(amount: bytes, lock: bytes) -> Output:
     return Output(value, lock)
 
 
-def _read_input(parent: bytes, index: bytes, amount: bytes, lock: bytes, unlock: bytes) -> tuple[Coin, bytes]:
-    coin = Coin(as_bytes(parent, 32), bytes_to_int(index, size_max=INDEX_BYTES), _read_output(amount, lock))
+def _parse_input(parent: bytes, index: bytes, amount: bytes, lock: bytes, unlock: bytes) -> tuple[Coin, bytes]:
+    coin = Coin(as_bytes(parent, 32), bytes_to_int(index, size_max=INDEX_BYTES), _parse_output(amount, lock))
     if not coin.output.amount:
         raise Refused("amount-zero", "an input has the amount 0")
     return coin, unlock
@@ -230,6 +230,7 @@ def _require_distinct(coins: Sequence[Coin]) -> None:
 
 
 def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
+    """Return inputs minus outputs. Raises Refused if a sum is too large or the fee would be negative."""
     input_sum = sum(coin.output.amount for coin in coins)
     output_sum = sum(output.amount for output in outputs)
     for what, total in (("inputs", input_sum), ("outputs", output_sum)):
@@ -258,6 +259,7 @@ def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names
 
 
 def _parse_name_request(script: bytes, owner: bytes) -> directory.Entry:
+    """Parse a script that pushes three items: the directory's address, a public key and a name."""
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) != 3 or len(steps[1].item) != COMPRESSED_KEY_BYTES:
         raise Refused("bad-registration", "directory: its address, a public key of 33 bytes, and a name")
@@ -265,6 +267,7 @@ def _parse_name_request(script: bytes, owner: bytes) -> directory.Entry:
 
 
 def _parse_roll_request(script: bytes, chain_id: int, owner: bytes) -> RollChange:
+    """Parse a script that pushes the registry's address and, to join, a node id and the node's signature."""
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) not in (1, 3):
         raise Refused("bad-roll-entry", "roll: the roll's address, then a node id and its signature, or nothing")

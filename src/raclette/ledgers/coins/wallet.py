@@ -80,10 +80,10 @@ def _select_coins(coins: Iterable[Coin], amount: int, price: int, extra_gas: int
     raise Refused("insufficient-funds", message)
 
 
-def read_coin(shown: dict[str, Any]) -> Coin:
+def read_coin(coin_json: dict[str, Any]) -> Coin:
     """Parse a coin from `query("outputs")`; over RPC, large numbers are 0x text."""
-    outpoint, amount = bytes.fromhex(shown["outpoint"][2:]), shown["amount"]
-    output = Output(int(amount, 16) if isinstance(amount, str) else amount, bytes.fromhex(shown["lock"][2:]))
+    outpoint, amount = bytes.fromhex(coin_json["outpoint"][2:]), coin_json["amount"]
+    output = Output(int(amount, 16) if isinstance(amount, str) else amount, bytes.fromhex(coin_json["lock"][2:]))
     # An outpoint is the hash of the creating transaction, followed by the output's index.
     return Coin(outpoint[:-INDEX_BYTES], int.from_bytes(outpoint[-INDEX_BYTES:]), output)
 

@@ -55,7 +55,7 @@ class Community(Bank):
         gas_limit: int = GAS_LIMIT_DEFAULT,
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
-        """Give host and parts their parameters. Raises ConfigError, also for a base fee."""
+        """Create the host and the parts. Raises ConfigError for invalid parameters or a non-zero base fee."""
         effective = {**ASSUMED, **(parameters or {})}
         poll_keys = [name for name in POLL_PARAMETERS if name not in self.host_parameters]
         check_keys(effective, (CONTRACTS, TREASURY, GAS_PER_DAY, *self.host_parameters, *poll_keys), "config.ledger")
@@ -65,19 +65,21 @@ class Community(Bank):
                 raise ConfigError(f"config.ledger.{name} is {effective[name]!r:.60}; accepted with {self.name}: true")
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
-        super().__init__(chain_id, gas_limit=gas_limit, parameters=_select(effective, self.host_parameters))
+        super().__init__(chain_id, gas_limit=gas_limit, parameters=_select_parameters(effective, self.host_parameters))
         # Genesis may name the organisers of elections by a permission or by a fixed list, but not by both.
         check_one_list(self.permission_rules, effective)
         self._limit = SenderLimit(effective)
-        self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_select(effective, poll_keys))
+        self._poll = poll = Poll(
+            chain_id, gas_limit=self.gas_limit, parameters=_select_parameters(effective, poll_keys)
+        )
         self.idle_seconds = poll.idle_seconds  # the interval of empty blocks while `awaits_block` is true
         self._elections = Part(POLL_ADDRESS, poll)
         entries = Part(ENTRIES_ADDRESS, Entries(chain_id, base_fee=0, gas_limit=self.gas_limit))
         notary = Part(NOTARY_ADDRESS, Notary(chain_id, base_fee=0, gas_limit=self.gas_limit))
         self._parts: dict[bytes | None, Part] = {part.address: part for part in (self._elections, entries, notary)}
         # The part that answers each query. Queries that are neither here nor the host's go to the elections.
-        self._queries = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
-        if clashes := self._queries.keys() & {*poll.queries, *self.host_queries}:
+        self._part_by_query = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
+        if clashes := self._part_by_query.keys() & {*poll.queries, *self.host_queries}:
             raise Misuse(f"two parts of {self.name} have the query {min(clashes)!r}")
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
@@ -103,19 +105,28 @@ class Community(Bank):
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode as the host does, and again as the recipient's part does, if there is one. Raises only Refused."""
-        outer = super().decode(raw)
-        part = self._part_for(outer.detail)
+        host_transaction = super().decode(raw)
+        part = self._part_for(host_transaction.detail)
         if part is None:
-            return outer
+            return host_transaction
         inner = part.ledger.decode(raw)
-        gas = max(outer.gas, inner.gas)  # `bank` counts the used gas, `evm` the sender's limit
+        gas = max(host_transaction.gas, inner.gas)  # `bank` counts the used gas, `evm` the sender's limit
         # This is the host's transaction with the new gas and `inner`. The empty tuple is its `conflicts`.
         return PartTransaction(
-            raw, outer.hash, outer.sender, outer.nonce, outer.fee, gas, (), outer.detail, outer.prepared, inner=inner
+            raw,
+            host_transaction.hash,
+            host_transaction.sender,
+            host_transaction.nonce,
+            host_transaction.fee,
+            gas,
+            (),
+            host_transaction.detail,
+            host_transaction.prepared,
+            inner=inner,
         )
 
     def _part_for(self, detail: EthereumTransaction) -> Part | None:
-        """Return the part that a transaction goes to, or None. Raises Refused if it would get money."""
+        """Return the part that a transaction goes to, or None. Raises Refused if it sends money to a part."""
         part = self._parts.get(detail.to)
         if part is not None and detail.value:
             raise Refused("takes-no-money", f"{part.ledger.name} takes no money, and this holds {detail.value} wei")
@@ -167,7 +178,7 @@ class Community(Bank):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute the transactions of senders within their limit on the host, then on the parts."""
+        """Check each sender's daily gas limit, and execute the block first on the host and then on each part."""
         refused: list[tuple[Transaction, str]] = []
 
         def within_limit() -> Iterator[Transaction]:
@@ -200,16 +211,16 @@ class Community(Bank):
         """Answer a query of the host, of entries, of the notary or of `poll`. Raises Misuse."""
         if path in self.host_queries:
             return super().query(path, arguments, state)
-        part = self._queries.get(path, self._elections)
+        part = self._part_by_query.get(path, self._elections)
         try:
             return part.ledger.query(path, arguments, part.view(state))
         except Misuse:
             # A known query had bad arguments. For an unknown one, go on to list the queries of host and all parts.
-            if path in self._queries or path in self._poll.queries:
+            if path in self._part_by_query or path in self._poll.queries:
                 raise
-        accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll.queries, *self._queries)))
+        accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll.queries, *self._part_by_query)))
         raise UnknownQuery(f"the {self.name} ledger has no query {path!r}; accepted: {accepted}")
 
 
-def _select(parameters: Mapping[str, Any], names: Sequence[str]) -> dict[str, Any]:
+def _select_parameters(parameters: Mapping[str, Any], names: Sequence[str]) -> dict[str, Any]:
     return {name: value for name, value in parameters.items() if name in names}

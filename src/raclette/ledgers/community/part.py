@@ -50,14 +50,14 @@ class PartState:
         self._state = cast(StateWriter, state)  # only `execute` writes, and it gets a writer
         self._prefix = prefix
         self._sender: bytes | None = None
-        self._account = b""
+        self._sender_record = b""
 
-    def show_sender(self, sender: bytes, nonce: int) -> None:
-        """Present the sender's account with this next nonce, instead of the previous sender's."""
-        self._sender, self._account = sender, encode_account(nonce, balance=0)
+    def set_sender(self, sender: bytes, nonce: int) -> None:
+        """Make `get(sender)` return an account with this next nonce. The previous sender's account disappears."""
+        self._sender, self._sender_record = sender, encode_account(nonce, balance=0)
 
     def get(self, key: bytes) -> bytes | None:
-        return self._account if key == self._sender else self._state.get(self._prefix + key)
+        return self._sender_record if key == self._sender else self._state.get(self._prefix + key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
         return [key[len(self._prefix) :] for key in self._state.keys(self._prefix + prefix)]
@@ -95,33 +95,32 @@ class Part:
         Returns (reason code, message) if it is *futile*: a block could include it, but it would fail. Otherwise returns
         None.
         """
-        if self._hides_record(transaction.sender, state):
+        if self._collides_with_record(transaction.sender, state):
             return "reserved-address", f"the sender's address is the key of a record of {self.ledger.name}"
         view = self.view(state)
-        view.show_sender(transaction.sender, next_nonce)
+        view.set_sender(transaction.sender, next_nonce)
         return self.ledger.admit(transaction.inner, view).futile
 
     def execute(self, context: BlockContext, transactions: Sequence[PartTransaction], state: StateWriter) -> set[bytes]:
-        """Execute a block's transactions to this part, also if there are none; return the hashes of the successful.
+        """Execute a block's transactions to this part, and return the hashes of those that succeeded.
 
-        The host has included them, so one that the part leaves out has failed.
+        Call this for every block, even without such transactions. The host has already included them in the block, so
+        a transaction that the part skips counts as failed.
         """
         view = self.view(state)
 
-        def with_sender_shown() -> Iterator[Transaction]:
+        def with_sender_set() -> Iterator[Transaction]:
             for transaction in transactions:
-                if not self._hides_record(transaction.sender, state):
-                    view.show_sender(transaction.sender, transaction.detail.nonce)
+                if not self._collides_with_record(transaction.sender, state):
+                    view.set_sender(transaction.sender, transaction.detail.nonce)
                     yield transaction.inner
 
         # The host has paid the reward and fixed the block's contents. `is_ordered` forbids the part to omit a
         # transaction by a local policy. With `strict=False`, it skips an invalid one instead of rejecting the block.
-        result = self.ledger.execute(
-            replace(context, reward=0, is_ordered=True), with_sender_shown(), view, strict=False
-        )
+        result = self.ledger.execute(replace(context, reward=0, is_ordered=True), with_sender_set(), view, strict=False)
         return {tx.hash for tx, receipt in zip(result.included, result.receipts, strict=True) if receipt.succeeded}
 
-    def _hides_record(self, sender: bytes, state: StateReader) -> bool:
+    def _collides_with_record(self, sender: bytes, state: StateReader) -> bool:
         """Return whether the sender's address equals the key of one of the part's records.
 
         `PartState` would then return the account instead of the record. Any key of 20 bytes can collide, such as that

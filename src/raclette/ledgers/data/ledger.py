@@ -107,7 +107,7 @@ class Data:
         self.permission_rules = read_permissions(parameters, data_of=change_data)
         self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
         # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
-        self._validates_steps = read_flag(parameters, STEP_LIMIT)
+        self._limits_steps_in_validation = read_flag(parameters, STEP_LIMIT)
         # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
         self._depth_max = (
@@ -146,8 +146,9 @@ class Data:
         gas = intrinsic_gas(entry.data)
         if gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {gas}, limit {self.gas_limit}")
-        # An entry has no nonce and no fee. It conflicts with any other transaction that has the same entry id.
-        return Transaction(raw, keccak256(raw), entry.author, None, 0, gas, (entry.id,), entry)
+        return Transaction(
+            raw, keccak256(raw), entry.author, nonce=None, fee=0, gas=gas, conflicts=(entry.id,), detail=entry
+        )
 
     def on_node_turn(self, now: int) -> None:
         """Renew the budget of steps for admissions and proposals."""
@@ -160,7 +161,7 @@ class Data:
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
         # `is_local`: the result decides only admission to this node's mempool, so the node's step budget applies.
-        rejection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))
+        rejection = self._find_rejection(transaction, state, Steps(self._steps_max, is_local=True))
         if rejection is not None and rejection is not _UNDECIDED:
             raise Refused(*rejection)
         return Standing(next_nonce=None, funds=0, cost=0)
@@ -181,20 +182,24 @@ class Data:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
-            steps = steps_for(self._steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
-            rejection = self._objection(transaction, state, steps)
+            steps = steps_for(
+                self._steps_max, strict=strict, is_validated=self._limits_steps_in_validation, is_local=is_local
+            )
+            rejection = self._find_rejection(transaction, state, steps)
             if rejection is None:
                 steps_used += steps.used
-                # A change of permissions is only recorded against replay; `enforces_permissions` applies it afterwards.
+                # A change of permissions is only marked here, to prevent replays. `enforces_permissions` applies it.
                 write = mark_used if self._changes_permissions(transaction.detail) else append
                 write(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
                 result.receipts.append(Receipt(succeeded=True, cumulative_gas=result.gas_used))
             elif strict:
-                raise InvalidBlock(rejection[0], f"entry {len(result.included)}: {rejection[1]}")
+                reason, message = rejection
+                raise InvalidBlock(reason, f"entry {len(result.included)}: {message}")
             else:
-                result.refused.append((transaction, rejection[0]))
+                reason, _ = rejection
+                result.refused.append((transaction, reason))
         if context.reward:
             balance = self.stake(context.beneficiary, state) + context.reward
             state.set(context.beneficiary, int_to_bytes(balance))
@@ -223,10 +228,10 @@ class Data:
             case "entries", [int(first), int(count)] if first >= 0:
                 return [_entry_json(entry) for entry in past[first : first + max(0, min(count, ENTRIES_SHOWN_MAX))]]
             case "by", [account]:
-                newest = zip(range(ENTRIES_SHOWN_MAX), past.by(_address(account)), strict=False)
+                newest = zip(range(ENTRIES_SHOWN_MAX), past.by(_address_argument(account)), strict=False)
                 return [_entry_json(entry) for _, entry in newest]
             case "balance", [account]:
-                return self.stake(_address(account), state)
+                return self.stake(_address_argument(account), state)
             case "nonce", [_]:
                 return 0
         raise UnknownQuery(f"no query {path!r} with {len(arguments)} arguments; accepted: {', '.join(_QUERIES)}")
@@ -234,7 +239,7 @@ class Data:
     def _changes_permissions(self, entry: Entry) -> bool:
         return self.permission_rules is not None and entry.data.startswith(PERMISSIONS_ADDRESS)
 
-    def _objection(self, transaction: Transaction, state: StateReader, steps: Steps) -> tuple[str, str] | None:
+    def _find_rejection(self, transaction: Transaction, state: StateReader, steps: Steps) -> tuple[str, str] | None:
         """Return (reason code, message) if the entry is invalid, else None. `steps` limits the rule."""
         entry: Entry = transaction.detail
         if entry in Past(state):
@@ -293,7 +298,7 @@ def _entry_json(entry: Entry) -> dict[str, str]:
     return {"author": checksum_address(entry.author), "data": "0x" + entry.data.hex()}
 
 
-def _address(argument: Any) -> bytes:
+def _address_argument(argument: Any) -> bytes:
     if isinstance(argument, bytes) and len(argument) == ADDRESS_BYTES:
         return argument
     try:

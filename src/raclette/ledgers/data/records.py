@@ -33,7 +33,7 @@ class Past(Sequence[Entry]):
         self._state = state
 
     def __len__(self) -> int:
-        return _number(self._state.get(_COUNT))
+        return _decode_number(self._state.get(_COUNT))
 
     @overload
     def __getitem__(self, index: int) -> Entry: ...
@@ -41,23 +41,23 @@ class Past(Sequence[Entry]):
     def __getitem__(self, index: slice) -> list[Entry]: ...
     def __getitem__(self, index: int | slice) -> Entry | list[Entry]:
         if isinstance(index, slice):
-            return [self._at(position)[0] for position in range(*index.indices(len(self)))]
+            return [self._entry_and_link(position)[0] for position in range(*index.indices(len(self)))]
         absolute = index + len(self) if index < 0 else index
         if not 0 <= absolute < len(self):
             raise IndexError(index)
-        return self._at(absolute)[0]
+        return self._entry_and_link(absolute)[0]
 
     def __iter__(self) -> Iterator[Entry]:
-        return (self._at(index)[0] for index in range(len(self)))
+        return (self._entry_and_link(index)[0] for index in range(len(self)))
 
     def __contains__(self, entry: object) -> bool:
         return isinstance(entry, Entry) and self._state.get(_id_key(entry.id)) is not None
 
     def by(self, author: bytes) -> Iterator[Entry]:
         """Yield an author's entries, newest first, without reading those of others."""
-        link = _number(self._state.get(_author_key(author)))
+        link = _decode_number(self._state.get(_author_key(author)))
         while link:
-            entry, link = self._at(link - 1)
+            entry, link = self._entry_and_link(link - 1)
             yield entry
 
     def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
@@ -71,7 +71,7 @@ class Past(Sequence[Entry]):
         return reader(self._state, *arguments)
 
     @decodes_record  # reports a malformed record as StoreDamaged
-    def _at(self, index: int) -> tuple[Entry, int]:
+    def _entry_and_link(self, index: int) -> tuple[Entry, int]:
         """Return the entry at `index`, and the link to its author's previous entry."""
         record = self._state.get(_index_key(index))
         if record is None:
@@ -94,7 +94,7 @@ def data_in(record: bytes) -> bytes:
 
 def append(state: StateWriter, entry: Entry) -> None:
     """Append an entry to the state."""
-    index = _number(state.get(_COUNT))
+    index = _decode_number(state.get(_COUNT))
     previous_link = state.get(_author_key(entry.author)) or b""
     link = int_to_bytes(index + 1)
     state.set(_index_key(index), rlp.encode([entry.encode(), previous_link]))
@@ -108,7 +108,7 @@ def mark_used(state: StateWriter, entry: Entry) -> None:
     state.set(_id_key(entry.id), b"\x00")
 
 
-def _number(record: bytes | None) -> int:
+def _decode_number(record: bytes | None) -> int:
     return int.from_bytes(record or b"")
 
 

@@ -13,7 +13,7 @@ from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
 # Amounts at which fixed-width arithmetic overflows.
-EDGES = (1 << 31, 1 << 32, 1 << 63, 1 << 64, 1 << 128, 1 << 255, (1 << 256) - 1)
+OVERFLOW_AMOUNTS = (1 << 31, 1 << 32, 1 << 63, 1 << 64, 1 << 128, 1 << 255, (1 << 256) - 1)
 
 
 def pays(accounts: AttackAccounts, nonce: int, value: int, *, fee: int = 0) -> bytes:
@@ -22,7 +22,7 @@ def pays(accounts: AttackAccounts, nonce: int, value: int, *, fee: int = 0) -> b
     return sign_transfer(accounts.key, chain_id=accounts.chain_id, nonce=nonce, to=to, value=value, fee=fee)
 
 
-def returns(accounts: AttackAccounts, nonce: int, value: int) -> bytes:
+def sign_refund(accounts: AttackAccounts, nonce: int, value: int) -> bytes:
     """Sign a transfer from `accounts.other` back to `accounts.key`."""
     return sign_transfer(accounts.other, chain_id=accounts.chain_id, nonce=nonce, to=accounts.key.address, value=value)
 
@@ -50,7 +50,7 @@ def emptied(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     first = pays(accounts, 0, SAMPLE_BALANCE)
     return [
         Attempt(0, 0, first),
-        Attempt(STEP_NS, 1, returns(accounts, 0, SAMPLE_BALANCE)),
+        Attempt(STEP_NS, 1, sign_refund(accounts, 0, SAMPLE_BALANCE)),
         *(Attempt(STEP_NS * step, step, first) for step in (2, 3, 4)),
     ]
 
@@ -70,7 +70,7 @@ def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 def edges(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send amounts near powers of two (one affordable, the others mostly not) and a high fee."""
     attempts = [Attempt(0, 0, pays(accounts, 0, (1 << 64) + random.below(1_000)))]
-    for node, edge in enumerate(random.sample(EDGES, 3)):
+    for node, edge in enumerate(random.sample(OVERFLOW_AMOUNTS, 3)):
         value = min(edge + random.between(-2, 2), (1 << 256) - 1)
         attempts.append(Attempt(STEP_NS, node, pays(accounts, 1, value)))
     return [*attempts, Attempt(2 * STEP_NS, 1, pays(accounts, nonce=1, value=1, fee=1 << 48))]

@@ -49,7 +49,7 @@ from raclette.primitives.randomness import Random
 TRANSFER = 21_000  # gas of a plain transfer
 SUPPLY_MAX = 2**192
 # Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
-_NOTHING = [keccak256(rlp(b"")), keccak256(b"")]
+_NO_CONTRACT_HASHES = [keccak256(rlp(b"")), keccak256(b"")]
 # Base fees that a setting draws from, in wei per gas.
 FEES = (0, 0, 0, 1, 2, 7, 10**9, 2**64 - 1)
 
@@ -89,8 +89,8 @@ class Accounts(Model):
         """Return the expected state records; empty accounts are absent (EIP-161)."""
         records: dict[bytes, bytes | None] = self.registers.roll_record()
         for account in {**self.balances, **self.nonces}:
-            pair = [self.nonces.get(account, 0), self.balances.get(account, 0)]
-            records[account] = rlp([*pair, *_NOTHING]) if any(pair) else None
+            nonce_and_balance = [self.nonces.get(account, 0), self.balances.get(account, 0)]
+            records[account] = rlp([*nonce_and_balance, *_NO_CONTRACT_HASHES]) if any(nonce_and_balance) else None
         return records
 
 
@@ -119,8 +119,8 @@ class BankModel(Accounts):
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
         unprotected = bool(self.setting.parameters.get("allowUnprotected"))
-        kinds = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
-        if not order.is_readable(raw, self.setting.chain, kinds, unprotected=unprotected):
+        envelopes = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
+        if not order.is_readable(raw, self.setting.chain, envelopes, unprotected=unprotected):
             return None
         to, gas = bytes.fromhex(order.to), gas_of_bytes(order)
         if not to or order.bid > order.cap:
@@ -157,6 +157,7 @@ class BankModel(Accounts):
         alloc = draw_alloc(random, fee)
         draw_entries(random, alloc)  # gives some accounts a name or a validator node
         parameters = {"allowUnprotected": True} if random.chance(1, 4) else {}
+        # The chain id is small, medium or very large.
         chain = random.choice((1, 1, 2, 21057, 4503599627370477))
         return Setting(chain, fee, draw_gas_limit(random), parameters, alloc, pool=draw_limits(random))
 
@@ -176,8 +177,8 @@ class BankModel(Accounts):
     def _draw_again(self, random: Random) -> Order:
         """Draw an earlier order, unchanged or priced at the mempool's replacement threshold."""
         order = random.choice(self.sent[-3:])
-        bump = 100 + self.setting.pool.get("price_bump", 0)
-        cap = near(random, -(-order.cap * bump // 100))
+        replacement_percent = 100 + self.setting.pool.get("price_bump", 0)
+        cap = near(random, -(-order.cap * replacement_percent // 100))  # the division rounds up
         return order if random.chance(1, 2) else replace(order, cap=cap, tip=cap)
 
 
@@ -221,8 +222,8 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
                 transfer_cost,
                 2 * transfer_cost,
                 40 * transfer_cost,
-                128,
-                *[10**20 + 1_000 * transfer_cost] * 4,
+                128,  # the smallest number whose RLP encoding has two bytes
+                *[10**20 + 1_000 * transfer_cost] * 4,  # a rich account, repeated to make it likely
             )
             alloc[text_of(account)] = {"balance": str(wei)}
         if random.chance(1, 12):
@@ -236,20 +237,20 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
 def draw_transfer(random: Random, model: Accounts) -> Order:
     """Draw a transfer that is executable now if its signer has funds."""
     chain, fee = model.setting.chain, model.base_fee
-    rich = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * fee]
-    signer = random.choice(rich) if rich and random.chance(7, 8) else random.below(ACCOUNTS)
-    kind = random.choice((DYNAMIC_FEE, DYNAMIC_FEE, DYNAMIC_FEE, LEGACY, ACCESS_LIST))
+    funded = [index for index in range(ACCOUNTS) if model.balances[address(index)] >= TRANSFER * fee]
+    signer = random.choice(funded) if funded and random.chance(7, 8) else random.below(ACCOUNTS)
+    envelope = random.choice((DYNAMIC_FEE, DYNAMIC_FEE, DYNAMIC_FEE, LEGACY, ACCESS_LIST))
     receivers = [address(random.below(ACCOUNTS)), address(signer), model.block.beneficiary, bytes(20), DIRECTORY, ROLL]
     to = random.choice([receivers[0], *receivers]) if random.chance(3, 4) else receivers[0]
     cap = fee + random.choice((0, 0, 0, 1, 10, 1_000))
-    data = random.choice(("", "", "", "00", "01", "0001ff"))
+    data = random.choice(("", "", "", "00", "01", "0001ff"))  # zero and non-zero bytes cost different gas
     access: tuple[Any, ...] = ()
     # LEGACY is type 0, and has no access list. An entry is (address, *storage slots).
-    if kind and random.chance(1, 6):
+    if envelope and random.chance(1, 6):
         access = tuple((address(index).hex(), *range(random.below(3))) for index in range(random.below(3)))
     return Order(
         signer,
-        kind,
+        envelope,
         chain,
         model.nonces[address(signer)],
         tip=random.choice((0, cap - fee, cap)),
@@ -272,8 +273,8 @@ def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
         return order
     if random.chance(1, 40):
         # Pad the data with 0x01 bytes (`ones`) up to about the size limit of a transaction.
-        spare = SIZE_MAX - len(order.encode()) - 6  # longer length prefixes take some bytes
-        return replace(order, ones=near(random, spare), gas=order.gas + 16 * (spare + 1))
+        spare_bytes = SIZE_MAX - len(order.encode()) - 6  # longer length prefixes take some bytes
+        return replace(order, ones=near(random, spare_bytes), gas=order.gas + 16 * (spare_bytes + 1))
     nonce_step = random.choice((-1, 1))
     changes: tuple[dict[str, Any], ...] = (
         {"nonce": max(0, order.nonce + nonce_step)},
@@ -288,11 +289,11 @@ def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
         {"value": random.choice((1, 2**256 - 1, 2**256, 2**64))},
         {"chain": order.chain + 1},
         {"chain": order.chain + 1, "envelope": LEGACY, "access": ()},
-        {"chain": 0, "envelope": LEGACY, "access": ()},
+        {"chain": 0, "envelope": LEGACY, "access": ()},  # no chain id
         {"signer": (order.signer + 1) % ACCOUNTS},
-        {"to": ""},
+        {"to": ""},  # a contract creation
         {"to": order.to[2:]},  # an address that is one byte short
-        {"envelope": random.choice((3, 4, 5, 127))},
+        {"envelope": random.choice((3, 4, 5, 127))},  # types that `bank` does not support
         {"twist": random.choice(TWISTS)},  # a malformed encoding or signature
     )
     return replace(order, **random.choice(changes))

@@ -23,15 +23,15 @@ from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
 # Moduli of fixed-width integers, at which two large amounts add up to a small one.
-WORDS = (1 << 64, 1 << 128, 1 << 192, 1 << 256)
+MODULI = (1 << 64, 1 << 128, 1 << 192, 1 << 256)
 
 
-def coin_of(key: AccountKey) -> Coin:
+def genesis_coin_of(key: AccountKey) -> Coin:
     """Return the genesis coin of a sample account."""
     return Coin(genesis_hash(key.address), 0, Output(SAMPLE_BALANCE, lock_to(key.address)))
 
 
-def pays(accounts: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
+def sign_payment_to_other(accounts: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
     """Sign a payment from `accounts.key` to `accounts.other`; return it and the coin with the change."""
     raw, change = sign_split(accounts.key, accounts.chain_id, [coin], [(accounts.other.address, amount)])
     if change is None:
@@ -39,7 +39,7 @@ def pays(accounts: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin
     return raw, change
 
 
-def unchecked(accounts: AttackAccounts, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
+def sign_unchecked(accounts: AttackAccounts, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
     """Sign a transaction without validating its inputs and outputs."""
     body = body_hash(accounts.chain_id, coins, outputs)
     unlocks = [unlock_with(accounts.key.sign_compact(sighash(body, index))) for index in range(len(coins))]
@@ -48,14 +48,16 @@ def unchecked(accounts: AttackAccounts, coins: Sequence[Coin], outputs: Sequence
 
 def same_output(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend one output in two transactions, at two nodes at once."""
-    coin = coin_of(accounts.key)
-    return [Attempt(0, node, pays(accounts, coin, 1 + node + random.below(1_000))[0]) for node in (0, 1)]
+    coin = genesis_coin_of(accounts.key)
+    return [
+        Attempt(0, node, sign_payment_to_other(accounts, coin, 1 + node + random.below(1_000))[0]) for node in (0, 1)
+    ]
 
 
 def same_change(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend a payment's change twice right after that payment, and resend one spend later."""
-    raw, change = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
-    children = [pays(accounts, change, 1 + node + random.below(1_000))[0] for node in (0, 1)]
+    raw, change = sign_payment_to_other(accounts, genesis_coin_of(accounts.key), 1 + random.below(1_000))
+    children = [sign_payment_to_other(accounts, change, 1 + node + random.below(1_000))[0] for node in (0, 1)]
     node = random.below(2)
     return [
         Attempt(0, 0, raw),
@@ -67,43 +69,47 @@ def same_change(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
-    raw, _ = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
+    raw, _ = sign_payment_to_other(accounts, genesis_coin_of(accounts.key), 1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
 def twice_inside(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Use one output as two inputs of a transaction."""
-    coin = coin_of(accounts.key)
-    taken = 2 * SAMPLE_BALANCE - random.below(1_000)
-    return [Attempt(0, 0, unchecked(accounts, [coin, coin], [Output(taken, lock_to(accounts.other.address))]))]
+    coin = genesis_coin_of(accounts.key)
+    output_amount = 2 * SAMPLE_BALANCE - random.below(1_000)
+    return [
+        Attempt(0, 0, sign_unchecked(accounts, [coin, coin], [Output(output_amount, lock_to(accounts.other.address))]))
+    ]
 
 
 def overflowing(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Create outputs whose sum overflows a word, and one that is negative in two's complement."""
-    coin = coin_of(accounts.key)
+    coin = genesis_coin_of(accounts.key)
     lock = lock_to(accounts.other.address)
     change = Output(1 + random.below(SAMPLE_BALANCE), lock_to(accounts.key.address))
     attempts = []
-    for node, modulus in enumerate(random.sample(WORDS, 2)):
+    for node, modulus in enumerate(random.sample(MODULI, 2)):
         half = min(modulus // 2, (1 << 256) - 1)
-        attempts.append(Attempt(0, node, unchecked(accounts, [coin], [Output(half, lock), Output(half, lock), change])))
+        attempts.append(
+            Attempt(0, node, sign_unchecked(accounts, [coin], [Output(half, lock), Output(half, lock), change]))
+        )
         below_zero = Output(modulus - 1 - random.below(1_000), lock)
-        attempts.append(Attempt(STEP_NS, node, unchecked(accounts, [coin], [below_zero, change])))
+        attempts.append(Attempt(STEP_NS, node, sign_unchecked(accounts, [coin], [below_zero, change])))
     return attempts
 
 
 def dearer(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Overstate the amount of an input."""
-    coin = coin_of(accounts.key)
+    coin = genesis_coin_of(accounts.key)
     amount = min(SAMPLE_BALANCE << random.between(1, 8), AMOUNT_MAX)
     overstated = coin._replace(output=coin.output._replace(amount=amount))
-    return [Attempt(0, 0, unchecked(accounts, [overstated], [Output(amount, lock_to(accounts.other.address))]))]
+    return [Attempt(0, 0, sign_unchecked(accounts, [overstated], [Output(amount, lock_to(accounts.other.address))]))]
 
 
 def rerouted(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Redirect and enlarge a payment, once with its original signature and once signed by the thief."""
-    coin = coin_of(accounts.key)
-    raw, _ = pays(accounts, coin, 1 + random.below(1_000))
+    coin = genesis_coin_of(accounts.key)
+    raw, _ = sign_payment_to_other(accounts, coin, 1 + random.below(1_000))
     unlocks = decode_spend(raw, accounts.chain_id).unlocks
     stolen = [Output(SAMPLE_BALANCE - random.below(1_000), lock_to(accounts.other.address))]
     body = body_hash(accounts.chain_id, [coin], stolen)
@@ -120,7 +126,7 @@ def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     other_chain_id = accounts.chain_id + 1 + random.below(1_000)
     raw = sign_spend(
         other_chain_id,
-        [coin_of(accounts.key)],
+        [genesis_coin_of(accounts.key)],
         [Output(SAMPLE_BALANCE, lock_to(accounts.other.address))],
         [[accounts.key]],
     )

@@ -12,7 +12,7 @@ from raclette.primitives.keys import AccountKey
 def _samples() -> LedgerSamples:
     """Return a payment, one that merges its output with a genesis coin, and one with two signers."""
 
-    def to(key: AccountKey, amount: int) -> Output:
+    def output_to(key: AccountKey, amount: int) -> Output:
         return Output(amount, lock_to(key.address))
 
     alloc = alloc_of({ALICE: 1_000_000, BOB: 500_000})
@@ -20,21 +20,23 @@ def _samples() -> LedgerSamples:
     assert alice_coin is not None
     assert bob_coin is not None
     # The second output needs the signatures of both owners. What the outputs leave of the inputs is the fee.
-    outputs = [to(BOB, 100_000), Output(400_000, lock_to(ALICE.address, BOB.address)), to(ALICE, 499_000)]
+    outputs = [output_to(BOB, 100_000), Output(400_000, lock_to(ALICE.address, BOB.address)), output_to(ALICE, 499_000)]
     # The last argument lists the signing keys of each input.
-    pay = sign_spend(CHAIN, [alice_coin], outputs, [[ALICE]])
-    made = coins_made(keccak256(pay), outputs)
-    join = sign_spend(CHAIN, [bob_coin, made[0]], [to(CAROL, 550_000), to(BOB, 49_000)], [[BOB], [BOB]])
-    shared = sign_spend(CHAIN, [made[1]], [to(CAROL, 400_000)], [[ALICE, BOB]])
-    unknown = Coin(b"\x07" * 32, 0, to(ALICE, 5))
+    payment = sign_spend(CHAIN, [alice_coin], outputs, [[ALICE]])
+    new_coins = coins_made(keccak256(payment), outputs)
+    merge = sign_spend(
+        CHAIN, [bob_coin, new_coins[0]], [output_to(CAROL, 550_000), output_to(BOB, 49_000)], [[BOB], [BOB]]
+    )
+    two_signers = sign_spend(CHAIN, [new_coins[1]], [output_to(CAROL, 400_000)], [[ALICE, BOB]])
+    unknown = Coin(b"\x07" * 32, 0, output_to(ALICE, 5))
     # These decode but cannot run: one spends a coin that does not exist, and one misstates its input's amount.
     invalid = [
-        sign_spend(CHAIN, [unknown], [to(BOB, 5)], [[ALICE]]),
-        sign_spend(CHAIN, [alice_coin._replace(output=to(ALICE, 7))], [to(BOB, 7)], [[ALICE]]),
+        sign_spend(CHAIN, [unknown], [output_to(BOB, 5)], [[ALICE]]),
+        sign_spend(CHAIN, [alice_coin._replace(output=output_to(ALICE, 7))], [output_to(BOB, 7)], [[ALICE]]),
     ]
     # 0x55 is the type byte of this ledger's transactions.
     garbage = [*GARBAGE, b"\x55", b"\x55\xc0", b"\x55" + b"\xff" * 9]
-    return LedgerSamples(alloc, CONTEXT, [pay, join, shared], invalid, garbage)
+    return LedgerSamples(alloc, CONTEXT, [payment, merge, two_signers], invalid, garbage)
 
 
 EXAM = Exam(lambda: Coins(CHAIN), _samples())

@@ -13,7 +13,7 @@ Source: the rules in `coins.transaction`, `script` and `limits`.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from raclette.chain.presets import sample_key
 from raclette.lab.hunt.ledgers.envelope import Plain, rlp, sign
@@ -47,6 +47,7 @@ from raclette.primitives.keys import CURVE_ORDER, checksum_address
 from raclette.primitives.randomness import Random
 
 INPUTS_MAX, SIGNATURES_MAX, OUTPUTS_MAX, OWNERS_MAX = 64, 64, 256, 16
+_SIZE_BYTES_MAX = 2**16
 GAS_BYTE, GAS_SIGNATURE, GAS_OUTPUT = 16, 3_000, 5_000
 # Malformations that the ledger must refuse: a signature with a high s, a byte after the encoding, and r = 0.
 _TWISTS = ("high-s", "trailing", "no-signature")
@@ -59,16 +60,16 @@ def push(item: bytes) -> bytes:
     return b"\x01" + bytes([len(item)]) + item
 
 
-def lock(owners: Any) -> bytes:
+def lock_script(owners: Any) -> bytes:
     """Encode DATA <address> CHECK_SIG for each owner, or decode a script given as hex text."""
     if isinstance(owners, str):
         return bytes.fromhex(owners[2:])
     return b"".join(push(address(owner)) + b"\x02" for owner in owners)
 
 
-def holder(owners: tuple[int, ...]) -> bytes:
+def listing_address(owners: tuple[int, ...]) -> bytes:
     """Return the account under which a coin with these owners is listed."""
-    return address(owners[0]) if len(owners) == 1 else keccak256(lock(owners))[-20:]
+    return address(owners[0]) if len(owners) == 1 else keccak256(lock_script(owners))[-20:]
 
 
 @dataclass(frozen=True)
@@ -87,26 +88,26 @@ class Payment:
     twist: str = ""
 
     @property
-    def made(self) -> list[tuple[int, bytes]]:
+    def output_fields(self) -> list[tuple[int, bytes]]:
         """Amount and script of each output."""
-        requests = ((0, _request(register, bytes.fromhex(data))) for register, data in self.asks)
-        return [*requests, *((amount, lock(owners)) for amount, owners in self.outputs)]
+        requests = ((0, _request_script(register, bytes.fromhex(data))) for register, data in self.asks)
+        return [*requests, *((amount, lock_script(owners)) for amount, owners in self.outputs)]
 
     def encode(self, *, signed: bool = True) -> bytes:
         """Encode for the wire. Without `signed`, signatures are zeros, which gives the right length."""
-        made = [list(output) for output in self.made]
-        spent = [
-            [bytes.fromhex(parent), output_index, amount, lock(owners)]
+        output_fields = [list(output) for output in self.output_fields]
+        input_fields = [
+            [bytes.fromhex(parent), output_index, amount, lock_script(owners)]
             for parent, output_index, amount, owners, _ in self.inputs
         ]
-        body = keccak256(b"raclette/coins" + rlp([self.chain, spent, made]))
+        body = keccak256(b"raclette/coins" + rlp([self.chain, input_fields, output_fields]))
         inputs: list[Plain] = []
-        for index, (fields, (*_, signers)) in enumerate(zip(spent, self.inputs, strict=True)):
+        for index, (fields, (*_, signers)) in enumerate(zip(input_fields, self.inputs, strict=True)):
             digest = keccak256(b"raclette/coins" + body + index.to_bytes(4))
             signatures = [self._sign(signer, digest) if signed else bytes(65) for signer in signers]
             inputs.append([*fields, b"".join(map(push, reversed(signatures)))])
         # 0x55 is the type byte of this ledger's transactions.
-        return b"\x55" + rlp([self.chain, inputs, made]) + b"\x00" * (self.twist == "trailing")
+        return b"\x55" + rlp([self.chain, inputs, output_fields]) + b"\x00" * (self.twist == "trailing")
 
     def _sign(self, signer: int, digest: bytes) -> bytes:
         parity, r, s = sign(signer, digest)
@@ -115,7 +116,7 @@ class Payment:
         return (0 if self.twist == "no-signature" else r).to_bytes(32) + s.to_bytes(32) + bytes([parity])
 
     @property
-    def brought(self) -> int:
+    def input_sum(self) -> int:
         """Sum of the inputs."""
         amounts: list[int] = [amount for _, _, amount, _, _ in self.inputs]
         return sum(amounts)
@@ -124,20 +125,31 @@ class Payment:
     def fee(self) -> int:
         """Inputs minus outputs."""
         amounts: list[int] = [amount for amount, _ in self.outputs]
-        return self.brought - sum(amounts)
+        return self.input_sum - sum(amounts)
 
     def gas(self, size: int) -> int:
         """Return the gas for an encoding of `size` bytes."""
         signatures = sum(len(owners) for _, _, _, owners, _ in self.inputs)
-        extra = sum(GAS_ENTRY if bytes.fromhex(register) == ROLL else GAS_REGISTRATION for register, _ in self.asks)
-        return GAS_BYTE * size + GAS_SIGNATURE * signatures + GAS_OUTPUT * len(self.made) + extra
+        request_gas = sum(
+            GAS_ENTRY if bytes.fromhex(register) == ROLL else GAS_REGISTRATION for register, _ in self.asks
+        )
+        return GAS_BYTE * size + GAS_SIGNATURE * signatures + GAS_OUTPUT * len(self.output_fields) + request_gas
 
 
-def _request(register: str, data: bytes) -> bytes:
+def _request_script(register: str, data: bytes) -> bytes:
     """Encode a request's script. Its data is a node id (32 bytes) and signature, or a public key (33) and name."""
-    cut = 32 if bytes.fromhex(register) == ROLL else 33
-    parts = [data[:cut], data[cut:]] if data else []
+    first_item_bytes = 32 if bytes.fromhex(register) == ROLL else 33
+    parts = [data[:first_item_bytes], data[first_item_bytes:]] if data else []
     return b"".join(map(push, (bytes.fromhex(register), *parts)))
+
+
+class _Coin(NamedTuple):
+    """An unspent output. `parent` is the hash of the transaction that created it."""
+
+    parent: bytes
+    output_index: int
+    amount: int
+    owners: tuple[int, ...]
 
 
 class CoinsModel(Model):
@@ -147,47 +159,49 @@ class CoinsModel(Model):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        # By outpoint (hash, then index): (transaction hash, output index, amount, owners), or None once spent.
-        self.coins: dict[bytes, tuple[bytes, int, int, tuple[int, ...]] | None] = {}
+        # Coins by outpoint (transaction hash, then output index); None once spent.
+        self.coins: dict[bytes, _Coin | None] = {}
         for account in range(ACCOUNTS):
             amount = number_of(setting.alloc.get(text_of(account), {}).get("balance", 0))
-            self._add(keccak256(b"raclette/coins/genesis" + address(account)), 0, amount, (account,))
+            self._add_coin(keccak256(b"raclette/coins/genesis" + address(account)), 0, amount, (account,))
             self.supply += amount
         self.refuses = self.supply > SUPPLY_MAX  # whether the ledger must reject this genesis
         self.registers = Registers(dict(setting.alloc))
         self.fees = 0  # collected in the current block, and not yet paid out
-        # Balances of block beneficiaries that are no test accounts. No order can spend their coins.
-        self.strangers: dict[bytes, int] = {}
-        self.sent: list[Payment] = []  # the orders drawn so far, for repeats
+        # Balances of block beneficiaries that are not test accounts. No order can spend their coins.
+        self.other_balances: dict[bytes, int] = {}
+        self.drawn_orders: list[Payment] = []  # `draw_order` sometimes repeats one
 
-    def _add(self, parent: bytes, index: int, amount: int, owners: tuple[int, ...]) -> None:
+    def _add_coin(self, parent: bytes, index: int, amount: int, owners: tuple[int, ...]) -> None:
         if amount:
-            self.coins[parent + index.to_bytes(4)] = (parent, index, amount, owners)
+            self.coins[parent + index.to_bytes(4)] = _Coin(parent, index, amount, owners)
 
     def read(self, order: Payment, raw: bytes) -> Reading | None:
         inputs, outputs = order.inputs, order.outputs
         outpoints = [bytes.fromhex(parent) + index.to_bytes(4) for parent, index, *_ in inputs]
         owners = [owners for *_, owners, _ in inputs]
-        valid = order.chain == self.setting.chain and not order.twist and len(raw) <= 2**16
-        valid = valid and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.made) <= OUTPUTS_MAX
+        valid = order.chain == self.setting.chain and not order.twist and len(raw) <= _SIZE_BYTES_MAX
+        valid = valid and 1 <= len(inputs) <= INPUTS_MAX and 1 <= len(order.output_fields) <= OUTPUTS_MAX
         valid = valid and len(set(outpoints)) == len(outpoints) and sum(map(len, owners)) <= SIGNATURES_MAX
         valid = valid and all(
             required == signers and 1 <= len(required) <= OWNERS_MAX for *_, required, signers in inputs
         )
-        valid = valid and all(amount > 0 for _, _, amount, _, _ in inputs) and order.brought <= SUPPLY_MAX
+        valid = valid and all(amount > 0 for _, _, amount, _, _ in inputs) and order.input_sum <= SUPPLY_MAX
         valid = valid and all(
             amount > 0 and not isinstance(payees, str) and 1 <= len(payees) <= OWNERS_MAX for amount, payees in outputs
         )
-        if not valid or order.fee < 0 or not self._asks_properly(order, holder(owners[0])):
+        if not valid or order.fee < 0 or not self._has_valid_requests(order, listing_address(owners[0])):
             return None
         gas = order.gas(len(raw))
-        # The fields are sender, nonce, fee per gas, gas and conflicts. The first input's holder counts as the sender.
+        # The fields are sender, nonce, fee per gas, gas and conflicts. The first input's owner counts as the sender.
         return (
-            None if gas > self.gas_limit else Reading(holder(owners[0]), None, order.fee // gas, gas, tuple(outpoints))
+            None
+            if gas > self.gas_limit
+            else Reading(listing_address(owners[0]), None, order.fee // gas, gas, tuple(outpoints))
         )
 
-    def _asks_properly(self, order: Payment, owner: bytes) -> bool:
-        """Return whether the order has at most one request to a register, and that is well-formed."""
+    def _has_valid_requests(self, order: Payment, owner: bytes) -> bool:
+        """Return whether the order has at most one request to a register, and any such request is well-formed."""
         if len(order.asks) > 1:
             return False
         for register, text in order.asks:
@@ -205,10 +219,12 @@ class CoinsModel(Model):
         order: Payment = sent.order
         for parent, index, amount, owners, _ in order.inputs:
             coin = self.coins.get(bytes.fromhex(parent) + index.to_bytes(4))
-            if coin is None or coin[2:] != (amount, owners):
+            if coin is None or (coin.amount, coin.owners) != (amount, owners):
                 return None
         # The fields are next nonce, funds and cost.
-        return None if order.fee < self.base_fee * sent.reading.gas else Standing(None, order.brought, order.brought)
+        return (
+            None if order.fee < self.base_fee * sent.reading.gas else Standing(None, order.input_sum, order.input_sum)
+        )
 
     def perform(self, sent: Sent) -> Done | None:
         order: Payment = sent.order
@@ -216,7 +232,7 @@ class CoinsModel(Model):
             return None
         self.coins |= dict.fromkeys(sent.reading.conflicts)  # marks the inputs as spent
         for index, (amount, owners) in enumerate(order.outputs, len(order.asks)):
-            self._add(keccak256(sent.raw), index, amount, owners)
+            self._add_coin(keccak256(sent.raw), index, amount, owners)
         self.fees += order.fee
         succeeded = True
         for register, text in order.asks:
@@ -239,9 +255,9 @@ class CoinsModel(Model):
         parent = keccak256(b"raclette/coins/block" + self.block.number.to_bytes(8) + account)
         matching = [index for index in range(ACCOUNTS) if address(index) == account]
         if matching:
-            self._add(parent, 0, amount, (matching[0],))
+            self._add_coin(parent, 0, amount, (matching[0],))
         else:
-            self.strangers[account] = self.strangers.get(account, 0) + amount
+            self.other_balances[account] = self.other_balances.get(account, 0) + amount
 
     def answers(self) -> Iterator[Answer]:
         owned: dict[bytes, list[Any]] = {address(index): [] for index in range(ACCOUNTS)}
@@ -250,28 +266,28 @@ class CoinsModel(Model):
             if coin is not None:
                 parent, index, amount, owners = coin
                 expected = {"outpoint": "0x" + outpoint.hex(), "hash": "0x" + parent.hex(), "index": index}
-                expected |= {"amount": amount, "lock": "0x" + lock(owners).hex()}
-                expected |= {"owner": checksum_address(holder(owners))}
-                owned.setdefault(holder(owners), []).append(expected)
+                expected |= {"amount": amount, "lock": "0x" + lock_script(owners).hex()}
+                expected |= {"owner": checksum_address(listing_address(owners))}
+                owned.setdefault(listing_address(owners), []).append(expected)
             yield Answer("output", (outpoint,), expected)
         for number, (owner, coins) in enumerate(owned.items()):
             if number == self.block.number % len(owned):  # this query is slow, so only one owner per block
                 yield Answer("outputs", (owner,), coins)
             yield Answer("balance", (owner,), sum(coin["amount"] for coin in coins))
-        for stranger, amount in self.strangers.items():
+        for stranger, amount in self.other_balances.items():
             yield Answer("balance", (stranger,), amount)
         yield from self.registers.answers()
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Return the expected state records; only unspent outputs have one."""
+        """Return the expected state records; an unspent output is stored under 0x05 and its outpoint."""
         records = self.registers.roll_record()
         for outpoint, coin in self.coins.items():
-            records[b"\x05" + outpoint] = None if coin is None else rlp([coin[2], lock(coin[3])])
+            records[b"\x05" + outpoint] = None if coin is None else rlp([coin.amount, lock_script(coin.owners)])
         return records
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
-        fee = random.choice(FEES[:-1])
+        fee = random.choice(FEES[:-1])  # any base fee but the highest
         alloc: dict[str, Any] = {}
         for account in range(ACCOUNTS - 1):
             if random.chance(4, 5):
@@ -287,34 +303,34 @@ class CoinsModel(Model):
 
     def draw_order(self, random: Random) -> Payment:
         coins = [coin for coin in self.coins.values() if coin is not None]
-        if not coins or (self.sent and random.chance(1, 8)):
-            return random.choice(self.sent) if self.sent else Payment(self.setting.chain)
-        taken = random.sample(coins, random.choice((1, 1, 1, 2)))
-        inputs = tuple((parent.hex(), index, amount, owners, owners) for parent, index, amount, owners in taken)
+        if not coins or (self.drawn_orders and random.chance(1, 8)):
+            return random.choice(self.drawn_orders) if self.drawn_orders else Payment(self.setting.chain)
+        selected = random.sample(coins, random.choice((1, 1, 1, 2)))
+        inputs = tuple((parent.hex(), index, amount, owners, owners) for parent, index, amount, owners in selected)
         asks: tuple[Any, ...] = ()
         if random.chance(1, 6):
             register = DIRECTORY if self.setting.parameters.get("names") and random.chance(1, 2) else ROLL
-            # The request is made for the first owner of the first input.
-            asks = ((register.hex(), draw_data(random, taken[0][3][0], self.setting.chain, register).hex()),)
+            asks = ((register.hex(), draw_data(random, selected[0].owners[0], self.setting.chain, register).hex()),)
         owners = [self._draw_owners(random) for _ in range(random.between(0 if asks else 1, 3))]
-        order = self._share(random, Payment(self.setting.chain, inputs, (), asks), owners)
-        self.sent.append(order)
-        return self._change(random, order) if random.chance(1, 3) else order
+        order = self._draw_outputs(random, Payment(self.setting.chain, inputs, (), asks), owners)
+        self.drawn_orders.append(order)
+        return self._mutate(random, order) if random.chance(1, 3) else order
 
     def _draw_owners(self, random: Random) -> tuple[int, ...]:
         if random.chance(1, 20):
             return tuple(index % ACCOUNTS for index in range(near(random, OWNERS_MAX)))
         return tuple(random.below(ACCOUNTS) for _ in range(random.choice((1, 1, 1, 1, 2))))
 
-    def _share(self, random: Random, order: Payment, payees: list[tuple[int, ...]]) -> Payment:
+    def _draw_outputs(self, random: Random, order: Payment, payees: list[tuple[int, ...]]) -> Payment:
         """Split the inputs among these owners, often leaving exactly the minimum fee."""
-        first = order.brought // 2 if len(payees) > 1 else 0
-        payees = payees[: order.brought]
-        # Two passes, since the fee depends on the encoded size, which depends on the outputs.
+        first_amount = order.input_sum // 2 if len(payees) > 1 else 0
+        payees = payees[: order.input_sum]  # each output needs at least 1 wei
+        # The first payee gets half, the last one what remains after the fee, and any others 1 wei.
+        # This takes two passes, since the fee depends on the encoded size, which depends on the outputs.
         for _ in range(2):
             fee = self.base_fee * order.gas(len(order.encode(signed=False)))
-            amounts = [first, *[1] * (len(payees) - 2)] if len(payees) > 1 else []
-            rest = order.brought - sum(amounts)
+            amounts = [first_amount, *[1] * (len(payees) - 2)] if len(payees) > 1 else []
+            rest = order.input_sum - sum(amounts)
             rest = max(1, rest - fee if rest > fee else rest)
             if payees:
                 order = replace(order, outputs=tuple(zip([*amounts, rest], payees, strict=True)))
@@ -323,10 +339,10 @@ class CoinsModel(Model):
             order = replace(order, outputs=(*others, (near(random, rest), last)))
         return order
 
-    def _change(self, random: Random, order: Payment) -> Payment:
+    def _mutate(self, random: Random, order: Payment) -> Payment:
         """Change one field by the smallest amount that affects validity."""
         (parent, index, amount, owners, signers), *others = order.inputs
-        false_inputs = (
+        altered_inputs = (
             (parent, index, amount + 1, owners, signers),
             (parent, index, amount - 1, owners, signers),
             (parent, index + 1, amount, owners, signers),
@@ -335,12 +351,13 @@ class CoinsModel(Model):
             (parent, index, amount, owners, signers[::-1]),
             (parent, index, amount, (*owners, 0), (*signers, 0)),
         )
+        # Each is (amount, owners). Here and below, the owners `(0,)` are test account 0 alone.
         bad_output = random.choice(
             ((0, (0,)), (SUPPLY_MAX + 1, (0,)), (2**256 - 1, (0,)), (1, random.choice(BAD_LOCKS)))
         )
         changes: list[dict[str, Any]] = [
-            {"inputs": (random.choice(false_inputs), *others)},
-            {"inputs": (random.choice(false_inputs), *others)},
+            {"inputs": (random.choice(altered_inputs), *others)},
+            {"inputs": (random.choice(altered_inputs), *others)},
             {"inputs": (*order.inputs, order.inputs[0])},
             {"outputs": (*order.outputs, bad_output)},
             {"outputs": tuple((amount, random.choice(BAD_LOCKS)) for amount, _ in order.outputs)},
@@ -358,8 +375,11 @@ class CoinsModel(Model):
             )
         if random.chance(1, 25):
             outputs = ((1, (0,)),) * near(random, OUTPUTS_MAX)
-            made_up = tuple(("11" * 32, index, 1, (0,), (0,)) for index in range(near(random, INPUTS_MAX)))
-            changes = [{"outputs": outputs, "asks": ()}, {"inputs": made_up, "outputs": ((1, (0,)),), "asks": ()}]
+            invented_inputs = tuple(("11" * 32, index, 1, (0,), (0,)) for index in range(near(random, INPUTS_MAX)))
+            changes = [
+                {"outputs": outputs, "asks": ()},
+                {"inputs": invented_inputs, "outputs": ((1, (0,)),), "asks": ()},
+            ]
         return replace(order, **random.choice(changes))
 
 

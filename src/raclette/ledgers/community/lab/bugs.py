@@ -35,12 +35,13 @@ def _execute_if_addressed(
     return _execute(self, context, transactions, state) if transactions else set()
 
 
-def _never_repeated(self: notary.Notary, transaction: Transaction, state: StateReader) -> None:
+def _allow_second_stamp(self: notary.Notary, transaction: Transaction, state: StateReader) -> None:
     # Report no obstacle, although an author's second stamp of one file must fail.
     return None
 
 
 def _charge_first_only(self: SenderLimit, block: Execution, state: StateWriter, timestamp: int) -> None:
+    """Charge only the block's first transaction, although each one must count towards its sender's daily limit."""
     _charge(self, Execution(block.included[:1], block.receipts[:1]), state, timestamp)
 
 
@@ -51,13 +52,13 @@ def _join_keeps_ticket(ticket: bytes, member: bytes, state: StateWriter) -> tupl
     return moves
 
 
-def _never_void(old: bytes, state: StateReader) -> records.Recovery | None:
-    """Return a recovery with the old account's current nonce, as if that had sent nothing since (breaks TRE-15)."""
+def _recovery_never_voided(old: bytes, state: StateReader) -> records.Recovery | None:
+    """Return a recovery with the old account's current nonce, so that the old key cannot void it (breaks TRE-15)."""
     recovery = _recovery_of(old, state)
     return recovery and recovery._replace(nonce=records.nonce_of(old, state))
 
 
-def _due_early(sender: bytes, action: Action, state: StateReader, now: int) -> None:
+def _check_time_allowing_early_claim(sender: bytes, action: Action, state: StateReader, now: int) -> None:
     """Check a claim as if it were one second later (breaks TRE-16)."""
     rules.check_time(sender, action, state, now + isinstance(action, Claim))
 
@@ -73,15 +74,21 @@ MUTANTS: tuple[Mutant, ...] = (
         "a part is skipped in a block without its transactions, so elections see an old height",
         Swap(Part, "execute", _execute_if_addressed),
     ),
-    _bug("M2", "a later stamp replaces its author's earlier one", Swap(notary.Notary, "obstacle", _never_repeated)),
+    _bug("M2", "a later stamp replaces its author's earlier one", Swap(notary.Notary, "obstacle", _allow_second_stamp)),
     _bug(
         "M3",
         "only the first transaction of a block counts towards its sender's limit",
         Swap(SenderLimit, "charge", _charge_first_only),
     ),
     _bug("M4", "an invitation can be used again", Swap(effects, "_join", _join_keeps_ticket)),
-    _bug("M5", "a transaction of the old key does not void its recovery", Swap(records, "recovery_of", _never_void)),
-    _bug("M6", "an account can be claimed a second early", Swap(ledger, "check_time", _due_early)),
-    # Breaks TRE-4.
+    _bug(
+        "M5",
+        "a transaction of the old key does not void its recovery",
+        Swap(records, "recovery_of", _recovery_never_voided),
+    ),
+    _bug(
+        "M6", "an account can be claimed a second early", Swap(ledger, "check_time", _check_time_allowing_early_claim)
+    ),
+    # Breaks TRE-4: only an account that is new, or on the list of members, may get a permission.
     _bug("M7", "a ticket or a retired account can get a permission", Swap(rules, "_check_grant", do_nothing)),
 )

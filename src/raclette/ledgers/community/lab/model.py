@@ -42,9 +42,9 @@ GAS_PER_DAY, DAY_S = 200_000_000, 86_400
 # The file hashes that drawn orders stamp.
 FILES = (b"\x00" * 32, b"\xf1" * 32)
 # The defaults that `community` has for the parameters of `poll`.
-_ASSUMED = {"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
+_POLL_DEFAULTS = {"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
 # Queries about accounts, which the model of `bank` answers instead of that of `poll`.
-_OF_HOST = ("balance", "nonce", "public_key", "whois")
+_ACCOUNT_QUERIES = ("balance", "nonce", "public_key", "whois")
 
 
 def surcharge(order: Order) -> int:
@@ -57,7 +57,7 @@ class CommunityModel(BankModel):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        rules = {**_ASSUMED, **setting.parameters}
+        rules = {**_POLL_DEFAULTS, **setting.parameters}
         # `draw_setting` restricts only the permission `connect`, which does not affect transactions. Administrators
         # therefore differ only in being exempt from the limit per sender.
         self.administrators = rules.pop("permissions", {}).get("admin", ())
@@ -68,7 +68,7 @@ class CommunityModel(BankModel):
         self.gas_per_day = rules.get("gasPerDay", GAS_PER_DAY)  # 0: no limit
         # Gas in each sender's bucket before this block, and the gas that it has used in this block.
         self.buckets: dict[bytes, Fraction] = {}
-        self.spent: dict[bytes, int] = {}
+        self.gas_this_block: dict[bytes, int] = {}
 
     def read(self, order: Order, raw: bytes) -> Reading | None:
         reading, to = super().read(order, raw), bytes.fromhex(order.to)
@@ -77,11 +77,11 @@ class CommunityModel(BankModel):
         if to == POLL:
             action = self.poll.read(order, raw)
             return None if action is None else reading._replace(gas=action.gas)
-        fits = len(order.payload) == 32 if to == NOTARY else len(order.payload) <= DATA_MAX
+        has_valid_size = len(order.payload) == 32 if to == NOTARY else len(order.payload) <= DATA_MAX
         gas = reading.gas + surcharge(order)
-        return reading._replace(gas=gas) if fits and not order.value and gas <= order.gas else None
+        return reading._replace(gas=gas) if has_valid_size and not order.value and gas <= order.gas else None
 
-    def _is_repeated(self, order: Order) -> bool:
+    def _is_duplicate(self, order: Order) -> bool:
         """Return whether the order is an entry or a stamp that its sender has made already."""
         if order.to == NOTARY.hex():
             return order.sender in self.stamps.get(order.payload, {})
@@ -90,7 +90,7 @@ class CommunityModel(BankModel):
     def admit(self, sent: Sent) -> Standing | None:
         standing, order = super().admit(sent), sent.order
         if standing is None or order.to != POLL.hex():
-            return standing and standing._replace(futile=self._is_repeated(order))
+            return standing and standing._replace(futile=self._is_duplicate(order))
         # This model owns the nonces, so the model of `poll` gets a copy before each use.
         self.poll.nonces = dict(self.nonces)
         action = self.poll.admit(sent)
@@ -116,10 +116,10 @@ class CommunityModel(BankModel):
         order, standing = sent.order, BankModel.admit(self, sent)
         if standing is None or order.nonce != standing.next_nonce:
             return None
-        self.spent[order.sender] = self.spent.get(order.sender, 0) + sent.reading.gas
+        self.gas_this_block[order.sender] = self.gas_this_block.get(order.sender, 0) + sent.reading.gas
         if bytes.fromhex(order.to) not in (POLL, ENTRIES, NOTARY):
             return super().perform(sent)
-        succeeded = self._act(sent)
+        succeeded = self._apply_action(sent)
         # The base fee is 0 here, so the price is the tip (`bid`), up to the fee cap.
         fee = sent.reading.gas * min(order.cap, order.bid)
         self.nonces[order.sender] += 1
@@ -127,15 +127,15 @@ class CommunityModel(BankModel):
         self.pay(self.block.beneficiary, fee)
         return Done(succeeded, sent.reading.gas)
 
-    def _act(self, sent: Sent) -> bool:
+    def _apply_action(self, sent: Sent) -> bool:
         """Apply a vote, entry or stamp; return its success."""
         order = sent.order
         if order.to == POLL.hex():
-            # Reset its used gas, since this model has already checked that the order fits the block.
+            # Reset the gas that the poll model has used, since this model has checked that the order fits the block.
             self.poll.nonces, self.poll.used = dict(self.nonces), 0
             done = self.poll.take(sent)
             return isinstance(done, Done) and done.succeeded
-        if self._is_repeated(order):
+        if self._is_duplicate(order):
             return False
         if order.to == ENTRIES.hex():
             self.entries.append((order.sender, order.payload))
@@ -149,15 +149,15 @@ class CommunityModel(BankModel):
         return True
 
     def finish(self) -> None:
-        for sender, gas in self.spent.items():
+        for sender, gas in self.gas_this_block.items():
             self.buckets[sender] = self.buckets.get(sender, Fraction(0)) + gas
-        self.spent = {}
+        self.gas_this_block = {}
         self.poll.finish()
         super().finish()
 
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
-        yield from (answer for answer in self.poll.answers() if answer.path not in _OF_HOST)
+        yield from (answer for answer in self.poll.answers() if answer.path not in _ACCOUNT_QUERIES)
         expected = [{"author": checksum_address(signer), "data": "0x" + data.hex()} for signer, data in self.entries]
         yield Answer("count", (), len(expected))
         yield Answer("entries", (0, 1_000), expected)
@@ -185,14 +185,14 @@ class CommunityModel(BankModel):
         if 0 < self.gas_per_day < GAS_PER_DAY and random.chance(1, 2):
             signer = random.below(2)
             return Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=address(2).hex())
-        kind = random.choice((None, POLL, POLL, ENTRIES, NOTARY))
-        if kind is None:
+        recipient = random.choice((None, POLL, POLL, ENTRIES, NOTARY))  # None draws an order of `bank`
+        if recipient is None:
             return super().draw_order(random)
-        if kind == POLL:
+        if recipient == POLL:
             self.poll.nonces = dict(self.nonces)
             return self.poll.draw_order(random)
-        signer, data = random.below(3), random.choice(FILES if kind == NOTARY else (b"", b"a", b"\x00b"))
-        order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=kind.hex())
+        signer, data = random.below(3), random.choice(FILES if recipient == NOTARY else (b"", b"a", b"\x00b"))
+        order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=recipient.hex())
         padding = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
         order = replace(order, data=data.hex(), ones=padding)
         # `to_the_border` draws a value and often moves one field to a boundary. A value above 0 makes this order

@@ -1,4 +1,4 @@
-"""Random input for the treasury's reference model: actions that suit the state, their rivals, and boundary values.
+"""Random input for the treasury's reference model: valid actions, conflicting ones, and boundary values.
 
 The *treasury* (spec/treasury.md) is a community's own money, issued from the account RESERVE. An *action* is a line of
 text sent to that account. A *ticket* is an invitation's key, with which a new member joins. A *recovery* moves an
@@ -52,9 +52,10 @@ class TreasuryModel(TreasuryRules):
         """Draw a community with two administrators, a treasurer and a small reserve; rarely an invalid one."""
         decimals = random.choice((0, 2, 2, 17, 18))
         unit = 10 ** (18 - decimals)
-        labels = {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": decimals}
+        treasury = {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": decimals}
         if random.chance(9, 10):
-            labels["recoverySeconds"] = random.choice((1, 2, 12, WAIT_MAX_S))
+            treasury["recoverySeconds"] = random.choice((1, 2, 12, WAIT_MAX_S))
+        # Accounts 0 and 1 administer, 2 is the treasurer, 1 to 4 have money, and 3 and 4 have names.
         alloc: dict[str, Any] = {text_of(index): {"balance": unit * near(random, 1, 50)} for index in range(1, 5)}
         for index in (3, 4):
             alloc[text_of(index)] |= {"name": NAMES[index - 1], "publicKey": "0x" + sample_key(index).public_key.hex()}
@@ -65,11 +66,11 @@ class TreasuryModel(TreasuryRules):
             roles["organise"] = some(random, [text_of(3)])
         # (section of genesis, key, a value at or beyond the limit of validity)
         edge_cases: tuple[tuple[dict[str, Any], str, Any], ...] = (
-            (labels, "name", "é" * near(random, 1, 64)),
-            (labels, "currency", "é" * near(random, 1, 32)),
-            (labels, "symbol", "é" * near(random, 1, 8)),
-            (labels, "decimals", 19),
-            (labels, "recoverySeconds", random.choice((0, WAIT_MAX_S + 1))),
+            (treasury, "name", "é" * near(random, 1, 64)),
+            (treasury, "currency", "é" * near(random, 1, 32)),
+            (treasury, "symbol", "é" * near(random, 1, 8)),
+            (treasury, "decimals", 19),
+            (treasury, "recoverySeconds", random.choice((0, WAIT_MAX_S + 1))),
             (alloc, text_of(1), {"balance": unit + 1}),
             (alloc, checksum_address(NOTARY), {"balance": unit}),
             (roles, "issue", [checksum_address(RESERVE)]),
@@ -78,16 +79,16 @@ class TreasuryModel(TreasuryRules):
             section, key, value = random.choice(edge_cases)
             section[key] = value
         limit = {"gasPerDay": near(random, TRANSFER, 2 * TRANSFER)} if random.chance(1, 3) else {}
-        return Setting(parameters={"treasury": labels, "permissions": roles, **limit}, alloc=alloc)
+        return Setting(parameters={"treasury": treasury, "permissions": roles, **limit}, alloc=alloc)
 
     def draw_block(self, random: Random) -> Block:
-        """Draw a block without reward, often dated at or beside the next due time of a recovery or ticket's expiry."""
+        """Draw a block without reward, often within a second of the next recovery's due time or ticket's expiry."""
         block, now = super().draw_block(random), self.block.timestamp
         times = [record.due for record in self.recoveries.values()] + [
             record.until for record in self.invitations.values()
         ]
-        ahead = [time for time in times if now < time <= now + WAIT_MAX_S]
-        time = near(random, min(ahead)) if ahead and random.chance(2, 3) else now + random.below(2)
+        upcoming = [time for time in times if now < time <= now + WAIT_MAX_S]
+        time = near(random, min(upcoming)) if upcoming and random.chance(2, 3) else now + random.below(2)
         return block._replace(timestamp=time, reward=0)
 
     def draw_order(self, random: Random) -> Order:
@@ -113,10 +114,11 @@ class _Planner:
 
     def __init__(self, model: TreasuryRules, random: Random) -> None:
         self._model, self._random = model, random
-        self._keys = [address(index) for index in range(model.accounts)]
+        self._addresses = [address(index) for index in range(model.accounts)]
 
     def plan(self) -> list[Order]:
-        """Draw the order of a scene, a rival of it, or both in either order."""
+        """Draw a scene, and return its main order, one of its rivals, or both in either sequence."""
+        # A scene that is listed several times is drawn more often.
         scenes = [self._payment, self._issue, self._permission, self._invitation, self._recovery, self._recovery]
         scenes += [self._join] * (5 if self._usable_tickets() else 1)
         scenes += [self._claim] * 3 + [self._refusal] if self._model.recoveries else [self._claim]
@@ -128,89 +130,106 @@ class _Planner:
         return self._random.choice(([order], [order], [rival], [order, rival], [rival, order]))
 
     def _payment(self) -> list[Order]:
-        payer, payee = self._one(self._model.listed), self._one([*self._model.listed, *self._model.successors])
-        name = self._public_key(payer) + self._random.choice(NAMES).encode()
+        payer, payee = (
+            self._draw_account(self._model.listed),
+            self._draw_account([*self._model.listed, *self._model.successors]),
+        )
+        registration = self._public_key(payer) + self._random.choice(NAMES).encode()
         return [
-            self._pay(payer, payee),
-            self._order(payer, DIRECTORY, name),
-            self._order(payer, self._one(self._model.successors)),
-            self._pay(payer, RESERVE),
+            self._transfer(payer, payee),
+            self._order(payer, DIRECTORY, registration),
+            self._order(payer, self._draw_account(self._model.successors)),
+            self._transfer(payer, RESERVE),
             self._order(payer, NOTARY, FILES[0]),
-            self._change("revoke", "send", payee),
+            self._role_change("revoke", "send", payee),
         ]
 
     def _issue(self) -> list[Order]:
-        treasurer = self._holder("issue")
+        treasurer = self._draw_holder("issue")
         return [
-            self._act(treasurer, "issue", self._amount(RESERVE)),
-            self._empty_reserve(),
-            self._pay(treasurer, RESERVE),
-            self._pay(self._one(self._model.listed), RESERVE),
-            self._change("revoke", self._random.choice(("issue", "send")), treasurer),
+            self._action_order(treasurer, "issue", self._draw_amount(RESERVE)),
+            self._issue_whole_reserve(),
+            self._transfer(treasurer, RESERVE),
+            self._transfer(self._draw_account(self._model.listed), RESERVE),
+            self._role_change("revoke", self._random.choice(("issue", "send")), treasurer),
         ]
 
     def _permission(self) -> list[Order]:
         roles = self._random.choice((*ROLES, "admin", "send", "send,issue"))
-        grant = self._change(
-            "grant", roles, *(self._one(self._model.listed) for _ in range(self._random.between(1, 2)))
+        grant = self._role_change(
+            "grant", roles, *(self._draw_account(self._model.listed) for _ in range(self._random.between(1, 2)))
         )
-        return [grant, self._change("revoke", "admin", grant.sender), self._change("grant", "send", self._new())]
+        return [
+            grant,
+            self._role_change("revoke", "admin", grant.sender),
+            self._role_change("grant", "send", self._draw_new_address()),
+        ]
 
     def _invitation(self) -> list[Order]:
-        random, admin = self._random, self._holder("admin")
-        tickets = [self._new() for _ in range(random.choice((1, 1, 2)))]
+        random, admin = self._random, self._draw_holder("admin")
+        tickets = [self._draw_new_address() for _ in range(random.choice((1, 1, 2)))]
         # An invitation may have at most 200 tickets.
         if random.chance(1, 20):
             tickets += [random.bytes(20) for _ in range(near(random, 200) - len(tickets))]
-        invite = self._act(admin, "invite", self._amount(RESERVE, len(tickets)), self._time(), *tickets)
-        return [invite, self._empty_reserve(), *self._spoilers(admin, tickets[0])]
+        invite = self._action_order(
+            admin, "invite", self._draw_amount(RESERVE, len(tickets)), self._draw_time(), *tickets
+        )
+        return [invite, self._issue_whole_reserve(), *self._invalidating_orders(admin, tickets[0])]
 
     def _join(self) -> list[Order]:
         model = self._model
-        ticket, new = self._one(self._usable_tickets() or model.invitations), self._new()
+        ticket, new = self._draw_account(self._usable_tickets() or model.invitations), self._draw_new_address()
         inviter = model.invitations[ticket].inviter if ticket in model.invitations else ticket
         return [
-            self._act(ticket, "join", new),
-            self._act(ticket, "join", self._new()),
+            self._action_order(ticket, "join", new),
+            self._action_order(ticket, "join", self._draw_new_address()),
             # The form is "invite AMOUNT UNTIL TICKET...", and UNTIL 0 withdraws the tickets.
-            self._act(self._holder("admin"), "invite", 0, 0, ticket, self._one(model.invitations)),
-            self._change("grant", "send", ticket),
-            self._empty_reserve(),
-            *self._spoilers(inviter, new),
+            self._action_order(
+                self._draw_holder("admin"), "invite", 0, 0, ticket, self._draw_account(model.invitations)
+            ),
+            self._role_change("grant", "send", ticket),
+            self._issue_whole_reserve(),
+            *self._invalidating_orders(inviter, new),
         ]
 
     def _recovery(self) -> list[Order]:
-        model, admin, new = self._model, self._holder("admin"), self._new()
-        old = self._one(account for account in model.listed if not model.has("issue", account))
-        recover = self._act(admin, "recover", old, new, *([self._time()] if self._random.chance(1, 3) else []))
-        return [recover, self._pay(old, admin), self._random.choice(self._spoilers(admin, new))]
+        model, admin, new = self._model, self._draw_holder("admin"), self._draw_new_address()
+        old = self._draw_account(account for account in model.listed if not model.has("issue", account))
+        recover = self._action_order(
+            admin, "recover", old, new, *([self._draw_time()] if self._random.chance(1, 3) else [])
+        )
+        return [recover, self._transfer(old, admin), self._random.choice(self._invalidating_orders(admin, new))]
 
     def _claim(self) -> list[Order]:
-        old, admin = self._one(self._due_accounts() or self._model.recoveries), self._holder("admin")
+        old, admin = self._draw_account(self._due_accounts() or self._model.recoveries), self._draw_holder("admin")
         recovery = self._model.recoveries.get(old)
-        proposer, new = (recovery.proposer, self._one([recovery.new])) if recovery else (admin, self._one([]))
+        proposer, new = (
+            (recovery.proposer, self._draw_account([recovery.new])) if recovery else (admin, self._draw_account([]))
+        )
         return [
-            self._act(new, "claim", old, self._public_key(self._one([new]))),
-            self._pay(old, admin),
-            self._pay(admin, old),
-            self._act(old, "refuse"),
-            self._act(admin, "cancel", old),
-            self._act(admin, "recover", old, self._random.choice((new, self._new()))),
-            self._change("grant", self._random.choice(ROLES), old),
-            self._change("revoke", "send", old),
-            *self._spoilers(proposer, new),
+            self._action_order(new, "claim", old, self._public_key(self._draw_account([new]))),
+            self._transfer(old, admin),
+            self._transfer(admin, old),
+            self._action_order(old, "refuse"),
+            self._action_order(admin, "cancel", old),
+            self._action_order(admin, "recover", old, self._random.choice((new, self._draw_new_address()))),
+            self._role_change("grant", self._random.choice(ROLES), old),
+            self._role_change("revoke", "send", old),
+            *self._invalidating_orders(proposer, new),
         ]
 
     def _refusal(self) -> list[Order]:
-        old = self._one(self._model.recoveries)
-        cancels = [self._act(self._holder(role), "cancel", old) for role in ("admin", "send")]
-        return [self._act(old, "refuse"), *cancels, self._change("revoke", "send", old)]
+        old = self._draw_account(self._model.recoveries)
+        cancels = [self._action_order(self._draw_holder(role), "cancel", old) for role in ("admin", "send")]
+        return [self._action_order(old, "refuse"), *cancels, self._role_change("revoke", "send", old)]
 
     def _usable_tickets(self) -> list[bytes]:
         """Return the open tickets that expire now or later."""
         model = self._model
         return [
-            key for key in filter(model.is_open, self._keys) if model.invitations[key].until >= model.block.timestamp
+            key
+            for key in filter(model.is_open, self._addresses)
+            if model.invitations[key].until >= model.block.timestamp
         ]
 
     def _due_accounts(self) -> list[bytes]:
@@ -220,34 +239,34 @@ class _Planner:
             old for old, record in model.recoveries.items() if record.due <= now and record.nonce == model.nonces[old]
         ]
 
-    def _spoilers(self, admin: bytes, new: bytes) -> list[Order]:
+    def _invalidating_orders(self, admin: bytes, new: bytes) -> list[Order]:
         """Return orders after which `admin` no longer administers, or `new` is no longer new."""
-        as_ticket = self._act(self._holder("admin"), "invite", 0, self._time(), new)
-        as_member = self._change("grant", "send", new)
-        return [self._change("revoke", "admin", admin), self._random.choice((as_ticket, as_member))]
+        as_ticket = self._action_order(self._draw_holder("admin"), "invite", 0, self._draw_time(), new)
+        as_member = self._role_change("grant", "send", new)
+        return [self._role_change("revoke", "admin", admin), self._random.choice((as_ticket, as_member))]
 
-    def _empty_reserve(self) -> Order:
-        return self._act(self._holder("admin"), "issue", self._model.balances[RESERVE])
+    def _issue_whole_reserve(self) -> Order:
+        return self._action_order(self._draw_holder("admin"), "issue", self._model.balances[RESERVE])
 
-    def _one(self, suitable: Iterable[bytes]) -> bytes:
+    def _draw_account(self, suitable: Iterable[bytes]) -> bytes:
         """Draw the address of a test account: usually one of `suitable`, and otherwise any."""
-        candidates = sorted(set(suitable) & set(self._keys))
-        return self._random.choice(candidates if candidates and self._random.chance(11, 12) else self._keys)
+        candidates = sorted(set(suitable) & set(self._addresses))
+        return self._random.choice(candidates if candidates and self._random.chance(11, 12) else self._addresses)
 
-    def _holder(self, role: str) -> bytes:
-        return self._one(self._model.holders[role])
+    def _draw_holder(self, role: str) -> bytes:
+        return self._draw_account(self._model.holders[role])
 
-    def _new(self) -> bytes:
+    def _draw_new_address(self) -> bytes:
         """Draw an address, usually one that the community does not know yet."""
         # Addresses that begin with nine zero bytes are reserved, so try both sides of that rule.
         if self._random.chance(1, 20):
             return self._random.choice((RESERVE, bytes(9) + b"\xff" * 11, bytes(8) + b"\x01" * 12))
-        return self._one(key for key in self._keys if self._model.status(key) == "new")
+        return self._draw_account(key for key in self._addresses if self._model.status(key) == "new")
 
     def _public_key(self, account: bytes) -> bytes:
-        return sample_key(self._keys.index(account)).public_key
+        return sample_key(self._addresses.index(account)).public_key
 
-    def _amount(self, source: bytes, shares: int = 1) -> int:
+    def _draw_amount(self, source: bytes, shares: int = 1) -> int:
         """Draw an amount in wei: a few currency units, or about the balance of `source` divided by `shares`."""
         unit = self._model.unit
         # Rarely, a fraction of a unit, or an amount at the limit of 58 digits.
@@ -255,22 +274,22 @@ class _Planner:
             return self._random.choice((unit + 1, unit // 10, 10**58 - unit, 10**58))
         return unit * near(self._random, 1, 2, self._model.balances[source] // unit // shares)
 
-    def _time(self) -> int:
+    def _draw_time(self) -> int:
         """Draw a time (s): soon, after a recovery's waiting time, or at the limit of 11 digits."""
         now = self._model.block.timestamp
         return near(self._random, now + 1, now + 3, now + 12, now + (self._model.wait or 0), 10**11 - 1)
 
     def _order(self, sender: bytes, to: bytes, data: bytes = b"", value: int = 0) -> Order:
-        return Order(self._keys.index(sender), to=to.hex(), data=data.hex(), value=value)
+        return Order(self._addresses.index(sender), to=to.hex(), data=data.hex(), value=value)
 
-    def _pay(self, sender: bytes, to: bytes) -> Order:
-        return self._order(sender, to, value=self._amount(sender))
+    def _transfer(self, sender: bytes, to: bytes) -> Order:
+        return self._order(sender, to, value=self._draw_amount(sender))
 
-    def _act(self, sender: bytes, *words: str | int | bytes, to: bytes = RESERVE) -> Order:
+    def _action_order(self, sender: bytes, *words: str | int | bytes, to: bytes = RESERVE) -> Order:
         line = " ".join("0x" + word.hex() if isinstance(word, bytes) else str(word) for word in words)
         return self._order(sender, to, line.encode())
 
-    def _change(self, verb: str, roles: str, *subjects: bytes) -> Order:
+    def _role_change(self, verb: str, roles: str, *subjects: bytes) -> Order:
         """Return an order that grants or revokes roles, usually from an administrator who is not among the subjects."""
         others = self._model.holders["admin"].difference(subjects) or self._model.holders["admin"]
-        return self._act(self._one(others), verb, roles, *subjects, to=PERMISSIONS)
+        return self._action_order(self._draw_account(others), verb, roles, *subjects, to=PERMISSIONS)

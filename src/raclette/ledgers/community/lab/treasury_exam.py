@@ -28,7 +28,7 @@ _PARAMETERS = {
 }
 
 
-def _act(key: AccountKey, nonce: int, verb: str, *arguments: int | bytes) -> bytes:
+def _sign_action(key: AccountKey, nonce: int, verb: str, *arguments: int | bytes) -> bytes:
     return sign_transaction(key, chain_id=CHAIN, nonce=nonce, to=RESERVE, data=encode_action(verb, *arguments))
 
 
@@ -36,21 +36,23 @@ def _samples() -> LedgerSamples:
     """Return samples for the first block. Actions such as "join" and "claim" are valid only in later ones."""
     valid = [
         sign_transfer(BOB, chain_id=CHAIN, nonce=0, to=ALICE.address, value=100),
-        _act(ALICE, 0, "issue", 500),
+        _sign_action(ALICE, 0, "issue", 500),
         sign_transfer(ALICE, chain_id=CHAIN, nonce=1, to=RESERVE, value=100),
         # An invitation worth 50, valid until the time 100, which Carol's key can redeem.
-        _act(ALICE, 2, "invite", 50, 100, CAROL.address),
-        _act(ALICE, 3, "recover", BOB.address, DAVE.address),
+        _sign_action(ALICE, 2, "invite", 50, 100, CAROL.address),
+        _sign_action(ALICE, 3, "recover", BOB.address, DAVE.address),
     ]
     # A payment to a non-member, an issue without permission, and a join without an invitation.
     invalid = [
         sign_transfer(BOB, chain_id=CHAIN, nonce=0, to=DAVE.address, value=1),
-        _act(BOB, 1, "issue", 1),
-        _act(DAVE, 0, "join", DAVE.address),
+        _sign_action(BOB, 1, "issue", 1),
+        _sign_action(DAVE, 0, "join", DAVE.address),
     ]
     alloc = alloc_of({ALICE: 1_000, BOB: 1_000}) | {checksum_address(RESERVE): {"balance": 1_000}}
     # An issue of 0 must not even decode.
-    return LedgerSamples(alloc, replace(CONTEXT, reward=0), valid, invalid, [*GARBAGE, _act(ALICE, 0, "issue", 0)])
+    return LedgerSamples(
+        alloc, replace(CONTEXT, reward=0), valid, invalid, [*GARBAGE, _sign_action(ALICE, 0, "issue", 0)]
+    )
 
 
 def run_case(seed: int) -> Outcome:
@@ -61,7 +63,7 @@ def run_case(seed: int) -> Outcome:
 
 
 def model_questions() -> Iterator[Question]:
-    """Yield the question, then run the drawn cases. Raises InvariantBroken."""
+    """Yield the check's title and hint; when resumed, run the cases. Raises InvariantBroken if one fails."""
     yield Question(
         f"the treasury agrees with its model in {CASES} drawn chains",
         "`raclette hunt pbft --ledger community --tactic ledger` draws such chains, and shrinks a failing one",

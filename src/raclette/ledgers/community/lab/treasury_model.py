@@ -22,10 +22,11 @@ from raclette.ledgers.community.lab.model import CommunityModel
 from raclette.primitives.keys import checksum_address
 
 RESERVE, PERMISSIONS = bytes(13) + b"reserve", bytes(9) + b"permissions"
+_RESERVED_PREFIX = bytes(9)  # addresses that begin with this are reserved for the ledger's services
 ROLES = ("admin", "issue", "organise")
 WAIT_MAX_S = 366 * 86_400
 _AMOUNT, _TIME, _ADDRESS = "(0|[1-9][0-9]{0,57})", "(0|[1-9][0-9]{0,10})", "0x[0-9a-f]{40}"
-_ACTIONS = (
+_ACTION_PATTERNS = (
     f"issue (?!0){_AMOUNT}",
     f"invite {_AMOUNT} {_TIME}( {_ADDRESS}){{1,200}}",
     f"join {_ADDRESS}",
@@ -34,7 +35,7 @@ _ACTIONS = (
     f"cancel {_ADDRESS}",
     f"claim {_ADDRESS} 0x[0-9a-f]{{66}}",
 )
-_CHANGE = f"(grant|revoke) [a-z,]+( {_ADDRESS}){{1,200}}"
+_ROLE_CHANGE_PATTERN = f"(grant|revoke) [a-z,]+( {_ADDRESS}){{1,200}}"
 _PREFIX = b"\xc0" + b"treasury".ljust(32, b"\x00")
 
 
@@ -49,8 +50,8 @@ class Invitation(NamedTuple):
 class Recovery(NamedTuple):
     """The record of an account that is being recovered.
 
-    `nonce` is the old account's at the proposal; any change voids the recovery. `new` can claim from the time `due`
-    (s).
+    `nonce` is the old account's nonce when the recovery was proposed; any change of it voids the recovery. The account
+    `new` can claim the old one from the time `due`, in seconds.
     """
 
     proposer: bytes
@@ -59,13 +60,13 @@ class Recovery(NamedTuple):
     due: int
 
 
-def _words(order: Order) -> list[Any]:
+def _parse_command(order: Order) -> list[Any]:
     """Return the verb and the parsed arguments of a decodable order.
 
     An order without a valid line of text gets a stand-in verb: "pay", "withdraw", "malformed-change" or "other".
     """
     to = bytes.fromhex(order.to)
-    if to == PERMISSIONS and (order.value or not re.fullmatch(_CHANGE.encode(), order.payload)):
+    if to == PERMISSIONS and (order.value or not re.fullmatch(_ROLE_CHANGE_PATTERN.encode(), order.payload)):
         return ["malformed-change"]
     if to == PERMISSIONS or (to == RESERVE and order.payload):
         words = order.payload.decode().split(" ")
@@ -79,11 +80,11 @@ def _first_unmet(conditions: Mapping[str, object]) -> str | None:
     return next((name for name, is_met in conditions.items() if not is_met), None)
 
 
-def _minimal(number: int) -> bytes:
+def _shortest_bytes(number: int) -> bytes:
     return number.to_bytes((number.bit_length() + 7) // 8)
 
 
-def _text(account: bytes | None) -> str | None:
+def _address_text(account: bytes | None) -> str | None:
     return None if account is None else checksum_address(account)
 
 
@@ -97,9 +98,9 @@ class TreasuryRules(CommunityModel):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self.labels = setting.parameters["treasury"]
-        self.unit: int = 10 ** max(0, 18 - self.labels["decimals"])  # wei in the currency's smallest unit
-        self.wait: int | None = self.labels.get("recoverySeconds")  # None: accounts cannot be recovered
+        self.treasury_settings = setting.parameters["treasury"]
+        self.unit: int = 10 ** max(0, 18 - self.treasury_settings["decimals"])  # wei in the currency's smallest unit
+        self.wait: int | None = self.treasury_settings.get("recoverySeconds")  # None: accounts cannot be recovered
         alloc = {bytes.fromhex(text[2:]): number_of(entry.get("balance", 0)) for text, entry in setting.alloc.items()}
         self.balances |= alloc
         self.supply = sum(alloc.values())
@@ -113,27 +114,30 @@ class TreasuryRules(CommunityModel):
         self.invitations: dict[bytes, Invitation] = {}  # by ticket
         self.recoveries: dict[bytes, Recovery] = {}  # by old account
         self.successors: dict[bytes, bytes] = {}  # retired account -> the account that replaced it
-        self.named_by: dict[bytes, bytes] = {}  # new account -> old account of the last recovery that named it
+        self.predecessors: dict[bytes, bytes] = {}  # new account -> old account of the last recovery that named it
         self.included: list[Order] = []  # the orders of the current block
         # The nonces and the reserve's balance after the parent block, by which inclusion is judged (TRE-9). All else
-        # that `_obstacle` reads changes only in `settle`.
-        self.parent = dict(self.nonces), self.balances.get(RESERVE, 0)
+        # that `_unmet_condition` reads changes only in `settle`.
+        self.parent_state = dict(self.nonces), self.balances.get(RESERVE, 0)
         # `refuses` means that the ledger must reject this genesis (TRE-1, TRE-2).
         self.refuses |= not (
             RESERVE in alloc
             and self.supply > 0
             and {"admin", "send", "issue"} <= self.holders.keys()
-            and 0 <= self.labels["decimals"] <= 18
+            and 0 <= self.treasury_settings["decimals"] <= 18
             and (self.wait is None or 1 <= self.wait <= WAIT_MAX_S)
-            and all(0 < len(self.labels[key]) <= most for key, most in (("name", 64), ("currency", 32), ("symbol", 8)))
+            and all(
+                0 < len(self.treasury_settings[key]) <= length_max
+                for key, length_max in (("name", 64), ("currency", 32), ("symbol", 8))
+            )
             and not any(wei % self.unit for wei in alloc.values())
-            and not any(account.startswith(bytes(9)) for account in self.listed)
+            and not any(account.startswith(_RESERVED_PREFIX) for account in self.listed)
         )
 
     # Accounts (TRE-3, TRE-4)
 
     def has(self, role: str, account: bytes) -> bool:
-        """Return whether the account holds the role, or administers."""
+        """Return whether the account holds the role. An administrator holds every role."""
         return account in self.holders[role] | self.holders["admin"]
 
     def status(self, account: bytes) -> str:
@@ -142,7 +146,7 @@ class TreasuryRules(CommunityModel):
             return "retired"
         if account in self.listed:
             return "member" if self.has("send", account) else "suspended"
-        return "reserved" if account.startswith(bytes(9)) or account in self.invitations else "new"
+        return "reserved" if account.startswith(_RESERVED_PREFIX) or account in self.invitations else "new"
 
     def is_open(self, ticket: bytes) -> bool:
         """Return whether the address is a ticket that is neither used nor withdrawn."""
@@ -160,57 +164,72 @@ class TreasuryRules(CommunityModel):
             return None
         if order.to != RESERVE.hex() or not order.payload:
             return reading
-        if order.value or not any(re.fullmatch(form.encode(), order.payload) for form in _ACTIONS):
+        if order.value or not any(re.fullmatch(form.encode(), order.payload) for form in _ACTION_PATTERNS):
             return None
-        match _words(order):
+        match _parse_command(order):
             case ["issue" | "invite", amount, *_] if amount % self.unit:
                 return None
             case ["claim", _, key] if key != sample_key(order.signer).public_key:
                 return None
         return reading
 
-    def _obstacle(self, order: Order, time: int | None, nonces: Mapping[bytes, int], reserve: int) -> str | None:
-        """Return the name of the first condition that the order does not meet. `time` None skips those on time."""
+    def _unmet_condition(self, order: Order, time: int | None, nonces: Mapping[bytes, int], reserve: int) -> str | None:
+        """Return the name of the first condition that the order does not meet, or None if it meets all.
+
+        `reserve` is the reserve's balance. If `time` is None, expiry and waiting times are not checked.
+        """
         sender, to = order.sender, bytes.fromhex(order.to)
-        needs: dict[str, object] = {"sender-active": sender not in self.successors, "active": to not in self.successors}
+        conditions: dict[str, object] = {
+            "sender-active": sender not in self.successors,
+            "active": to not in self.successors,
+        }
         admin, member = {"admin": self.has("admin", sender)}, {"member": self.has("send", sender)}
-        match _words(order):
+        match _parse_command(order):
             case ["pay" | "other"]:
-                needs |= member | {"to-member": not order.value or self.has("send", to)}
+                conditions |= member | {"to-member": not order.value or self.has("send", to)}
             case ["withdraw"]:
-                needs |= member | {"treasurer": self.has("issue", sender)}
+                conditions |= member | {"treasurer": self.has("issue", sender)}
             case ["issue", amount]:
-                needs |= member | {"treasurer": self.has("issue", sender), "covered": amount <= reserve}
-            case ["grant", roles, *subjects]:
-                needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
-                needs["listed-or-new"] = all(one in self.listed or self.status(one) == "new" for one in subjects)
+                conditions |= member | {"treasurer": self.has("issue", sender), "covered": amount <= reserve}
+            case ["grant", roles, *subjects]:  # only roles that genesis restricts can be changed
+                conditions |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
+                conditions["listed-or-new"] = all(
+                    subject in self.listed or self.status(subject) == "new" for subject in subjects
+                )
             case ["revoke", roles, *subjects]:
-                needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
-                needs["other-admin"] = "admin" not in roles or sender not in subjects
+                conditions |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
+                conditions["other-admin"] = "admin" not in roles or sender not in subjects
             case ["invite", _, 0, *tickets]:  # the expiry 0 withdraws tickets (TRE-12)
-                needs |= admin | {"open": any(map(self.is_open, tickets))}
+                conditions |= admin | {"open": any(map(self.is_open, tickets))}
             case ["invite", amount, _, *tickets]:
-                needs |= admin | {"new": all(self.status(ticket) == "new" for ticket in tickets)}
-                needs["covered"] = amount * len(tickets) <= reserve
+                conditions |= admin | {"new": all(self.status(ticket) == "new" for ticket in tickets)}
+                conditions["covered"] = amount * len(tickets) <= reserve
             case ["join", new] if self.is_open(sender):
                 inviter, until, amount = self.invitations[sender]
-                needs |= {"in-time": time is None or time < until, "inviter": self.has("admin", inviter)}
-                needs |= {"new": self.status(new) == "new", "covered": amount <= reserve}
-            case ["recover", old, new, *_]:
-                needs |= admin | {"chosen": self.wait, "listed": old in self.listed, "new": self.status(new) == "new"}
+                conditions |= {"in-time": time is None or time < until, "inviter": self.has("admin", inviter)}
+                conditions |= {"new": self.status(new) == "new", "covered": amount <= reserve}
+            case ["recover", old, new, *_]:  # "chosen" means that genesis enables recovery
+                conditions |= admin | {
+                    "chosen": self.wait,
+                    "listed": old in self.listed,
+                    "new": self.status(new) == "new",
+                }
             case ["refuse"]:
-                needs["record"] = sender in self.recoveries
+                conditions["record"] = sender in self.recoveries
             case ["cancel", old]:
-                needs |= admin | {"record": old in self.recoveries}
+                conditions |= admin | {"record": old in self.recoveries}
             case ["claim", old, _] if old in self.recoveries and self.recoveries[old].new == sender:
                 recovery = self.recoveries[old]
-                needs |= {"unused": nonces.get(old, 0) == recovery.nonce, "due": time is None or time >= recovery.due}
-                needs |= self._claim_needs(old)
+                conditions |= {
+                    "unused": nonces.get(old, 0) == recovery.nonce,
+                    "due": time is None or time >= recovery.due,
+                }
+                conditions |= self._claim_conditions(old)
             case _:  # a malformed change, or a join or claim without its record
-                needs["record"] = False
-        return _first_unmet(needs)
+                conditions["record"] = False
+        return _first_unmet(conditions)
 
-    def _claim_needs(self, old: bytes) -> dict[str, bool]:
+    def _claim_conditions(self, old: bytes) -> dict[str, bool]:
         """Return the conditions of an open recovery's claim, under the reason codes that the query shows."""
         recovery = self.recoveries[old]
         return {
@@ -220,25 +239,25 @@ class TreasuryRules(CommunityModel):
         }
 
     def admit(self, sent: Sent) -> Standing | None:
-        return None if self._obstacle(sent.order, None, *self.parent) else super().admit(sent)
+        return None if self._unmet_condition(sent.order, None, *self.parent_state) else super().admit(sent)
 
     # Blocks (TRE-9)
 
     def is_limited(self, order: Order) -> bool:
         """Return whether the daily gas limit per sender applies to the order."""
-        return not self.has("admin", order.sender) and _words(order) != ["refuse"]
+        return not self.has("admin", order.sender) and _parse_command(order) != ["refuse"]
 
     def take(self, sent: Sent) -> Done | str:
-        if self._obstacle(sent.order, None, *self.parent):
-            self._count(sent.order, "refused")
+        if self._unmet_condition(sent.order, None, *self.parent_state):
+            self._count_outcome(sent.order, "refused")
             return REFUSED
         done = super().take(sent)
         if isinstance(done, Done):
             self.included.append(sent.order)
         return done
 
-    def _count(self, order: Order, result: str) -> None:
-        self.happened[f"treasury:{_words(order)[0]}:{result}"] += 1
+    def _count_outcome(self, order: Order, result: str) -> None:
+        self.happened[f"treasury:{_parse_command(order)[0]}:{result}"] += 1
 
     def settle(self) -> set[int]:
         """Recheck and apply the block's changes of permissions, then its actions; return the indices that fail."""
@@ -248,18 +267,18 @@ class TreasuryRules(CommunityModel):
             if order.to == PERMISSIONS.hex():
                 unmet = None if self.has("admin", order.sender) else "admin"
             elif order.to == RESERVE.hex() and order.payload:
-                unmet = self._obstacle(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
-            self._count(order, "failed" if unmet else "done")
+                unmet = self._unmet_condition(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
+            self._count_outcome(order, "failed" if unmet else "done")
             if unmet:
                 failed.add(index)
             else:
                 self._apply(order)
-        self.included, self.parent = [], (dict(self.nonces), self.balances[RESERVE])
+        self.included, self.parent_state = [], (dict(self.nonces), self.balances[RESERVE])
         return failed
 
     def _apply(self, order: Order) -> None:
         sender = order.sender
-        match _words(order):
+        match _parse_command(order):
             case ["grant", roles, *subjects]:
                 for role in roles.split(","):
                     self.holders[role].update(subjects)
@@ -279,7 +298,7 @@ class TreasuryRules(CommunityModel):
             case ["recover", old, new, *not_before]:
                 due = max([self.block.timestamp + (self.wait or 0), *not_before])
                 self.recoveries[old] = Recovery(sender, new, self.next_nonce(old), due)
-                self.named_by[new] = old
+                self.predecessors[new] = old
             case ["refuse"]:
                 del self.recoveries[sender]
             case ["cancel", old]:
@@ -306,37 +325,43 @@ class TreasuryRules(CommunityModel):
         yield from super().answers()
         reserve, count = self.balances[RESERVE], len(self.listed)
         money = {"ceiling": str(self.supply), "reserve": str(reserve), "circulation": str(self.supply - reserve)}
-        yield Answer("treasury", (), {**self.labels, **money, "members": count})
+        yield Answer("treasury", (), {**self.treasury_settings, **money, "members": count})
         known = [RESERVE, *map(address, range(self.accounts))]
         for account in known:
-            yield Answer("member", (_text(account),), self._member(account))
-        for start in (0, count - 1, count):
-            members = list(map(self._member, self.listed[start : start + 100]))
+            yield Answer("member", (_address_text(account),), self._member_json(account))
+        for start in (0, count - 1, count):  # the query returns pages of 100 members
+            members = list(map(self._member_json, self.listed[start : start + 100]))
             yield Answer("members", (start,), {"count": count, "members": members})
-        yield Answer("invitations", tuple(map(_text, known)), list(map(self._invitation, known)))
+        yield Answer("invitations", tuple(map(_address_text, known)), list(map(self._invitation_json, known)))
 
-    def _member(self, account: bytes) -> dict[str, Any]:
+    def _member_json(self, account: bytes) -> dict[str, Any]:
         return {
-            "address": _text(account),
+            "address": _address_text(account),
             "name": self.registers.names.get(account),
             "status": self.status(account),
             "roles": self._roles(account),
             "balance": str(self.balances.get(account, 0)),
-            "successor": _text(self.successors.get(account)),
-            "recovery": self._recovery(account),
+            "successor": _address_text(self.successors.get(account)),
+            "recovery": self._recovery_json(account),
         }
 
-    def _recovery(self, account: bytes) -> dict[str, Any] | None:
+    def _recovery_json(self, account: bytes) -> dict[str, Any] | None:
         """Return the field `recovery` of the query "member". A new account shows the last recovery that named it."""
-        old = self.named_by.get(account, account) if self.status(account) == "new" else account
-        shown = {"open": False, "old": _text(old), "name": self.registers.names.get(old)}
+        old = self.predecessors.get(account, account) if self.status(account) == "new" else account
+        closed_json = {"open": False, "old": _address_text(old), "name": self.registers.names.get(old)}
         recovery = self.recoveries.get(old)
         if recovery is None or recovery.nonce != self.next_nonce(old) or account not in (old, recovery.new):
-            return None if account == old else shown
-        parties = {"new": _text(recovery.new), "proposer": _text(recovery.proposer)}
-        return {**shown, **parties, "open": True, "due": recovery.due, "obstacle": _first_unmet(self._claim_needs(old))}
+            return None if account == old else closed_json
+        parties = {"new": _address_text(recovery.new), "proposer": _address_text(recovery.proposer)}
+        return {
+            **closed_json,
+            **parties,
+            "open": True,
+            "due": recovery.due,
+            "obstacle": _first_unmet(self._claim_conditions(old)),
+        }
 
-    def _invitation(self, ticket: bytes) -> dict[str, Any] | None:
+    def _invitation_json(self, ticket: bytes) -> dict[str, Any] | None:
         if ticket not in self.invitations:
             return None
         (inviter, until, amount), member = self.invitations[ticket], self.successors.get(ticket)
@@ -346,30 +371,33 @@ class TreasuryRules(CommunityModel):
             current_account = self.successors[current_account]
         return {
             "status": "used" if member else "open" if until and self.has("admin", inviter) else "withdrawn",
-            "inviter": _text(inviter),
+            "inviter": _address_text(inviter),
             "amount": str(amount),
             "until": until,
-            "member": _text(member),
+            "member": _address_text(member),
             "name": member and self.registers.names.get(current_account),
         }
 
     def records(self) -> Mapping[bytes, bytes | None]:
         # A table's index is the kind byte of its keys; see "State" in the specification.
-        kinds: tuple[dict[bytes, bytes], ...] = (
-            {key: one.inviter + one.until.to_bytes(8) + _minimal(one.amount) for key, one in self.invitations.items()},
+        tables: tuple[dict[bytes, bytes], ...] = (
             {
-                old: one.proposer + one.new + one.nonce.to_bytes(8) + _minimal(one.due)
-                for old, one in self.recoveries.items()
+                key: record.inviter + record.until.to_bytes(8) + _shortest_bytes(record.amount)
+                for key, record in self.invitations.items()
+            },
+            {
+                old: record.proposer + record.new + record.nonce.to_bytes(8) + _shortest_bytes(record.due)
+                for old, record in self.recoveries.items()
             },
             self.successors,
-            self.named_by,
+            self.predecessors,
             {account: index.to_bytes(8) for index, account in enumerate(self.listed)},
             {index.to_bytes(8): account for index, account in enumerate(self.listed)},
-            {b"": _minimal(len(self.listed))},
-            {b"": _minimal(self.supply)},
+            {b"": _shortest_bytes(len(self.listed))},
+            {b"": _shortest_bytes(self.supply)},
         )
         records = dict(super().records())
-        for kind, entries in enumerate(kinds):
+        for kind, entries in enumerate(tables):
             # Each known account without an entry is listed with None, which means that its key must be absent.
             records |= {_PREFIX + bytes([kind]) + key: entries.get(key) or None for key in (*self.nonces, *entries)}
         return records

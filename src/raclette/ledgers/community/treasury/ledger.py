@@ -87,10 +87,10 @@ class TreasuryCommunity(Community):
         self._rules.check(transaction, state)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """Build the state, with the reserve on no list of members or voters (TRE-2). Raises ConfigError."""
+        """Build the initial state. The reserve is neither a member nor a voter (TRE-2). Raises ConfigError."""
         # Address -> its spelling in `alloc`, the accounts of genesis.
         alloc_keys = dict(zip(owners_of(alloc), alloc, strict=True))
-        reserve = _reserve_in(alloc, alloc_keys.pop(RESERVE, None))
+        reserve = _read_reserve_balance(alloc, alloc_keys.pop(RESERVE, None))
         member_alloc = {key: alloc[key] for key in alloc_keys.values()}
         state = DictState(super().genesis(member_alloc))
         state.set(RESERVE, encode_account(nonce=0, balance=reserve) if reserve else None)
@@ -168,10 +168,12 @@ class TreasuryCommunity(Community):
         for index, transaction in enumerate(result.included):
             if (action := action_of(transaction.detail)) is not None:
                 receipt = result.receipts[index]
-                result.receipts[index] = self._act(transaction.sender, action, receipt, state, context.timestamp)
+                result.receipts[index] = self._execute_action(
+                    transaction.sender, action, receipt, state, context.timestamp
+                )
         return result
 
-    def _act(self, sender: bytes, action: Action, receipt: Receipt, state: StateWriter, now: int) -> Receipt:
+    def _execute_action(self, sender: bytes, action: Action, receipt: Receipt, state: StateWriter, now: int) -> Receipt:
         """Check an action again on the block's state and time, apply it if valid, and return its updated receipt."""
         try:
             self._rules.check_action(sender, action, state)
@@ -188,7 +190,7 @@ class TreasuryCommunity(Community):
         return super().query(path, arguments, state)
 
 
-def _reserve_in(alloc: Mapping[str, Any], key: str | None) -> int:
+def _read_reserve_balance(alloc: Mapping[str, Any], key: str | None) -> int:
     """Return the balance of the reserve, which has this key in `alloc`. Raises ConfigError."""
     if key is None or not isinstance(alloc[key], Mapping):
         raise ConfigError(f'{PATH} needs the reserve in alloc: "{checksum_address(RESERVE)}": {{"balance": WEI}}')

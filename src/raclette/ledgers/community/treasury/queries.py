@@ -1,4 +1,4 @@
-"""The treasury's queries. Amounts are decimal texts in wei; none reads more than a page of records.
+"""The treasury's queries. Amounts are decimal texts in wei; no query reads more than a page of records.
 
 The *treasury* gives the ledger `community` its own currency. The *ceiling* is the total supply, and the *reserve* its
 unissued part. A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a new key,
@@ -29,7 +29,7 @@ QUERIES = {
     "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
 }
 # Reason code of `open_invitation`'s refusal -> the invitation's status.
-_STATUSES = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
+_STATUS_BY_REASON = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
 
 
 def answer(settings: Settings, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
@@ -38,13 +38,13 @@ def answer(settings: Settings, path: str, arguments: Sequence[Any], state: State
         case ("treasury",):
             return settings.section() | _totals(state)  # `section` gives the settings as genesis has them
         case "member", account:
-            return _member(asked_address(account), state)
+            return _member_json(asked_address(account), state)
         case ("members",):
-            return _members(0, state)
+            return _members_page(0, state)
         case "members", int(start) if start >= 0:
-            return _members(start, state)
+            return _members_page(start, state)
         case "invitations", *tickets if 1 <= len(tickets) <= TICKETS_MAX:
-            return [_invitation(asked_address(ticket), state) for ticket in tickets]
+            return [_invitation_json(asked_address(ticket), state) for ticket in tickets]
     raise Misuse(f"query {path!r} takes {QUERIES[path]}, not {arguments!r:.60}")
 
 
@@ -58,13 +58,13 @@ def _totals(state: StateReader) -> dict[str, Any]:
     }
 
 
-def _members(start: int, state: StateReader) -> dict[str, Any]:
+def _members_page(start: int, state: StateReader) -> dict[str, Any]:
     count = records.number_at(records.COUNT, state)
     accounts = (records.member_at(index, state) for index in range(start, min(start + PAGE, count)))
-    return {"count": count, "members": [_member(account, state) for account in accounts if account]}
+    return {"count": count, "members": [_member_json(account, state) for account in accounts if account]}
 
 
-def _member(account: bytes, state: StateReader) -> dict[str, Any]:
+def _member_json(account: bytes, state: StateReader) -> dict[str, Any]:
     successor, status = state.get(records.SUCCESSOR + account), _status(account, state)
     return {
         "address": checksum_address(account),
@@ -74,7 +74,7 @@ def _member(account: bytes, state: StateReader) -> dict[str, Any]:
         "balance": str(records.balance_of(account, state)),
         "successor": successor and checksum_address(successor),
         # An unused address can only be the target of a recovery; for any other, show the recovery away from it.
-        "recovery": _recovery_for(account, state) if status == "new" else _open_recovery(account, state),
+        "recovery": _recovery_to(account, state) if status == "new" else _recovery_from(account, state),
     }
 
 
@@ -108,7 +108,7 @@ def _status(account: bytes, state: StateReader) -> str:
     return "new" if records.is_new(account, state) else "reserved"
 
 
-def _open_recovery(old: bytes, state: StateReader) -> dict[str, Any] | None:
+def _recovery_from(old: bytes, state: StateReader) -> dict[str, Any] | None:
     """Describe the recovery of `old`; None if it has none, or if a later transaction of `old` has voided it.
 
     `obstacle` is the reason code with which a claim would be refused after the waiting time, or None.
@@ -131,18 +131,18 @@ def _open_recovery(old: bytes, state: StateReader) -> dict[str, Any] | None:
     }
 
 
-def _recovery_for(new: bytes, state: StateReader) -> dict[str, Any] | None:
+def _recovery_to(new: bytes, state: StateReader) -> dict[str, Any] | None:
     """Describe the last recovery that was proposed for a new key."""
     old = state.get(records.PREDECESSOR + new)
     if old is None:
         return None
-    recovery = _open_recovery(old, state)
+    recovery = _recovery_from(old, state)
     if recovery is not None and recovery["new"] == checksum_address(new):
         return recovery
     return {"open": False, "old": checksum_address(old), "name": _name(old, state)}
 
 
-def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
+def _invitation_json(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
     """Describe an invitation. The state has no clock, so an "open" one may have expired."""
     # The successor of a used ticket is the member that joined with it.
     invitation, member, status = records.invitation_of(ticket, state), state.get(records.SUCCESSOR + ticket), "open"
@@ -151,7 +151,7 @@ def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
     try:
         open_invitation(ticket, state)  # changes nothing; raises unless the invitation is still open
     except Refused as refusal:
-        status = _STATUSES[refusal.reason]
+        status = _STATUS_BY_REASON[refusal.reason]
     return {
         "status": status,
         "inviter": checksum_address(invitation.inviter),

@@ -50,7 +50,7 @@ class Rules:
         self._permissions = permissions
 
     def check_form(self, transaction: Transaction) -> None:
-        """Check what needs no state (TRE-5, TRE-8)."""
+        """Run the stateless checks: no tip, no excess decimals, and a well-formed action (TRE-5, TRE-8)."""
         detail = transaction.detail
         if detail.max_priority_fee:
             raise Refused("no-tips", f"this chain has no fees; the tip is {detail.max_priority_fee} wei, and must be 0")
@@ -103,7 +103,7 @@ class Rules:
             case Join(member):  # TRE-13
                 # The sender is the ticket. The reserve pays the invitation's amount to the new member.
                 self._check_reserve(open_invitation(sender, state).amount, state)
-                _check_new(member, state)
+                _check_unused_address(member, state)
             case Recover(old, new):
                 self._permissions.require(ADMIN, sender, state)
                 self._check_recover(old, new, state)
@@ -128,7 +128,7 @@ class Rules:
         if until:  # TRE-11
             self._check_reserve(amount * len(tickets), state)
             for ticket in tickets:
-                _check_new(ticket, state)
+                _check_unused_address(ticket, state)
         elif not any(is_withdrawable(ticket, state) for ticket in tickets):  # TRE-12
             raise Refused("no-invitation", "no invitation is left to withdraw: each is unknown, used or withdrawn")
 
@@ -139,7 +139,7 @@ class Rules:
         _check_not_retired(old, state)
         if not records.is_on_list(old, state):
             raise Refused("not-a-member", f"{checksum_address(old)} is not a member, so it has nothing to recover")
-        _check_new(new, state)
+        _check_unused_address(new, state)
 
 
 def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> None:
@@ -182,16 +182,22 @@ def open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
 def check_claim(old: bytes, new: bytes, state: StateReader) -> None:
     """Raise Refused unless `new` can take over `old` when the waiting time has ended (TRE-16)."""
     _check_not_retired(old, state)
-    recovery, shown = _require_recovery(old, state), checksum_address(old)
+    recovery, old_address = _require_recovery(old, state), checksum_address(old)
     if recovery.new != new:
-        raise Refused("no-recovery", f"the recovery of {shown} is for another key, {checksum_address(recovery.new)}")
+        raise Refused(
+            "no-recovery", f"the recovery of {old_address} is for another key, {checksum_address(recovery.new)}"
+        )
     if records.nonce_of(old, state) != recovery.nonce:
-        raise Refused("old-key-in-use", f"the key of {shown} has acted since the proposal, which voids the recovery")
+        raise Refused(
+            "old-key-in-use", f"the key of {old_address} has acted since the proposal, which voids the recovery"
+        )
     if not is_listed(ADMIN, recovery.proposer, state):
         raise Refused("proposer-revoked", f"the recovery's proposer is no longer an administrator; {_ASK_AGAIN}")
-    _check_new(new, state)
+    _check_unused_address(new, state)
     if roles := roles_of(old, state):
-        raise Refused("has-a-role", f"{shown} still has a role; an administrator must first revoke {','.join(roles)}")
+        raise Refused(
+            "has-a-role", f"{old_address} still has a role; an administrator must first revoke {','.join(roles)}"
+        )
 
 
 def _require_recovery(old: bytes, state: StateReader) -> records.Recovery:
@@ -201,7 +207,7 @@ def _require_recovery(old: bytes, state: StateReader) -> records.Recovery:
     return recovery
 
 
-def _check_new(account: bytes, state: StateReader) -> None:
+def _check_unused_address(account: bytes, state: StateReader) -> None:
     if not records.is_new(account, state):
         raise Refused("not-new", f"{checksum_address(account)} is already in use on this chain; make a new account")
 
@@ -222,7 +228,7 @@ def _check_grant(change: Change, state: StateReader) -> None:
     for account in grantees_of(change):
         _check_not_retired(account, state)
         if not records.is_on_list(account, state):
-            _check_new(account, state)
+            _check_unused_address(account, state)
 
 
 def grantees_of(change: Change) -> tuple[bytes, ...]:

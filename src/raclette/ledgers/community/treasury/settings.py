@@ -47,7 +47,7 @@ def read_settings(section: Any) -> Settings:
     for key in required:
         if key not in section:
             raise ConfigError(f"{PATH}.{key} is missing; required: {', '.join(required)}")
-    name, currency, symbol = (_label(section[key], key) for key in _LENGTHS_MAX)
+    name, currency, symbol = (_check_label(section[key], key) for key in _LENGTHS_MAX)
     if re.match("[-+.,0-9]", symbol):
         raise ConfigError(f"{PATH}.symbol is {symbol!r}, which reads as part of an amount; begin it with a letter")
     # `quantity` parses an integer within bounds. A unit is 10**18 wei, so it has at most `DECIMALS` (18) decimals.
@@ -58,7 +58,7 @@ def read_settings(section: Any) -> Settings:
     return Settings(name, Currency(currency, symbol, decimals), wait_s)
 
 
-def _label(text: Any, key: str) -> str:
+def _check_label(text: Any, key: str) -> str:
     """Return `text` if it is a valid name for the setting `key`. Raises ConfigError."""
     limit = _LENGTHS_MAX[key]
     if not isinstance(text, str) or not 1 <= len(text) <= limit or text != text.strip(" ") or _UNPRINTABLE.search(text):

@@ -78,7 +78,7 @@ class DataModel(Model):
         # Whether the ledger must reject this genesis.
         self.refuses = self.supply > SUPPLY_MAX or setting.base_fee > 0
         self.entries: list[tuple[bytes, bytes]] = []  # (author, data)
-        self.said: list[ModelEntry] = []  # the orders drawn so far, for repeats
+        self.drawn_orders: list[ModelEntry] = []  # `draw_order` sometimes repeats one
 
     def read(self, order: ModelEntry, raw: bytes) -> Reading | None:
         # Ethereum's intrinsic gas. The model's texts have no zero bytes, which would be cheaper.
@@ -93,8 +93,8 @@ class DataModel(Model):
         return Reading(author, nonce=None, fee=0, gas=gas, conflicts=(keccak256(author + order.data),))
 
     def admit(self, sent: Sent) -> Standing | None:
-        # The standing is (next nonce, funds, cost); entries have no nonce and are free.
-        return None if (sent.reading.sender, sent.order.data) in self.entries else Standing(None, 0, 0)
+        is_duplicate = (sent.reading.sender, sent.order.data) in self.entries
+        return None if is_duplicate else Standing(next_nonce=None, funds=0, cost=0)
 
     def perform(self, sent: Sent) -> Done | None:
         if self.admit(sent) is None:
@@ -114,8 +114,8 @@ class DataModel(Model):
         yield Answer("entries", (len(expected), 1), [])
         for account, balance in self.balances.items():
             yield Answer("balance", (account,), balance)
-            theirs = [entry for entry in expected if entry["author"] == checksum_address(account)]
-            yield Answer("by", (account,), theirs[::-1])
+            authored = [entry for entry in expected if entry["author"] == checksum_address(account)]
+            yield Answer("by", (account,), authored[::-1])
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
@@ -128,8 +128,8 @@ class DataModel(Model):
         return Setting(random.choice((1, 2, 21057)), int(random.chance(1, 30)), gas_limit, {}, alloc)
 
     def draw_order(self, random: Random) -> ModelEntry:
-        if self.said and random.chance(1, 4):
-            order = random.choice(self.said)
+        if self.drawn_orders and random.chance(1, 4):
+            order = random.choice(self.drawn_orders)
         else:
             text = random.choice(("", "a", "b", "é", "promise"))
             order = ModelEntry(random.below(ACCOUNTS), self.setting.chain, text)
@@ -138,7 +138,7 @@ class DataModel(Model):
                 order = replace(order, more=near(random, max(0, spare_bytes)))
             elif random.chance(1, 30):
                 order = replace(order, more=near(random, DATA_MAX - len(order.data)))
-            self.said.append(order)
+            self.drawn_orders.append(order)
         if random.chance(1, 5):
             changes: tuple[dict[str, Any], ...] = (
                 {"chain": order.chain + 1},
