@@ -163,7 +163,7 @@ def _read_balance(entry: Any, path: str) -> int:
 # --- queries ----------------------------------------------------------------------------------------------------------
 
 
-def asked_address(argument: Any) -> bytes:
+def address_argument(argument: Any) -> bytes:
     """Parse a query argument (bytes or hex text) as an address. Raises Misuse."""
     if isinstance(argument, str):
         try:
@@ -175,7 +175,7 @@ def asked_address(argument: Any) -> bytes:
     return argument
 
 
-def asked_name(argument: Any) -> bytes:
+def name_argument(argument: Any) -> bytes:
     """Parse a query argument (bytes or text) as a name. Raises Misuse."""
     if not isinstance(argument, (str, bytes)):
         raise Misuse(f"a name is text, not {argument!r:.60}")
@@ -184,23 +184,23 @@ def asked_name(argument: Any) -> bytes:
 
 def balance(arguments: Sequence[Any], state: StateReader) -> int:
     """Return the balance of an address."""
-    return decode_account(state.get(asked_address(arguments[0])))[1]
+    return decode_account(state.get(address_argument(arguments[0])))[1]
 
 
 def nonce(arguments: Sequence[Any], state: StateReader) -> int:
     """Return the next nonce of an address."""
-    return decode_account(state.get(asked_address(arguments[0])))[0]
+    return decode_account(state.get(address_argument(arguments[0])))[0]
 
 
 def public_key(arguments: Sequence[Any], state: StateReader) -> str | None:
     """Return the public key that an address has published, or None."""
-    entry = directory.read_entry(asked_address(arguments[0]), state)
+    entry = directory.read_entry(address_argument(arguments[0]), state)
     return None if entry is None else "0x" + entry.public_key.hex()
 
 
 def whois(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
     """Return the account that owns a name, or None."""
-    name = asked_name(arguments[0]).decode("utf-8", "replace")
+    name = name_argument(arguments[0]).decode("utf-8", "replace")
     owner = directory.read_owner(name, state)
     if owner is None:
         return None

@@ -46,7 +46,7 @@ from raclette.ledgers.size_probe import charge_size, largest_integer, probe_size
 from raclette.ledgers.step_budget import StepBudget, Undecided
 from raclette.ledgers.steps import (
     CALLS_CHECKED,
-    ITEMS_OF_STEP,
+    ITEMS_PER_STEP,
     STEP_LIMIT,
     STEPS_MAX,
     Steps,
@@ -132,7 +132,7 @@ class OpenBook(Book):
 
 def _decode(record: bytes) -> Any:
     """Parse a stored value, and charge the running method steps for its length."""
-    spend(len(record) // ITEMS_OF_STEP)
+    spend(len(record) // ITEMS_PER_STEP)
     return json.loads(record)
 
 
@@ -277,7 +277,7 @@ class OwnLedger(Accounts):
             before_nonce = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             before_action = state.checkpoint()
-            steps = steps_for(self.steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
+            steps = steps_for(self.steps_max, strict=strict, has_step_limit=self._validates_steps, is_local=is_local)
             try:
                 with self._step_budget.run(transaction.hash, steps):
                     rejection = self._attempt(transaction, state, steps)

@@ -22,7 +22,7 @@ from copy import deepcopy
 from types import FunctionType, MethodType
 from typing import Any
 
-from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, OutOfSteps, limited_steps, spend
+from raclette.ledgers.steps import ITEMS_PER_STEP, RUNNING, OutOfSteps, limited_steps, spend
 
 # Arguments up to this value need no trial.
 SMALL_MAX = 1_000
@@ -75,13 +75,13 @@ def charge_size(value: Any) -> None:
     """Spend the steps for encoding a JSON value, before it is encoded. Raises OutOfSteps.
 
     A value such as `[[0] * n] * n` is cheap to build but large as text, so a shared part is charged at each occurrence.
-    A string costs one step per `ITEMS_OF_STEP` characters.
+    A string costs one step per `ITEMS_PER_STEP` characters.
     """
     parts = [value] if limited_steps() else []
     while parts:
         part = parts.pop()
         if isinstance(part, str):
-            spend(len(part) // ITEMS_OF_STEP)
+            spend(len(part) // ITEMS_PER_STEP)
         elif isinstance(part, (dict, list, tuple)):
             spend(len(part) * STEPS_PER_ITEM)
             parts += [*part, *part.values()] if isinstance(part, dict) else part
@@ -125,14 +125,14 @@ def _operation_steps(operation: str, left: Any, right: Any) -> int:
     """Return the steps of an operation whose result can be much larger than its operands.
 
     A power costs about a step per bit of its result, unless its base is 0, 1 or -1. A left shift costs a step per
-    `ITEMS_OF_STEP` added bits, and repeating a sequence costs a step per that many items. All else costs 0.
+    `ITEMS_PER_STEP` added bits, and repeating a sequence costs a step per that many items. All else costs 0.
     """
     if isinstance(left, int) and isinstance(right, int):
         if operation == "pow" and left.bit_length() > 1:
             return left.bit_length() * int(right)
-        return int(right) // ITEMS_OF_STEP if operation == "lshift" and left else 0
+        return int(right) // ITEMS_PER_STEP if operation == "lshift" and left else 0
     items, times = (right, left) if isinstance(left, int) else (left, right)
-    return len(items) * int(times) // ITEMS_OF_STEP if operation == "mul" and isinstance(items, Sized) else 0
+    return len(items) * int(times) // ITEMS_PER_STEP if operation == "mul" and isinstance(items, Sized) else 0
 
 
 def _install_operator(operation: str, *, is_reflected: bool) -> None:

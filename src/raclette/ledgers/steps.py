@@ -43,9 +43,9 @@ RECURSION_LIMIT_RAISED = 4_200
 # Only Python 3.11 runs these as calls, so they add no depth.
 _COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 # Steps for a read or write of the state.
-STEPS_OF_ACCESS = 20
+STEPS_PER_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
-ITEMS_OF_STEP = 16
+ITEMS_PER_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python:
 # 3.14 counts a generator inside `any` twice as high as 3.11.
 VALIDATION_FACTOR = 4
@@ -246,16 +246,16 @@ def _is_raclette(frame: FrameType) -> bool:
     return str(frame.f_globals.get("__package__")).startswith("raclette.")
 
 
-def steps_for(steps_max: int, *, strict: bool, is_validated: bool, is_local: bool) -> Steps:
+def steps_for(steps_max: int, *, strict: bool, has_step_limit: bool, is_local: bool) -> Steps:
     """Return the counter for one call in a block.
 
-    `strict` means that the block is being validated, not built. `is_validated` means that the chain has `stepLimit`;
+    `strict` means that the block is being validated, not built. `has_step_limit` means that the chain has `stepLimit`;
     without it, validation limits only the depth.
     """
     if not strict:
         return Steps(steps_max, is_local=is_local)
     return (
-        Steps(VALIDATION_FACTOR * steps_max, CALLS_CHECKED) if is_validated else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
+        Steps(VALIDATION_FACTOR * steps_max, CALLS_CHECKED) if has_step_limit else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
     )
 
 

@@ -14,7 +14,7 @@ from traceback import walk_tb
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, make_room, spend
+from raclette.ledgers.steps import RUNNING, STEPS_PER_ACCESS, Steps, make_room, spend
 from raclette.primitives.errors import MachineRefuses, StoreDamaged, StoreRefused
 from raclette.primitives.text import sendable
 
@@ -62,7 +62,7 @@ class GuardedState:
             steps = RUNNING.get()  # the step counter of the running user code; None outside it
             if steps is None:
                 return reader(self._state, *arguments)
-            steps.spend(STEPS_OF_ACCESS)
+            steps.spend(STEPS_PER_ACCESS)
             # `untraced` switches Python's tracing off, so the reader is neither counted nor slowed down.
             return steps.untraced(reader, self._state, *arguments)
         except (StoreDamaged, StoreRefused, MemoryError) as failure:
@@ -96,7 +96,7 @@ class GuardedState:
             steps = RUNNING.get()
             if steps is None:
                 return method(*arguments)
-            steps.spend(STEPS_OF_ACCESS)
+            steps.spend(STEPS_PER_ACCESS)
             # The store's own work is not counted, since it depends on this node's caches.
             return steps.uncounted(method, *arguments)
         except (StoreDamaged, StoreRefused) as failure:

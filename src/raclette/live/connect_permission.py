@@ -12,7 +12,7 @@ key can register.
 from collections.abc import Callable, Collection, Container
 
 from raclette.chain.genesis import Genesis
-from raclette.ledgers.permissions import CONNECT, PERMISSIONS, REVOKED, explain_refusal, is_listed, permissions_of
+from raclette.ledgers.permissions import CONNECT, PERMISSIONS, REVOKED, explain_refusal, has_grant, permissions_of
 from raclette.live.transport.contract import Admission, Role
 from raclette.node.node import Node
 
@@ -41,7 +41,7 @@ def node_admission(
             return "" if is_known else _not_listed_message(peer, "node")
         state = node.chain.state(node.chain.head.hash)
         # REVOKED is a second list in the state: the nodes from which `connect` has been withdrawn.
-        if is_listed(CONNECT, peer, state) or (is_known and not is_listed(REVOKED, peer, state)):
+        if has_grant(CONNECT, peer, state) or (is_known and not has_grant(REVOKED, peer, state)):
             return ""
         return explain_refusal(peer, CONNECT)
 

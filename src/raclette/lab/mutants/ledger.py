@@ -23,7 +23,7 @@ from raclette.lab.mutants.contract import ON_ANY_CHAIN, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, RULES, SAFETY, Swap, mutant
 from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.bank.bank import Bank
-from raclette.ledgers.bank.execution import Execute
+from raclette.ledgers.bank.execution import BlockExecutor
 from raclette.node.pool import transactions
 from raclette.node.sync.machine import Sync
 from raclette.primitives.hashing import sha256d
@@ -31,11 +31,11 @@ from raclette.primitives.hashing import sha256d
 # Bitcoin's amounts had 64 bits (CVE-2010-5139); so have the sums of this mutant.
 _WORD = 1 << 64
 
-# The real functions, saved before any patch. `Execute` runs one block of the bank ledger; its `obstacle` returns why a
+# The real functions, saved before any patch. `BlockExecutor` runs a block of `bank`; its `obstacle` returns why a
 # transaction cannot run, or None.
-_obstacle = Execute.obstacle
-_run = Execute.run
-_finish = Execute.finish
+_obstacle = BlockExecutor.obstacle
+_run = BlockExecutor.run
+_finish = BlockExecutor.finish
 _admit = Bank.admit
 _check_lane = Mempool._check_lane
 _reassembly_init = Reassembly.__init__
@@ -53,7 +53,7 @@ def _truncated(transaction: Transaction) -> Transaction:
     return replace(transaction, detail=detail._replace(value=value))
 
 
-def _obstacle_in_64_bits(self: Execute, transaction: Transaction) -> str | None:
+def _obstacle_in_64_bits(self: BlockExecutor, transaction: Transaction) -> str | None:
     return _obstacle(self, _truncated(transaction))
 
 
@@ -61,7 +61,7 @@ def _admit_in_64_bits(self: Bank, transaction: Transaction, state: StateReader) 
     return _admit(self, _truncated(transaction), state)
 
 
-def _run_in_64_bits(self: Execute, transaction: Transaction) -> Receipt:
+def _run_in_64_bits(self: BlockExecutor, transaction: Transaction) -> Receipt:
     """Credit the full value, but debit the truncated one."""
     receipt = _run(self, transaction)
     self._account(transaction.sender).balance += transaction.detail.value - _truncated(transaction).detail.value
@@ -71,7 +71,7 @@ def _run_in_64_bits(self: Execute, transaction: Transaction) -> Receipt:
 # N7b: funds checked for each transaction alone.
 
 
-def _obstacle_at_start(self: Execute, transaction: Transaction) -> str | None:
+def _obstacle_at_start(self: BlockExecutor, transaction: Transaction) -> str | None:
     """Check against the sender's balance before the block, ignoring what it spent in the block."""
     account = self._account(transaction.sender)
     # `account.record` is the stored (nonce, balance) from before the block.
@@ -81,7 +81,7 @@ def _obstacle_at_start(self: Execute, transaction: Transaction) -> str | None:
     return reason
 
 
-def _run_saturating(self: Execute, transaction: Transaction) -> Receipt:
+def _run_saturating(self: BlockExecutor, transaction: Transaction) -> Receipt:
     """Run the transaction, and clamp an overdrawn balance to zero."""
     receipt = _run(self, transaction)
     account = self._account(transaction.sender)
@@ -129,7 +129,7 @@ def _sync_of_pairs(self: Sync, *arguments: Any, **keywords: Any) -> None:
     _sync_init(self, *arguments[:5], **keywords | {"root": _tree_of_pairs})
 
 
-def _finish_forgetting(self: Execute) -> None:
+def _finish_forgetting(self: BlockExecutor) -> None:
     """Reset the nonce of each account with a zero balance."""
     for account in self._accounts.values():
         if not account.balance:
@@ -137,7 +137,7 @@ def _finish_forgetting(self: Execute) -> None:
     _finish(self)
 
 
-def _finish_paying_twice(self: Execute) -> None:
+def _finish_paying_twice(self: BlockExecutor) -> None:
     if self._context.reward and self.gas_used:
         self._account(self._context.beneficiary).balance += self._context.reward
     _finish(self)
@@ -166,7 +166,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "an emptied account loses its nonce, so its transactions can be replayed",
         source="Bitcoin BIP 30 (a second transaction with the same id), as it would be with accounts",
         invariants=("exactly-once", *RULES),
-        swaps=(Swap(Execute, "finish", _finish_forgetting),),
+        swaps=(Swap(BlockExecutor, "finish", _finish_forgetting),),
     ),
     mutant(
         "N7",
@@ -175,8 +175,8 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CVE-2010-5139 (Bitcoin, value overflow)",
         invariants=("supply", *RULES),
         swaps=(
-            Swap(Execute, "obstacle", _obstacle_in_64_bits),
-            Swap(Execute, "run", _run_in_64_bits),
+            Swap(BlockExecutor, "obstacle", _obstacle_in_64_bits),
+            Swap(BlockExecutor, "run", _run_in_64_bits),
             Swap(Bank, "admit", _admit_in_64_bits),
         ),
     ),
@@ -187,8 +187,8 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
         invariants=("supply", *RULES),
         swaps=(
-            Swap(Execute, "obstacle", _obstacle_at_start),
-            Swap(Execute, "run", _run_saturating),
+            Swap(BlockExecutor, "obstacle", _obstacle_at_start),
+            Swap(BlockExecutor, "run", _run_saturating),
             Swap(Mempool, "_check_lane", _check_alone),
         ),
     ),
@@ -206,6 +206,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "the reward of a block with transactions is paid twice",
         source="uncle and orphan rewards in longest-chain ledgers",
         invariants=("supply", *RULES),
-        swaps=(Swap(Execute, "finish", _finish_paying_twice),),
+        swaps=(Swap(BlockExecutor, "finish", _finish_paying_twice),),
     ),
 )

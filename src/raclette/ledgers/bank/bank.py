@@ -27,7 +27,7 @@ from raclette.chain.transaction import NONCE_MAX, AccessList, EthereumTransactio
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
-from raclette.ledgers.bank.execution import Execute
+from raclette.ledgers.bank.execution import BlockExecutor
 from raclette.ledgers.permissions import (
     PERMISSIONS,
     Permissions,
@@ -189,8 +189,8 @@ class Bank:
 
         `strict` means validating a block. Otherwise the block is being built, and invalid transactions are left out.
         """
-        # `Execute` buffers all changes. Its `finish` pays the reward and writes them to the state.
-        block = Execute(context, state, self.chain_id, self.stakes_before(state))
+        # `BlockExecutor` buffers all changes. Its `finish` pays the reward and writes them to the state.
+        block = BlockExecutor(context, state, self.chain_id, self.stakes_before(state))
         result = Execution()
         included, receipts, gas_limit = result.included, result.receipts, context.gas_limit
         for transaction in transactions:

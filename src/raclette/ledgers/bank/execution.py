@@ -28,7 +28,7 @@ class _Account:
         self.nonce, self.balance = decode_account(record)
 
 
-class Execute:
+class BlockExecutor:
     """Working set of one block. Call `obstacle`, then `run`, for each transaction; `finish` writes the state."""
 
     __slots__ = ("_accounts", "_context", "_registry", "_state", "gas_used")

@@ -3,7 +3,7 @@
 The registry in `raclette.ledgers` reads `make_ledger` and `traits`; simulations use `sample_transactions`.
 """
 
-from raclette.ledgers.coins.coins import FRESH, Coins, cautions
+from raclette.ledgers.coins.coins import RECOMMENDED_PARAMETERS, Coins, cautions
 from raclette.ledgers.coins.samples import sample_payments, sample_transactions, sign_payment, sign_split
 from raclette.ledgers.coins.script import lock_to, owner_of
 from raclette.ledgers.coins.transaction import Coin, Output, sign_spend
@@ -15,7 +15,7 @@ traits = Traits(
     model="outputs",  # the transaction format that commands and tools may rely on
     hunt_weight=2,  # relative frequency in randomised tests
     open_registry=True,  # even accounts without stake can register a validator's node
-    recommended=FRESH,  # the parameters of a new genesis
+    recommended=RECOMMENDED_PARAMETERS,  # the parameters of a new genesis
     cautions=cautions,  # yields warnings about risky parameters
     noun="payments",
     unsupported={"inbox": "it carries no messages: raclette balance shows received payments"},

@@ -22,7 +22,7 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.validator_registry import GAS_PER_ENTRY, genesis_roll
 from raclette.ledgers.accounts import check_keys, read_flag
 from raclette.ledgers.bank import directory
-from raclette.ledgers.coins.execution import Execute, find_obstacle, genesis_hash
+from raclette.ledgers.coins.execution import BlockExecutor, find_obstacle, genesis_hash
 from raclette.ledgers.coins.limits import (
     AMOUNT_MAX,
     GAS_PER_BYTE,
@@ -48,7 +48,7 @@ from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_addr
 from raclette.primitives.spelling import parse_hex, quoted
 
 # Recommended parameters of a new genesis.
-FRESH: Mapping[str, Any] = MappingProxyType({"names": True, "indexBySize": True})
+RECOMMENDED_PARAMETERS: Mapping[str, Any] = MappingProxyType({"names": True, "indexBySize": True})
 _PARAMETERS = ("names", "indexBySize", "rollByStake")
 _ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
@@ -177,7 +177,7 @@ class Coins:
         The coinbase is the output that pays fees and reward. `strict` means validating a block; without it, invalid
         transactions are left out.
         """
-        block = Execute(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
+        block = BlockExecutor(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
         result = run_in_order(context, transactions, block.attempt, strict=strict)
         block.finish()
         return result

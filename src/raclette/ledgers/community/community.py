@@ -27,7 +27,7 @@ from raclette.ledgers.community.entries import ENTRIES_ADDRESS, Entries
 from raclette.ledgers.community.notary import NOTARY_ADDRESS, Notary
 from raclette.ledgers.community.part import Part, PartTransaction
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY, SenderLimit
-from raclette.ledgers.permissions import ADMIN, PERMISSIONS, Permissions, is_listed, read_permissions
+from raclette.ledgers.permissions import ADMIN, PERMISSIONS, Permissions, has_grant, read_permissions
 from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
 from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
@@ -154,12 +154,12 @@ class Community(Bank):
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
         """Return whether an election accepts this transaction from a sender that lacks the permission `send`."""
-        action = self._elections.own(transaction)  # as `poll` has decoded it; None if it has another recipient
+        action = self._elections.inner_transaction(transaction)  # None if it has another recipient
         return action is not None and self._poll.is_invited(action, self._elections.view(state))
 
     def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
         """Return a function that verifies an election action's proofs ahead, in any thread; None if none is needed."""
-        action = self._elections.own(transaction)
+        action = self._elections.inner_transaction(transaction)
         return None if action is None else self._poll.slow_check(action, self._elections.view(state))
 
     def awaits_block(self, state: StateReader) -> bool:
@@ -172,7 +172,7 @@ class Community(Bank):
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
         """Raise Refused if the sender is over its daily gas limit at `timestamp` (s). Administrators have no limit."""
-        if self.permission_rules is None or not is_listed(ADMIN, transaction.sender, state):
+        if self.permission_rules is None or not has_grant(ADMIN, transaction.sender, state):
             self._limit.check(transaction.sender, state, timestamp)
 
     def execute(

@@ -18,7 +18,7 @@ from typing import Any
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
 from raclette.chain.state_records import decodes_record
 from raclette.chain.transaction import AccessList, EthereumTransaction, intrinsic_gas, sign_transaction
-from raclette.ledgers.accounts import asked_address
+from raclette.ledgers.accounts import address_argument
 from raclette.ledgers.community.register import Register
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse, Refused
@@ -79,7 +79,7 @@ class Notary(Register):
                 return _page(_hash_argument(text), first, state)
             case "stamp", [text, author]:
                 digest = _hash_argument(text)
-                number = state.get(_AUTHOR + digest + asked_address(author))
+                number = state.get(_AUTHOR + digest + address_argument(author))
                 return None if number is None else _stamp_json(digest, int.from_bytes(number), state)
         raise Misuse(f"query {path!r} got {arguments!r:.80}; accepted: stamps HASH [FIRST], stamp HASH ADDRESS")
 

@@ -128,7 +128,7 @@ class Part:
         """
         return state.get(self._prefix + sender) is not None
 
-    def own(self, transaction: Transaction) -> Transaction | None:
+    def inner_transaction(self, transaction: Transaction) -> Transaction | None:
         """Return the transaction as this part has decoded it; None if it has another recipient."""
         if isinstance(transaction, PartTransaction) and transaction.detail.to == self.address:
             return transaction.inner

@@ -183,7 +183,7 @@ class Data:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
             steps = steps_for(
-                self._steps_max, strict=strict, is_validated=self._limits_steps_in_validation, is_local=is_local
+                self._steps_max, strict=strict, has_step_limit=self._limits_steps_in_validation, is_local=is_local
             )
             rejection = self._find_rejection(transaction, state, steps)
             if rejection is None:

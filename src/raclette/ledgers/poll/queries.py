@@ -1,6 +1,6 @@
 """Handlers of the read-only queries of the `poll` ledger. `Poll.query` calls them and documents their results.
 
-Each takes the client's arguments and the state, and returns JSON data. `asked_name` and `asked_address` parse an
+Each takes the client's arguments and the state, and returns JSON data. `name_argument` and `address_argument` parse an
 argument. A *sealed* election uses commit and reveal; its JSON calls that "secret". A *timed* election ends its phases
 at times instead of block heights. A ballot's *standing* is its status, and `held` its choice's index or commitment.
 
@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.accounts import asked_address, asked_name, balance, nonce, public_key, whois
+from raclette.ledgers.accounts import address_argument, balance, name_argument, nonce, public_key, whois
 from raclette.ledgers.poll.election import CLOSED, Election, winners
 from raclette.ledgers.poll.limits import NEVER
 from raclette.ledgers.poll.records import (
@@ -43,7 +43,7 @@ def _of_account(read: Callable[[Sequence[Any], StateReader], int], arguments: Se
 
     Such a key is one byte and the name, so with a name of 19 bytes it is as long as an address.
     """
-    key = asked_address(arguments[0])
+    key = address_argument(arguments[0])
     return 0 if is_of_election(key, state.get(key) or b"") else read(arguments, state)
 
 
@@ -67,7 +67,7 @@ def _summary(election: Election, state: StateReader) -> dict[str, Any]:
 
 
 def _election(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
-    election = read_election(asked_name(arguments[0]), state)
+    election = read_election(name_argument(arguments[0]), state)
     if election is None:
         return None
     result = {
@@ -89,7 +89,7 @@ def _election(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | 
 
 
 def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
-    name = asked_name(arguments[0])
+    name = name_argument(arguments[0])
     election, tally = read_election(name, state), read_tally(name, state)
     if election is None or tally is None:
         return None
@@ -108,7 +108,7 @@ def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | Non
 
 
 def _ballot(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
-    name, voter = asked_name(arguments[0]), asked_address(arguments[1])
+    name, voter = name_argument(arguments[0]), address_argument(arguments[1])
     election, ballot = read_election(name, state), read_ballot(name, voter, state)
     if election is None or ballot is None:
         return None

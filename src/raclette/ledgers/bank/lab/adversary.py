@@ -16,7 +16,7 @@ from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, Cl
 OVERFLOW_AMOUNTS = (1 << 31, 1 << 32, 1 << 63, 1 << 64, 1 << 128, 1 << 255, (1 << 256) - 1)
 
 
-def pays(accounts: AttackAccounts, nonce: int, value: int, *, fee: int = 0) -> bytes:
+def sign_payment(accounts: AttackAccounts, nonce: int, value: int, *, fee: int = 0) -> bytes:
     """Sign a transfer from `accounts.key` to `accounts.other`."""
     to = accounts.other.address
     return sign_transfer(accounts.key, chain_id=accounts.chain_id, nonce=nonce, to=to, value=value, fee=fee)
@@ -29,25 +29,25 @@ def sign_refund(accounts: AttackAccounts, nonce: int, value: int) -> bytes:
 
 def same_nonce(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send two transactions with the same nonce to two nodes at once."""
-    return [Attempt(0, node, pays(accounts, nonce=0, value=1 + node + random.below(1_000))) for node in (0, 1)]
+    return [Attempt(0, node, sign_payment(accounts, nonce=0, value=1 + node + random.below(1_000))) for node in (0, 1)]
 
 
 def same_money(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send two transfers that the account can afford only singly, to one node or two."""
     value = SAMPLE_BALANCE // 2 + 1 + random.below(SAMPLE_BALANCE // 4)
     second_node = random.below(2)
-    return [Attempt(0, 0, pays(accounts, 0, value)), Attempt(0, second_node, pays(accounts, 1, value))]
+    return [Attempt(0, 0, sign_payment(accounts, 0, value)), Attempt(0, second_node, sign_payment(accounts, 1, value))]
 
 
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
-    raw = pays(accounts, 0, 1 + random.below(1_000))
+    raw = sign_payment(accounts, 0, 1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
 def emptied(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Empty an account, refill it and replay the first transaction."""
-    first = pays(accounts, 0, SAMPLE_BALANCE)
+    first = sign_payment(accounts, 0, SAMPLE_BALANCE)
     return [
         Attempt(0, 0, first),
         Attempt(STEP_NS, 1, sign_refund(accounts, 0, SAMPLE_BALANCE)),
@@ -69,19 +69,19 @@ def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def edges(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send amounts near powers of two (one affordable, the others mostly not) and a high fee."""
-    attempts = [Attempt(0, 0, pays(accounts, 0, (1 << 64) + random.below(1_000)))]
+    attempts = [Attempt(0, 0, sign_payment(accounts, 0, (1 << 64) + random.below(1_000)))]
     for node, edge in enumerate(random.sample(OVERFLOW_AMOUNTS, 3)):
         value = min(edge + random.between(-2, 2), (1 << 256) - 1)
-        attempts.append(Attempt(STEP_NS, node, pays(accounts, 1, value)))
-    return [*attempts, Attempt(2 * STEP_NS, 1, pays(accounts, nonce=1, value=1, fee=1 << 48))]
+        attempts.append(Attempt(STEP_NS, node, sign_payment(accounts, 1, value)))
+    return [*attempts, Attempt(2 * STEP_NS, 1, sign_payment(accounts, nonce=1, value=1, fee=1 << 48))]
 
 
 def gap(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send transactions with a nonce gap that is never filled, and one with a far higher nonce."""
     return [
-        Attempt(0, 0, pays(accounts, nonce=2, value=1)),
-        Attempt(0, 1, pays(accounts, nonce=0, value=1)),
-        Attempt(0, 1, pays(accounts, nonce=1 << 40, value=1)),
+        Attempt(0, 0, sign_payment(accounts, nonce=2, value=1)),
+        Attempt(0, 1, sign_payment(accounts, nonce=0, value=1)),
+        Attempt(0, 1, sign_payment(accounts, nonce=1 << 40, value=1)),
     ]
 
 

@@ -99,7 +99,7 @@ def number_of(value: int | str) -> int:
     return int(str(value), 0)
 
 
-def gas_of_bytes(order: Order) -> int:
+def intrinsic_gas_of(order: Order) -> int:
     """Return the intrinsic gas: 16 per byte of data, but 4 per zero byte, plus the access list (EIP-2930)."""
     data = order.payload
     gas = TRANSFER + 16 * len(data) - 12 * data.count(0)
@@ -122,12 +122,12 @@ class BankModel(Accounts):
         envelopes = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
         if not order.is_readable(raw, self.setting.chain, envelopes, unprotected=unprotected):
             return None
-        to, gas = bytes.fromhex(order.to), gas_of_bytes(order)
+        to, gas = bytes.fromhex(order.to), intrinsic_gas_of(order)
         if not to or order.bid > order.cap:
             return None
         if to in (DIRECTORY, ROLL):
             gas += GAS_REGISTRATION if to == DIRECTORY else GAS_ENTRY
-            if order.value or not asks_properly(order, self.setting.chain):
+            if order.value or not is_valid_request(order, self.setting.chain):
                 return None
         if not gas <= order.gas <= self.gas_limit:
             return None
@@ -169,10 +169,10 @@ class BankModel(Accounts):
         if to in (DIRECTORY, ROLL):
             data = draw_data(random, order.signer, self.setting.chain, to)
             order = replace(order, data=data.hex(), value=0)
-        gas = gas_of_bytes(order) + {DIRECTORY: GAS_REGISTRATION, ROLL: GAS_ENTRY}.get(to, 0)
+        gas = intrinsic_gas_of(order) + {DIRECTORY: GAS_REGISTRATION, ROLL: GAS_ENTRY}.get(to, 0)
         order = replace(order, gas=gas)
         self.sent.append(order)
-        return to_the_border(random, order, self)
+        return draw_edge_case(random, order, self)
 
     def _draw_again(self, random: Random) -> Order:
         """Draw an earlier order, unchanged or priced at the mempool's replacement threshold."""
@@ -182,7 +182,7 @@ class BankModel(Accounts):
         return order if random.chance(1, 2) else replace(order, cap=cap, tip=cap)
 
 
-def asks_properly(order: Order, chain: int) -> bool:
+def is_valid_request(order: Order, chain: int) -> bool:
     """Return whether a request to the directory or the validator registry is well-formed."""
     if bytes.fromhex(order.to) == DIRECTORY:
         key: AccountKey = sample_key(order.signer)
@@ -261,7 +261,7 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
     )
 
 
-def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
+def draw_edge_case(random: Random, order: Order, model: Accounts) -> Order:
     """Choose an amount that may empty the account, and often move one field to a boundary value."""
     spendable = model.balances[order.sender] - order.gas * order.cap
     if bytes.fromhex(order.to) not in (DIRECTORY, ROLL):

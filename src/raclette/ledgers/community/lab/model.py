@@ -29,7 +29,7 @@ from raclette.lab.hunt.ledgers.model import (
     near,
     text_of,
 )
-from raclette.ledgers.bank.lab.model import TRANSFER, BankModel, gas_of_bytes, to_the_border
+from raclette.ledgers.bank.lab.model import TRANSFER, BankModel, draw_edge_case, intrinsic_gas_of
 from raclette.ledgers.poll.lab.model import POLL, PollModel
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
@@ -195,9 +195,9 @@ class CommunityModel(BankModel):
         order = Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=recipient.hex())
         padding = near(random, 1, DATA_MAX - len(data)) if random.chance(1, 10) else 0
         order = replace(order, data=data.hex(), ones=padding)
-        # `to_the_border` draws a value and often moves one field to a boundary. A value above 0 makes this order
+        # `draw_edge_case` draws a value and often moves one field to a boundary. A value above 0 makes this order
         # invalid, so it is usually removed again.
-        changed = to_the_border(random, replace(order, gas=gas_of_bytes(order) + surcharge(order)), self)
+        changed = draw_edge_case(random, replace(order, gas=intrinsic_gas_of(order) + surcharge(order)), self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
 

@@ -17,7 +17,7 @@ from raclette.chain.presets import sample_key
 from raclette.lab.hunt.ledgers.envelope import Order
 from raclette.lab.hunt.ledgers.model import Block, Setting, address, near, some, text_of
 from raclette.lab.hunt.ledgers.registers import DIRECTORY, NAMES
-from raclette.ledgers.bank.lab.model import TRANSFER, gas_of_bytes, to_the_border
+from raclette.ledgers.bank.lab.model import TRANSFER, draw_edge_case, intrinsic_gas_of
 from raclette.ledgers.community.lab.model import FILES, GAS_STAMP, NOTARY
 from raclette.ledgers.community.lab.treasury_model import PERMISSIONS, RESERVE, ROLES, WAIT_MAX_S, TreasuryRules
 from raclette.primitives.keys import checksum_address
@@ -98,11 +98,11 @@ class TreasuryModel(TreasuryRules):
         if order.to == RESERVE.hex() and random.chance(1, 20):
             order = replace(order, data=random.choice(_MISSPELLINGS)(order.payload).hex())
         # Intrinsic gas, plus enough for the most expensive kind of order that is drawn here.
-        order = replace(order, nonce=self.nonces[order.sender], gas=gas_of_bytes(order) + GAS_STAMP)
+        order = replace(order, nonce=self.nonces[order.sender], gas=intrinsic_gas_of(order) + GAS_STAMP)
         # Rarely, offer a fee (a tip is invalid here), or move another field to a boundary value.
         if random.chance(1, 40):
             return replace(order, cap=1, tip=random.below(2))
-        return to_the_border(random, order, self) if random.chance(1, 30) else order
+        return draw_edge_case(random, order, self) if random.chance(1, 30) else order
 
 
 class _Planner:

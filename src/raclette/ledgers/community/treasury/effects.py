@@ -23,8 +23,8 @@ from raclette.ledgers.community.treasury.actions import (
     Recover,
     Refuse,
 )
-from raclette.ledgers.community.treasury.rules import is_withdrawable, open_invitation
-from raclette.ledgers.permissions import SEND, set_listed
+from raclette.ledgers.community.treasury.rules import is_withdrawable, require_open_invitation
+from raclette.ledgers.permissions import SEND, set_grant
 
 
 def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[Move, ...]:
@@ -60,11 +60,11 @@ def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[
 
 def _join(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
     """Retire the ticket, admit `member`, and pay it the invitation's amount."""
-    amount = open_invitation(ticket, state).amount  # reads the invitation, which is still open
+    amount = require_open_invitation(ticket, state).amount
     state.set(records.SUCCESSOR + ticket, member)
     # Membership is an entry in the list of members, and the permission `SEND` to send transactions.
-    records.add_to_list(member, state)
-    set_listed(SEND, member, listed=True, state=state)
+    records.add_member(member, state)
+    set_grant(SEND, member, granted=True, state=state)
     return _move(RESERVE, member, amount, state)
 
 
@@ -72,9 +72,9 @@ def _claim(old: bytes, new: bytes, public_key: bytes, state: StateWriter) -> tup
     """Complete a recovery: retire `old`, and give `new` its membership, name and balance."""
     state.set(records.RECOVERY + old, None)
     state.set(records.SUCCESSOR + old, new)
-    records.replace_on_list(old, new, state)
-    set_listed(SEND, old, listed=False, state=state)
-    set_listed(SEND, new, listed=True, state=state)
+    records.replace_member(old, new, state)
+    set_grant(SEND, old, granted=False, state=state)
+    set_grant(SEND, new, granted=True, state=state)
     # The directory of names has two records for an account: address -> name and public key, and name -> address.
     if entry := directory.read_entry(old, state):
         state.set(directory.record_key(old), None)

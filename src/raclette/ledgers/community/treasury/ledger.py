@@ -102,7 +102,7 @@ class TreasuryCommunity(Community):
         for account in sorted(founders):
             if records.is_reserved(account):  # the address range of services such as the reserve
                 raise ConfigError(f"{checksum_address(account)} is reserved; remove it from alloc and permissions")
-            records.add_to_list(account, state)
+            records.add_member(account, state)
         for account in (*alloc_keys, RESERVE):
             # `step` is the currency's smallest amount, in wei.
             if (balance := records.balance_of(account, state)) % self.own_currency.step:
@@ -164,7 +164,7 @@ class TreasuryCommunity(Community):
         for transaction, receipt in zip(result.included, result.receipts, strict=True):
             if receipt.succeeded and (data := change_data(transaction)) is not None:
                 for account in grantees_of(Change.decode(data)):
-                    records.add_to_list(account, state)
+                    records.add_member(account, state)
         for index, transaction in enumerate(result.included):
             if (action := action_of(transaction.detail)) is not None:
                 receipt = result.receipts[index]

@@ -9,13 +9,13 @@ from collections.abc import Sequence
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.accounts import asked_address
+from raclette.ledgers.accounts import address_argument
 from raclette.ledgers.bank import directory
 from raclette.ledgers.community.treasury import records
 from raclette.ledgers.community.treasury.actions import RESERVE, TICKETS_MAX
-from raclette.ledgers.community.treasury.rules import check_claim, open_invitation, roles_of
+from raclette.ledgers.community.treasury.rules import check_claim, require_open_invitation, roles_of
 from raclette.ledgers.community.treasury.settings import Settings
-from raclette.ledgers.permissions import ADMIN, SEND, is_listed
+from raclette.ledgers.permissions import ADMIN, SEND, has_grant
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.keys import checksum_address
 
@@ -28,7 +28,7 @@ QUERIES = {
     "members": "the first place, from 0",
     "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
 }
-# Reason code of `open_invitation`'s refusal -> the invitation's status.
+# Reason code of `require_open_invitation`'s refusal -> the invitation's status.
 _STATUS_BY_REASON = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
 
 
@@ -38,13 +38,13 @@ def answer(settings: Settings, path: str, arguments: Sequence[Any], state: State
         case ("treasury",):
             return settings.section() | _totals(state)  # `section` gives the settings as genesis has them
         case "member", account:
-            return _member_json(asked_address(account), state)
+            return _member_json(address_argument(account), state)
         case ("members",):
             return _members_page(0, state)
         case "members", int(start) if start >= 0:
             return _members_page(start, state)
         case "invitations", *tickets if 1 <= len(tickets) <= TICKETS_MAX:
-            return [_invitation_json(asked_address(ticket), state) for ticket in tickets]
+            return [_invitation_json(address_argument(ticket), state) for ticket in tickets]
     raise Misuse(f"query {path!r} takes {QUERIES[path]}, not {arguments!r:.60}")
 
 
@@ -95,12 +95,11 @@ def _latest_successor(account: bytes, state: StateReader) -> bytes:
 def _status(account: bytes, state: StateReader) -> str:
     """Classify an address; "new" means unused.
 
-    `is_listed` tests for a permission. `is_on_list` tests the list of members, which also keeps those that have lost
-    the permission to send.
+    A "suspended" account is on the list of members, but has lost the permission to send.
     """
-    if is_listed(SEND, account, state) or is_listed(ADMIN, account, state):
+    if has_grant(SEND, account, state) or has_grant(ADMIN, account, state):
         return "member"
-    if records.is_on_list(account, state):
+    if records.is_on_member_list(account, state):
         return "suspended"
     if state.get(records.SUCCESSOR + account) is not None:
         return "retired"
@@ -149,7 +148,7 @@ def _invitation_json(ticket: bytes, state: StateReader) -> dict[str, Any] | None
     if invitation is None:
         return None
     try:
-        open_invitation(ticket, state)  # changes nothing; raises unless the invitation is still open
+        require_open_invitation(ticket, state)
     except Refused as refusal:
         status = _STATUS_BY_REASON[refusal.reason]
     return {

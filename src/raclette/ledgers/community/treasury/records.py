@@ -92,7 +92,7 @@ def is_reserved(account: bytes) -> bool:
     return account.startswith(_RESERVED)
 
 
-def is_on_list(account: bytes, state: StateReader) -> bool:
+def is_on_member_list(account: bytes, state: StateReader) -> bool:
     """Return whether the account is a member, or a suspended one."""
     return state.get(PLACE + account) is not None
 
@@ -102,15 +102,15 @@ def is_new(account: bytes, state: StateReader) -> bool:
     return not is_reserved(account) and all(state.get(kind + account) is None for kind in (PLACE, SUCCESSOR, TICKET))
 
 
-def add_to_list(account: bytes, state: StateWriter) -> None:
+def add_member(account: bytes, state: StateWriter) -> None:
     """Append the account to the list of members, unless it is there (TRE-3)."""
-    if not is_on_list(account, state):
+    if not is_on_member_list(account, state):
         count = number_at(COUNT, state)
         state.set(COUNT, int_to_bytes(count + 1))
         _set_place(account, count, state)
 
 
-def replace_on_list(old: bytes, new: bytes, state: StateWriter) -> None:
+def replace_member(old: bytes, new: bytes, state: StateWriter) -> None:
     """Give `new` the place of the listed account `old`."""
     _set_place(new, number_at(PLACE + old, state), state)
     state.set(PLACE + old, None)

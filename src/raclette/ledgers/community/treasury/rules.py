@@ -5,8 +5,6 @@ accounts a permission. A *ticket* is the address of an invitation's single-use k
 new key, which *claims* it after a waiting time. A used ticket or a recovered account is *retired*. An account is
 *listed* if it is a member or a suspended one, and *new* if it is neither listed, retired, a ticket nor a service's
 address. TRE-n are rules of spec/treasury.md.
-
-In the code, `records.is_on_list` tests for a listed account, whereas `is_listed` tests for a granted permission.
 """
 
 from collections.abc import Sequence
@@ -28,7 +26,7 @@ from raclette.ledgers.community.treasury.actions import (
     verb_of,
 )
 from raclette.ledgers.community.treasury.settings import Settings
-from raclette.ledgers.permissions import ADMIN, CONNECT, ISSUE, ORGANISE, SEND, Change, Permissions, is_listed
+from raclette.ledgers.permissions import ADMIN, CONNECT, ISSUE, ORGANISE, SEND, Change, Permissions, has_grant
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import address_of, checksum_address
 
@@ -39,7 +37,7 @@ _ASK_AGAIN = "ask an administrator for a new one"
 
 def roles_of(account: bytes, state: StateReader) -> list[str]:
     """Return the permissions beyond `send` that the account was granted."""
-    return [role for role in ROLES if is_listed(role, account, state)]
+    return [role for role in ROLES if has_grant(role, account, state)]
 
 
 class Rules:
@@ -87,7 +85,7 @@ class Rules:
         elif detail.value and detail.to == RESERVE:
             self._permissions.require(ISSUE, sender, state)  # TRE-7: this takes money out of circulation
         elif detail.value and not self._permissions.allows(SEND, detail.to, state):  # TRE-6
-            status = "is suspended" if records.is_on_list(detail.to, state) else "is not a member"
+            status = "is suspended" if records.is_on_member_list(detail.to, state) else "is not a member"
             raise Refused("not-a-member", f"{checksum_address(detail.to)} {status}; only members can be paid")
 
     def check_action(self, sender: bytes, action: Action, state: StateReader) -> None:
@@ -102,7 +100,7 @@ class Rules:
                 self._check_invite(amount, until, tickets, state)
             case Join(member):  # TRE-13
                 # The sender is the ticket. The reserve pays the invitation's amount to the new member.
-                self._check_reserve(open_invitation(sender, state).amount, state)
+                self._check_reserve(require_open_invitation(sender, state).amount, state)
                 _check_unused_address(member, state)
             case Recover(old, new):
                 self._permissions.require(ADMIN, sender, state)
@@ -137,7 +135,7 @@ class Rules:
         if self._settings.recovery_seconds is None:
             raise Refused("recovery-off", "this community was founded without recovery; only a backup opens an account")
         _check_not_retired(old, state)
-        if not records.is_on_list(old, state):
+        if not records.is_on_member_list(old, state):
             raise Refused("not-a-member", f"{checksum_address(old)} is not a member, so it has nothing to recover")
         _check_unused_address(new, state)
 
@@ -146,7 +144,7 @@ def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> N
     """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16)."""
     match action:
         case Join():
-            # An `until` of 0 marks a withdrawn invitation, which `open_invitation` refuses.
+            # An `until` of 0 marks a withdrawn invitation, which `require_open_invitation` refuses.
             if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
                 message = f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
                 raise Refused("invitation-expired", message)
@@ -166,7 +164,7 @@ def is_withdrawable(ticket: bytes, state: StateReader) -> bool:
     return invitation is not None and invitation.until > 0 and state.get(records.SUCCESSOR + ticket) is None
 
 
-def open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
+def require_open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
     """Return a ticket's invitation if it is still open; `check_time` checks its expiry. Raises Refused."""
     invitation = records.invitation_of(ticket, state)
     if invitation is None:
@@ -174,7 +172,7 @@ def open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
     _check_not_retired(ticket, state)
     if not invitation.until:
         raise Refused("invitation-withdrawn", f"the invitation was withdrawn; {_ASK_AGAIN}")
-    if not is_listed(ADMIN, invitation.inviter, state):
+    if not has_grant(ADMIN, invitation.inviter, state):
         raise Refused("invitation-withdrawn", f"the invitation's author is no longer an administrator; {_ASK_AGAIN}")
     return invitation
 
@@ -191,7 +189,7 @@ def check_claim(old: bytes, new: bytes, state: StateReader) -> None:
         raise Refused(
             "old-key-in-use", f"the key of {old_address} has acted since the proposal, which voids the recovery"
         )
-    if not is_listed(ADMIN, recovery.proposer, state):
+    if not has_grant(ADMIN, recovery.proposer, state):
         raise Refused("proposer-revoked", f"the recovery's proposer is no longer an administrator; {_ASK_AGAIN}")
     _check_unused_address(new, state)
     if roles := roles_of(old, state):
@@ -227,7 +225,7 @@ def _check_grant(change: Change, state: StateReader) -> None:
     """Check that only listed or new accounts get a permission (TRE-4)."""
     for account in grantees_of(change):
         _check_not_retired(account, state)
-        if not records.is_on_list(account, state):
+        if not records.is_on_member_list(account, state):
             _check_unused_address(account, state)
 
 

@@ -36,12 +36,12 @@ from raclette.lab.hunt.ledgers.registers import DIRECTORY, GAS_ENTRY, GAS_REGIST
 from raclette.ledgers.bank.lab.model import (
     TRANSFER,
     BankModel,
-    asks_properly,
     draw_alloc,
+    draw_edge_case,
     draw_gas_limit,
     draw_transfer,
+    is_valid_request,
     register,
-    to_the_border,
 )
 from raclette.ledgers.evm.ledger import best_machine
 from raclette.ledgers.evm.machines import machine_called
@@ -160,7 +160,7 @@ class EvmModel(BankModel):
         if not order.is_readable(raw, self.setting.chain, kinds_of(max(forks)), unprotected=unprotected):
             return None
         is_registration = bytes.fromhex(order.to) in (DIRECTORY, ROLL)
-        if is_registration and (order.value or not asks_properly(order, self.setting.chain)):
+        if is_registration and (order.value or not is_valid_request(order, self.setting.chain)):
             return None
         if order.gas > self.most or not any(is_sound(order, fork) for fork in forks):
             return None
@@ -353,7 +353,7 @@ class EvmModel(BankModel):
         order = replace(order, gas=near(random, GAS_MAX) if random.chance(1, 25) else gas)
         self.sent.append(order)
         # Choose the value, and often move one field to a boundary of its validity.
-        return to_the_border(random, order, self)
+        return draw_edge_case(random, order, self)
 
     def _draw_deed(self, random: Random, order: Order, fork: int) -> Order:
         """Turn up to half of the orders into calls, creations or delegations."""

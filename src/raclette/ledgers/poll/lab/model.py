@@ -39,8 +39,8 @@ from raclette.ledgers.bank.lab.model import (
     SUPPLY_MAX,
     TRANSFER,
     Accounts,
-    gas_of_bytes,
-    to_the_border,
+    draw_edge_case,
+    intrinsic_gas_of,
 )
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
@@ -158,7 +158,7 @@ class PollModel(Accounts):
     def read(self, order: Order, raw: bytes) -> Reading | None:
         if not order.is_readable(raw, self.setting.chain, (LEGACY, ACCESS_LIST, DYNAMIC_FEE)) or order.value:
             return None
-        to, gas = bytes.fromhex(order.to), gas_of_bytes(order)
+        to, gas = bytes.fromhex(order.to), intrinsic_gas_of(order)
         if to == ROLL:
             try:
                 node_entered(order.payload, order.sender, self.setting.chain)
@@ -363,11 +363,11 @@ class PollModel(Accounts):
         else:
             gas = GAS_ELECTION * (action[0] in OPENINGS)
             gas += GAS_VOTER * len(action[-1]) if action[0] in (*OPENINGS, ENROL) else GAS_BALLOT
-        order = replace(order, gas=gas_of_bytes(order) + gas)
+        order = replace(order, gas=intrinsic_gas_of(order) + gas)
         self.sent.append(order)
-        # `to_the_border` draws a value and often moves one field to a boundary. A value above 0 makes this order
+        # `draw_edge_case` draws a value and often moves one field to a boundary. A value above 0 makes this order
         # invalid, so it is usually removed again.
-        changed = to_the_border(random, order, self)
+        changed = draw_edge_case(random, order, self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
     def _draw_deed(self, random: Random) -> tuple[int, tuple[Any, ...]]:

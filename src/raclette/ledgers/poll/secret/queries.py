@@ -15,7 +15,7 @@ from hashlib import sha256
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.accounts import asked_address, asked_name
+from raclette.ledgers.accounts import address_argument, name_argument
 from raclette.ledgers.poll.belenios.ballots import ballot_text, ciphertexts_json, parameters_of
 from raclette.ledgers.poll.belenios.ceremony import rounds_of
 from raclette.ledgers.poll.belenios.group import fingerprint, text_of
@@ -139,7 +139,7 @@ def _voter_json(records: Records, account: bytes, *, with_ballot: bool) -> dict[
 
 
 def _voter(records: Records, state: StateReader, account: Any) -> dict[str, Any] | None:
-    return _voter_json(records, asked_address(account), with_ballot=False)
+    return _voter_json(records, address_argument(account), with_ballot=False)
 
 
 def _roll_handler(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
@@ -156,7 +156,7 @@ def _roll_handler(*, with_ballot: bool) -> Callable[..., dict[str, Any]]:
 
 def _receipt(records: Records, state: StateReader, receipt: Any) -> dict[str, Any] | None:
     """Return who cast the ballot with this receipt, and whether it "counts": only a voter's last ballot does."""
-    account = records.get("receipt", asked_name(receipt))
+    account = records.get("receipt", name_argument(receipt))
     voter = _voter_json(records, account, with_ballot=False) if account else None
     return voter and {"account": voter["account"], "weight": voter["weight"], "counts": voter["receipt"] == receipt}
 
@@ -206,7 +206,7 @@ def _of_election(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateR
     """Wrap a handler so that it gets the records of the election named first. An unknown election gives None."""
 
     def query(arguments: Sequence[Any], state: StateReader) -> Any:
-        name = asked_name(arguments[0])
+        name = name_argument(arguments[0])
         return handler(Records(name, state), state, *arguments[1:]) if exists(name, state) else None
 
     return query
