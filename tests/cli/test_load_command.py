@@ -17,7 +17,7 @@ def test_load_rejects_an_unknown_ledger(shell: Shell) -> None:
 
 def test_several_receivers_need_a_ledger_that_has_them(shell: Shell) -> None:
     said = shell.refusal(2, "load", "--ledger", "poll", "--outputs", "3")
-    assert said == "workload.outputs: does not apply to the ledger 'poll'; accepted with coins"
+    assert said == "workload.outputs: does not apply to the ledger 'poll'; remove it, or use coins"
 
 
 def test_load_ends_at_the_first_refused_transaction(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -38,7 +38,7 @@ def test_permissions_are_listed_granted_and_revoked(ledger: str, shell: Shell, t
             "grant bob deploy": "does not restrict deploy",
             "grant bob sned": 'did you mean "send"',
             "grant bob connect": "is not a node id",
-            "grant bob send,connect": "one change for each",
+            "grant bob send,connect": "change them separately",
         }.items():
             done = shell("permissions", *words.split())
             assert (done.code != 0, said in " ".join(done.err.split())) == (True, True), done.err

@@ -184,8 +184,8 @@ def test_parameters_and_queries_that_poll_gains_reach_the_host(monkeypatch: pyte
 @pytest.mark.parametrize(
     ("parameters", "said"),
     [
-        ({"freeGas": False}, "accepted with community: true"),
-        ({"keepFailed": False}, "accepted with community: true"),
+        ({"freeGas": False}, "it must be true on community"),
+        ({"keepFailed": False}, "it must be true on community"),
         ({"contracts": "yes"}, "accepted: true, false"),
         ({"gasPerDay": -1}, "gasPerDay"),
         ({"fork": "cancun"}, "fork is unknown"),

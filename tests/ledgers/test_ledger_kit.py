@@ -94,11 +94,11 @@ def test_a_question_finds_all_keys_though_an_accounts_address_begins_as_they_do(
     [
         (b'["add"]', "add: missing a required argument: 'number'"),
         (b'["ad", 1]', "'ad' is unknown; did you mean \"add\"?"),
-        (b'["add", 0.5]', "0.5 is no integer"),
-        (b'["add", NaN]', "NaN is no integer"),
+        (b'["add", 0.5]', "0.5 is not an integer"),
+        (b'["add", NaN]', "NaN is not an integer"),
         (b'["add", ' + b"9" * 5_000 + b"]", "an integer of 5000 digits"),
         (b'["add", ' + b"[" * 5_000 + b"]", "more than 64 brackets"),
-        (b'{"add": 1}', "accepted: a list"),
+        (b'{"add": 1}', "an action must be a list"),
         (b"\xff", "invalid JSON"),
     ],
 )

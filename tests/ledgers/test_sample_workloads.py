@@ -85,7 +85,7 @@ def test_receivers_that_cannot_be_are_refused(outputs: tuple[int, int]) -> None:
 
 def test_a_ledger_of_single_receivers_says_so() -> None:
     with pytest.raises(
-        ConfigError, match=r"workload.outputs: does not apply to the ledger 'bank'; accepted with coins"
+        ConfigError, match=r"workload.outputs: does not apply to the ledger 'bank'; remove it, or use coins"
     ):
         sample_transactions(genesis_of("bank"), Demand(COUNT, 3, ACCOUNTS, outputs=(2, 2)))
 

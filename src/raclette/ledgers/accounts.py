@@ -51,9 +51,7 @@ class Accounts(ABC):
     def __init__(self, chain_id: int, base_fee: int, gas_limit: int) -> None:
         """Raise ConfigError for a non-zero base fee, which no account could pay."""
         if base_fee:
-            raise ConfigError(
-                f"baseFeePerGas is {base_fee}; accepted with the {self.name} ledger: 0, since nothing costs money"
-            )
+            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the {self.name} ledger has no fees")
         self.chain_id = chain_id
         self.base_fee = base_fee
         self.gas_limit = gas_limit
@@ -133,7 +131,7 @@ class Accounts(ABC):
         """Return (reason code, message) if the sender lacks the stake to change the validator registry, else None."""
         if self.stake(sender, state):
             return None
-        return "no-stake", f"{checksum_address(sender)} has no stake to enter a node with"
+        return "no-stake", f"{checksum_address(sender)} has no stake, so it cannot register a validator's node"
 
     def reward(self, context: BlockContext, state: StateWriter) -> None:
         """Pay the block reward to the beneficiary."""

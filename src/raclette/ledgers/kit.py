@@ -211,7 +211,9 @@ class OwnLedger(Accounts):
     def read(self, detail: EthereumTransaction, sender: bytes) -> list[Any]:
         """Parse the action and its arguments. Raises Refused."""
         if detail.to != ACTIONS:
-            raise Refused("no-money", f"the {self.name} ledger has actions only, for {checksum_address(ACTIONS)}")
+            raise Refused(
+                "no-money", f"the {self.name} ledger has no payments; send actions to {checksum_address(ACTIONS)}"
+            )
         try:
             text = detail.data.decode()
             if text.count("[") + text.count("{") > BRACKETS_MAX:
@@ -220,7 +222,7 @@ class OwnLedger(Accounts):
         except ValueError as error:
             raise Refused("bad-action", f"invalid JSON action: {error}") from None
         if not (isinstance(action, list) and action and isinstance(action[0], str)):
-            raise Refused("bad-action", 'accepted: a list such as ["add", 5]')
+            raise Refused("bad-action", 'an action must be a list that begins with its name, such as ["add", 5]')
         if (largest := largest_integer(action)) > self.integer_max:
             raise Refused("bad-action", f"an integer is {largest}; accepted: at most {self.integer_max}")
         try:
@@ -395,12 +397,12 @@ _signature = cache(signature)
 
 def _parse_integer(digits: str) -> int:
     if len(digits) > DIGITS_MAX:
-        raise ValueError(f"an integer of {len(digits)} digits")
+        raise ValueError(f"an integer of {len(digits)} digits is too long; the maximum is {DIGITS_MAX}")
     return int(digits)
 
 
 def _reject_float(text: str) -> Any:
-    raise ValueError(f"{text:.20} is no integer")
+    raise ValueError(f"{text:.20} is not an integer")
 
 
 def encode_action(action: Sequence[Any]) -> bytes:

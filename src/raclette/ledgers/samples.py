@@ -93,8 +93,8 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
     kit = kit_of(genesis.ledger)
     if kit is None:
         raise ConfigError(
-            f"ledger: {genesis.ledger!r} has no sample transactions; accepted are {', '.join(SAMPLES)}, and modules "
-            "with a sample_transactions(genesis, demand)"
+            f"ledger: {genesis.ledger!r} has no sample transactions; choose one of {', '.join(SAMPLES)}, or define "
+            "sample_transactions(genesis, demand) in the ledger's module"
         )
     check_outputs(genesis.ledger, demand.outputs)
     return kit.transactions(genesis, demand)
@@ -110,7 +110,7 @@ def check_outputs(ledger: str, outputs: tuple[int, int]) -> None:
     """Raise ConfigError if payments of this ledger cannot have several receivers."""
     if outputs != ONE_OUTPUT and not ((kit := kit_of(ledger)) and kit.splits):
         supporting = ledgers_with(lambda traits: traits.model == "outputs")
-        raise ConfigError(f"workload.outputs: does not apply to the ledger {ledger!r}; accepted with {supporting}")
+        raise ConfigError(f"workload.outputs: does not apply to the ledger {ledger!r}; remove it, or use {supporting}")
 
 
 def sample_parameters(ledger: str, accounts: int, count: int) -> dict[str, Any]:

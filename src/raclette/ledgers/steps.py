@@ -264,12 +264,12 @@ def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:
     if not parameters.get(STEP_LIMIT):
         yield (
             f"{STEP_LIMIT} false: a Byzantine proposer can halt every node with a transaction whose code does not end; "
-            "a new chain with true is safe"
+            f"to be safe, create a new chain with {STEP_LIMIT} set to true"
         )
 
 
 def check_steps_max(steps_max: object) -> int:
     """Return the limit that user code declares. Raises ConfigError."""
     if type(steps_max) is not int or steps_max < 1:
-        raise ConfigError(f"steps_max is {steps_max!r:.60}; accepted: an integer from 1")
+        raise ConfigError(f"steps_max is {steps_max!r:.60}; set it to an integer of at least 1")
     return steps_max

@@ -81,7 +81,7 @@ class Bank:
                 raise ConfigError(f"config.ledger.{key} is {value!r}; accepted: true, false")
         self.free_gas: bool = parameters.get(FREE_GAS, False)
         if self.free_gas and base_fee:
-            raise ConfigError(f"baseFeePerGas is {base_fee}; accepted with config.ledger.{FREE_GAS}: 0")
+            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, or remove config.ledger.{FREE_GAS}")
         self.chain_id = chain_id
         self.base_fee = base_fee
         self.gas_limit = gas_limit
@@ -135,11 +135,11 @@ class Bank:
         if detail.to == directory.DIRECTORY_ADDRESS:
             directory.parse_registration(detail.data, sender)
             if detail.value:
-                raise Refused("bad-registration", "directory: takes no money")
+                raise Refused("bad-registration", "the directory of names takes no money; set the value to 0")
         if detail.to == ROLL_ADDRESS:
             parse_entry(detail.data, self.chain_id, sender)
             if detail.value:
-                raise Refused("bad-roll-entry", "roll: takes no money")
+                raise Refused("bad-roll-entry", "the validator registry takes no money; set the value to 0")
         # After the nonce come the price per gas, by which the mempool ranks, the gas used, the conflicts (none, since
         # nonces order the transactions), and `detail`, the Ethereum transaction's fields.
         return Transaction(raw, hash_, sender, detail.nonce, min(cap, self.base_fee + tip), gas, (), detail)
@@ -275,7 +275,7 @@ def _check_extra_key(key: str, value: Any, path: str) -> None:
     """Raise ConfigError unless this key of an `alloc` entry can be ignored: a comment, or an empty contract field."""
     if key in _CONTRACT_KEYS:
         if value not in (None, "", "0x", {}):
-            raise ConfigError(f"{path}.{key}: the bank has no contracts; accepted: {', '.join(_ACCOUNT_KEYS)}")
+            raise ConfigError(f"{path}.{key}: the bank has no contracts; remove this key, or use the ledger evm")
     elif key not in _IGNORED_KEYS:
         suggestion = did_you_mean(key, _ACCOUNT_KEYS)
         raise ConfigError(f"{path}.{key} is unknown; {suggestion}accepted: {', '.join(_ACCOUNT_KEYS)}")

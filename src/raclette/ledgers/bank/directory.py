@@ -139,7 +139,7 @@ def publish_genesis(owner: bytes, entry: Mapping[str, Any], path: str, state: di
     except Refused as error:
         raise ConfigError(f"{path}.name: {error}") from None
     if address != owner:
-        raise ConfigError(f"{path}.publicKey belongs to {checksum_address(address)}")
+        raise ConfigError(f"{path}.publicKey belongs to {checksum_address(address)}, not to this account")
     key = name_key(name)
     if key in state:
         raise ConfigError(f"{path}.name: {name!r} appears twice in alloc")

@@ -75,8 +75,8 @@ class Coins:
         parameters = parameters or {}
         if PERMISSIONS in parameters:
             raise ConfigError(
-                f"config.ledger.{PERMISSIONS}: coins has outputs under scripts, and no senders to permit; accepted: "
-                "another ledger, or network.allow in each node.toml to restrict connections"
+                f"config.ledger.{PERMISSIONS}: the coins ledger cannot have permissions, since its transactions have "
+                "no senders; use another ledger, or set network.allow in each node.toml to restrict connections"
             )
         check_keys(parameters, _PARAMETERS, "config.ledger")
         self._names, self._by_size, self._roll_by_stake = (read_flag(parameters, name) for name in _PARAMETERS)
@@ -212,8 +212,8 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
     """Yield a warning for each risk of these genesis parameters."""
     if not parameters.get("indexBySize"):
         yield (
-            "indexBySize false: thousands of tiny outputs to one owner make each later payment to it slow and large; a "
-            "new chain with true is safe"
+            "indexBySize false: thousands of tiny outputs to one owner make each later payment to it slow and large; "
+            "to be safe, create a new chain with indexBySize set to true"
         )
 
 
@@ -286,9 +286,9 @@ def _query_largest(arguments: Sequence[Any], state: StateReader) -> list[dict[st
         try:
             amount_min = int(amount_min, 16 if amount_min[:2] == "0x" else 10)
         except ValueError:
-            raise Misuse(f"a least amount is a number, not {quoted(amount_min)}") from None
+            raise Misuse(f"the minimum amount must be an integer, not {quoted(amount_min)}") from None
     if not isinstance(amount_min, int) or amount_min < 0:
-        raise Misuse(f"a least amount is a number from 0 on, not {amount_min!r:.60}")
+        raise Misuse(f"the minimum amount must be an integer of at least 0, not {amount_min!r:.60}")
     return [_coin_json(coin) for coin in read_largest(owner, state, OUTPUTS_SHOWN_MAX, amount_min)]
 
 

@@ -53,7 +53,10 @@ def sign_split(
     change = sum(coin.output.amount for coin in coins) - sum(amount for _, amount in parts) - fee
     if change < 0 or any(amount < 1 for _, amount in parts):
         paid = ", ".join(str(amount) for _, amount in parts)
-        raise Misuse(f"a payment of {paid} and a fee of {fee} need {-change} more")
+        raise Misuse(
+            f"cannot pay {paid} with a fee of {fee}: each amount must be at least 1, and the change ({change}) "
+            "must not be negative"
+        )
     outputs = [Output(amount, lock_to(to)) for to, amount in parts]
     if change:
         outputs.append(Output(change, lock_to(key.address)))
@@ -97,7 +100,8 @@ def sample_payments(
     if not 1 <= receivers_min <= receivers_max <= min(OUTPUTS_MAX - 1, max(1, accounts - 1)):
         accepted = min(OUTPUTS_MAX - 1, max(1, accounts - 1))
         raise ConfigError(
-            f"workload.outputs: {receivers_min} to {receivers_max}; accepted are 1 to {accepted}, as accounts say"
+            f"workload.outputs: {receivers_min} to {receivers_max}; accepted are 1 to {accepted} receivers per payment "
+            f"with {accounts} accounts"
         )
     random = Random(seed)
     keys = [sample_key(first_account + index) for index in range(accounts)]

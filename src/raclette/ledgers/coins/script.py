@@ -94,7 +94,9 @@ def operations(script: bytes) -> Iterator[Operation]:
             continue
         if opcode != DATA:
             known = ", ".join(f"{code:#04x} {name}" for code, name in NAMES.items())
-            raise Refused("script-opcode", f"script: {opcode:#04x} at byte {offset} is no operation; there are {known}")
+            raise Refused(
+                "script-opcode", f"script: {opcode:#04x} at byte {offset} is not an opcode; accepted: {known}"
+            )
         # A missing length byte gives -1, which fails the length check below.
         size = script[offset + 1] if offset + 1 < len(script) else -1
         item = script[offset + 2 : offset + 2 + size] if size >= 0 else b""
@@ -139,7 +141,7 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
     r, s = int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
     # Only the low s is valid. Otherwise anyone could negate s and give the transaction a second hash.
     if not (0 < r < CURVE_ORDER and 0 < s <= LOW_S_MAX and signature[64] <= 1):
-        raise Refused("bad-signature", "script: a signature is r, s in the lower half, and a parity of 0 or 1")
+        raise Refused("bad-signature", "script: the signature's r, s or parity is out of range (s must be low)")
     try:
         signer = recover_compact(digest, signature)
     except DecodeError as error:
@@ -159,7 +161,7 @@ def signatures_of_lock(lock: bytes) -> int:
             pushed.append(operation.item)
             continue
         if not pushed or len(pushed[-1]) != ADDRESS_BYTES:
-            raise Refused("lock-unspendable", "script: a locking script's CHECK_SIG follows DATA with an address")
+            raise Refused("lock-unspendable", "script: each CHECK_SIG of a lock must follow DATA with an address")
         pushed.pop()
         if pushed:
             # A spend's signature covers this locking script, so the script cannot already contain that signature.

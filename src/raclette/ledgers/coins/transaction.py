@@ -109,7 +109,9 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
     if len(raw) > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {len(raw)}, limit {TRANSACTION_BYTES_MAX}")
     if raw[:1] != bytes((TRANSACTION_TYPE,)):
-        raise Refused("type-not-supported", f"transaction type not supported: coins begin with {TRANSACTION_TYPE:#x}")
+        raise Refused(
+            "type-not-supported", f"transaction type not supported: the coins ledger needs type {TRANSACTION_TYPE:#x}"
+        )
     chain, inputs, outputs = rlp.decode_list(raw[1:], 3)
     signed_chain_id = bytes_to_int(chain, size_max=8)
     if signed_chain_id != chain_id:
@@ -237,7 +239,7 @@ def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
         if total > AMOUNT_MAX:
             raise Refused("amount-overflow", f"the {what} hold {total} together, at most {AMOUNT_MAX}")
     if output_sum > input_sum:
-        raise Refused("outputs-exceed-inputs", f"outputs take {output_sum}, inputs bring {input_sum}")
+        raise Refused("outputs-exceed-inputs", f"the outputs total {output_sum}, but the inputs only {input_sum}")
     return input_sum - output_sum
 
 
@@ -250,7 +252,7 @@ def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names
         elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if names else _ROLL_PUSH):
             raise Refused("amount-zero", f"output {index} has the amount 0")
         elif request is not None:
-            raise Refused("bad-roll-entry", "roll: one change for each transaction")
+            raise Refused("bad-roll-entry", "a transaction can change only one name or validator entry")
         elif output.lock.startswith(_ROLL_PUSH):
             request = _parse_roll_request(output.lock, chain_id, owner)
         else:
@@ -262,7 +264,9 @@ def _parse_name_request(script: bytes, owner: bytes) -> directory.Entry:
     """Parse a script that pushes three items: the directory's address, a public key and a name."""
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) != 3 or len(steps[1].item) != COMPRESSED_KEY_BYTES:
-        raise Refused("bad-registration", "directory: its address, a public key of 33 bytes, and a name")
+        raise Refused(
+            "bad-registration", "the script must push the directory's address, a 33-byte public key and a name"
+        )
     return directory.parse_registration(steps[1].item + steps[2].item, owner)
 
 
@@ -270,8 +274,11 @@ def _parse_roll_request(script: bytes, chain_id: int, owner: bytes) -> RollChang
     """Parse a script that pushes the registry's address and, to join, a node id and the node's signature."""
     steps = list(operations(script))
     if any(step.opcode != DATA for step in steps) or len(steps) not in (1, 3):
-        raise Refused("bad-roll-entry", "roll: the roll's address, then a node id and its signature, or nothing")
+        raise Refused(
+            "bad-roll-entry",
+            "the script must push the validator registry's address and, to join, a node id and its signature",
+        )
     if len(steps) == 3 and len(steps[1].item) != 32:
-        raise Refused("bad-roll-entry", "roll: a node id has 32 bytes")
+        raise Refused("bad-roll-entry", "the node id for the validator registry must have 32 bytes")
     # `parse_entry` verifies the node's signature and returns its id, or None if only the address was pushed.
     return RollChange(parse_entry(b"".join(step.item for step in steps[1:]), chain_id, owner))

@@ -41,7 +41,7 @@ def _examples(parameters: Mapping[str, Any], people: Sequence[str]) -> list[str]
 
 
 traits = Traits(
-    "payments, names, elections, entries and a notary on one chain, without fees; contracts if wished",
+    "payments, names, elections, entries and a notary on one chain, without fees; contracts are optional",
     model="accounts",  # the transaction format: Ethereum's
     also=(ELECTIONS, ENTRIES, STAMPS),  # features beyond payments, names and messages
     optional_contracts=True,

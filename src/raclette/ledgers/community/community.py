@@ -62,9 +62,9 @@ class Community(Bank):
         # Neither can be turned off. With `keepFailed`, `poll` includes a failed action in the block, as the host does.
         for name in (FREE_GAS, "keepFailed"):
             if effective[name] is not True:
-                raise ConfigError(f"config.ledger.{name} is {effective[name]!r:.60}; accepted with {self.name}: true")
+                raise ConfigError(f"config.ledger.{name} is {effective[name]!r:.60}; it must be true on {self.name}")
         if base_fee:
-            raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
+            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger {self.name} has no fees")
         super().__init__(chain_id, gas_limit=gas_limit, parameters=_select_parameters(effective, self.host_parameters))
         # Genesis may name the organisers of elections by a permission or by a fixed list, but not by both.
         check_one_list(self.permission_rules, effective)
@@ -129,7 +129,7 @@ class Community(Bank):
         """Return the part that a transaction goes to, or None. Raises Refused if it sends money to a part."""
         part = self._parts.get(detail.to)
         if part is not None and detail.value:
-            raise Refused("takes-no-money", f"{part.ledger.name} takes no money, and this holds {detail.value} wei")
+            raise Refused("takes-no-money", f"{part.ledger.name} takes no money, but {detail.value} wei were sent")
         return part
 
     def gas_for(self, to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:  # type: ignore[override]

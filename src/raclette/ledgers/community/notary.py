@@ -49,7 +49,7 @@ class Notary(Register):
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
         if len(data) != HASH_BYTES:
-            raise Refused("bad-stamp", f"notary: {len(data)} bytes of data; accepted: the {HASH_BYTES} of a SHA-256")
+            raise Refused("bad-stamp", f"a stamp must be a SHA-256 hash of {HASH_BYTES} bytes, not {len(data)} bytes")
         return intrinsic_gas(data, access_list) + GAS_PER_STAMP
 
     def obstacle(self, transaction: Transaction, state: StateReader) -> tuple[str, str] | None:

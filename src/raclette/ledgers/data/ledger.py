@@ -100,7 +100,7 @@ class Data:
         if name is None and rule is not None:
             raise ConfigError("config.ledger.rule is missing: genesis must name the rule that all peers run")
         if base_fee:
-            raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger data has no fees")
+            raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger data has no fees")
         self.chain_id = chain_id
         self.gas_limit = gas_limit
         self._rule = rule
@@ -275,8 +275,8 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
     """Yield a warning for each risk of these genesis parameters."""
     if "rule" in parameters and "maxDepth" not in parameters:
         yield (
-            "maxDepth is missing: peers with different versions of Python may disagree on deeply nested entries; a new "
-            "chain with 32 is safe"
+            "maxDepth is missing: peers with different versions of Python may disagree on deeply nested entries; "
+            "to be safe, create a new chain with maxDepth set to 32"
         )
     if "rule" in parameters:
         yield from cautions_of_steps(parameters)

@@ -60,7 +60,7 @@ class TreasuryCommunity(Community):
         self.settings = read_settings(remaining.pop(TREASURY, None))
         self.own_currency = self.settings.currency
         if read_flag(remaining, CONTRACTS):
-            raise ConfigError(f"{PATH} cannot be combined with contracts, which could pay accounts that are no members")
+            raise ConfigError(f"{PATH} cannot be combined with contracts, which could pay non-members")
         super().__init__(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=remaining)
         if self.permission_rules is None or not {SEND, ISSUE} <= set(self.permission_rules.names):
             raise ConfigError(f"{PATH} needs the keys admin, send and issue in config.ledger.permissions")

@@ -21,11 +21,11 @@ from raclette.primitives.keys import checksum_address
 
 # Maximum members in one answer.
 PAGE = 100
-# Query name -> description of its arguments, for error messages. A "place" is an index in the list of members.
+# Query name -> description of its arguments, for error messages.
 QUERIES = {
     "treasury": "no argument",
     "member": "an address",
-    "members": "the first place, from 0",
+    "members": "the index of the first member to list (0 or more)",
     "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
 }
 # Reason code of `require_open_invitation`'s refusal -> the invitation's status.

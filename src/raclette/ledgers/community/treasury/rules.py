@@ -133,7 +133,7 @@ class Rules:
     def _check_recover(self, old: bytes, new: bytes, state: StateReader) -> None:
         """Check that the chain allows recovery, `old` is listed and `new` is new (TRE-14)."""
         if self._settings.recovery_seconds is None:
-            raise Refused("recovery-off", "this community was founded without recovery; only a backup opens an account")
+            raise Refused("recovery-off", "this community was founded without recovery; restore the key from a backup")
         _check_not_retired(old, state)
         if not records.is_on_member_list(old, state):
             raise Refused("not-a-member", f"{checksum_address(old)} is not a member, so it has nothing to recover")
