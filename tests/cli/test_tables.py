@@ -203,7 +203,7 @@ def test_hosts_are_the_listed_machines_with_their_logins(text: str, hosts: list[
         (voters_in, f"ann {A}\ncarol\n", "line 2: 'carol' is not an address"),
         (voters_in, f"name,address\nann,{A}\ncarol,pending\n", "line 3: 'pending' is no address"),
         (voters_in, f"{A},{B}\n{C},\n", "line 1: columns 1 and 2"),
-        (voters_in, f"address\n{A} {B}\n", "line 2: 2 "),
+        (voters_in, f"address\n{A} {B}\n", "line 2: the row has 2 cells"),
         (voters_in, f"{A[:-1]}\n{B}", "line 1: .* 39 digits"),
         (voters_in, f'name,address\n"ann,{A}\nbo,{B}', "line 2: invalid CSV"),
         (voters_in, "ann,ann@example.org,Ann\nbo,bo@example.org,Bo", "line 1: 3 words"),

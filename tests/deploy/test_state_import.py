@@ -110,7 +110,7 @@ def test_geth_dump_is_read_whole_and_matches_its_root(text):
         (ANVIL["mined"][:-41], "not hexadecimal"),
         ('{"accounts": {}, "best_block_number": 1, "blocks": [1]}', "malformed"),
         ('{"format": 2, "accounts": {}}', "only its changes"),
-        ('{"jsonrpc": "2.0", "error": {}}', "without a state"),
+        ('{"jsonrpc": "2.0", "error": {}}', "contains no state"),
     ],
     ids=lambda value: value[:24],
 )

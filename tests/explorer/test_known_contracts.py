@@ -123,7 +123,7 @@ def test_explorer_that_could_not_be_loaded_is_loaded_for_the_next_visitor():
         return Page(b"here")
 
     class Lookup:
-        async def elsewhere(self, load):
+        async def run_in_helper(self, load):
             if failures:
                 raise failures.pop()
             return answer
