@@ -76,7 +76,8 @@ Every key of a scenario file. [Write a scenario](../study/scenarios.md) is the g
 or liars, so it cannot run `senate`. It supports network faults, and `crash` for voting protocols. Voters decide
 `stop.blocks` blocks with `workload.count` transactions in total. Miners make `stop.blocks` blocks of
 `workload.block_bytes`, by default every ten minutes at `fixed` difficulty (`ema` if `half_life_s` or
-`minimum_difficulty` is set). Parameters for transactions, money or finality are rejected.
+`minimum_difficulty` is set). Parameters for transactions, money or finality are rejected. Among miners, an `impair`
+fault lasts for the whole run, whatever its `for` says.
 
 **`instant`** runs a mining attack without a network, as papers model it. Three engines represent the attacker, the
 honest miners that receive its blocks first ([gamma](../concepts/glossary.md#mining)) and the rest. The file takes

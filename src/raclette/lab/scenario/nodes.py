@@ -43,8 +43,8 @@ def choose(
         return _checked_nodes(choice, eligible, path)
     if isinstance(choice, str):
         if choice not in groups:
-            known = ", ".join(groups) or "none is defined in [groups]"
-            raise ScenarioError(path, f"there is no group {choice!r}; accepted are {known}")
+            advice = f"accepted are {', '.join(groups)}" if groups else "define it in [groups]"
+            raise ScenarioError(path, f"there is no group {choice!r}; {advice}")
         return _checked_nodes(groups[choice], eligible, path)
     shuffled = random.sample(eligible, len(eligible))
     if isinstance(choice, Portion):
@@ -145,8 +145,8 @@ def _divide_by_shares(
     members: dict[str, tuple[int, ...]] = {}
     for name in shares:
         if name not in groups:
-            known = ", ".join(groups) or "none is defined in [groups]"
-            raise ScenarioError(f"{path}.shares.{name}", f"there is no such group; accepted are {known}")
+            advice = f"accepted are {', '.join(groups)}" if groups else "define it in [groups]"
+            raise ScenarioError(f"{path}.shares.{name}", f"there is no such group; {advice}")
         members[name] = _checked_nodes(groups[name], range(count), f"groups.{name}")
     if sum(shares.values()) > MILLION:
         raise ScenarioError(f"{path}.shares", "the shares add up to more than 100%")
