@@ -133,3 +133,12 @@ def test_explorer_that_could_not_be_loaded_is_loaded_for_the_next_visitor():
         return [(await explorer.answer(visit)).status for _ in range(2)]
 
     assert asyncio.run(run()) == [503, 200]
+
+
+def test_refused_upload_keeps_the_visitors_earlier_uploads():
+    visitors, source = VisitorUploads(), parse_upload("x" * 2_000_000, "a.sol")
+    token = visitors.add("", "client", source)
+    used = visitors._used_bytes()
+    with pytest.raises(ConfigError, match="too large"):
+        visitors.add(token, "client", source * (CLIENT_BYTES_MAX // used + 1))
+    assert visitors._used_bytes() == used

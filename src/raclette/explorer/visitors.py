@@ -46,14 +46,14 @@ class VisitorUploads:
     def add(self, visitor: str, client: str, contracts: Sequence[Compiled]) -> str:
         """Add contracts to a visitor's uploads; return the token, new if it was unknown. Raises ConfigError."""
         size = sum(map(_size, contracts))
+        if size > CLIENT_BYTES_MAX:
+            raise ConfigError("these files are too large for the explorer; upload the files of only one contract")
         earlier = self._uploads.pop(visitor, None)
         if earlier is None:
             visitor, earlier = secrets.token_hex(_TOKEN_BYTES), _Uploads(client, 0, ())
         # If the visitor's earlier uploads do not fit beside the new ones, drop the earlier ones.
         if earlier.size + size > CLIENT_BYTES_MAX:
             earlier = _Uploads(client, 0, ())
-        if size > CLIENT_BYTES_MAX:
-            raise ConfigError("these files are too large for the explorer; upload the files of only one contract")
         self._uploads[visitor] = _Uploads(client, earlier.size + size, (*earlier.contracts, *contracts))
         while self._used_bytes(client) > CLIENT_BYTES_MAX:
             del self._uploads[next(name for name, one in self._uploads.items() if one.client == client)]
