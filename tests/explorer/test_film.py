@@ -3,18 +3,19 @@
 import json
 import re
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 from chromium import Page
 from findings import drawn
 
 from raclette.explorer.film import FilmRecorder, draw_film, film_run
-from raclette.explorer.film.film_from_record import scenes_from_record
+from raclette.explorer.film.film_from_record import _narrate_propagation, scenes_from_record
 from raclette.lab.hunt import run_schedule
 from raclette.lab.hunt.film import film_finding
 from raclette.lab.scenario import open_scenario, read_scenario, resolve, run_seed, to_config
 from raclette.primitives.units import SECOND
-from raclette.sim.record import BlockRecord, RunRecord
+from raclette.sim.record import NEVER, BlockRecord, RunRecord
 from raclette.sim.simulate import Simulation
 
 
@@ -252,3 +253,11 @@ def test_film_counts_the_votes_of_each_view_apart(tmp_path):
     counts = [int(found[1]) for text in texts if (found := re.search(r"commit.*: (\d) of 4", text))]
     assert counts == [1, 2, 1, 2, 3, 4]
     assert any(text.startswith("The network is partitioned in one direction:") for text in texts)
+
+
+@pytest.mark.parametrize(
+    ("reached", "times"), [([1, NEVER, NEVER, NEVER], []), ([1, 2, 3, NEVER], [3]), ([1, 2, 3, 4], [3, 4])]
+)
+def test_film_counts_half_of_the_network_among_all_nodes(reached, times):
+    record = SimpleNamespace(nodes=4, blocks=[SimpleNamespace(height=1, born=0)], reached=[reached])
+    assert [step.time for step in _narrate_propagation(record, 0, has_finality=False)] == times

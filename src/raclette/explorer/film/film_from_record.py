@@ -199,10 +199,10 @@ def narrate_grouped(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] 
 def _narrate_propagation(record: RunRecord, index: int, has_finality: bool) -> Iterator[Step]:
     """Yield the steps at which half, and all, of the nodes had a block."""
     block, times = record.blocks[index], sorted(time for time in record.reached[index] if time != NEVER)
-    if not times:
+    if len(times) <= record.nodes // 2:
         return
     has = f"knows that block {block.height} is final" if has_finality else f"has block {block.height}"
-    half, last = times[len(times) // 2], times[-1]
+    half, last = times[record.nodes // 2], times[-1]
     text = f"Half of the network {has}, after {format_duration(half - block.born)}."
     yield Step(half, text, Weight.DETAIL, NO_ACTOR, index)
     if len(times) == record.nodes:
