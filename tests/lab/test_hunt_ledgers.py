@@ -41,7 +41,7 @@ def test_a_sound_ledger_does_what_its_rules_say(ledger):
         ("coins", "raclette.ledgers.coins.coins.GAS_PER_OUTPUT", 1),
         ("community", "raclette.ledgers.community.entries.GAS_PER_BYTE", 1),
         ("data", "raclette.ledgers.data.entry.DATA_BYTES_MAX", -1),
-        ("evm", "raclette.ledgers.evm.fees._FEE_PARTS", 1),
+        ("evm", "raclette.ledgers.evm.fees._BASE_FEE_CHANGE_DIVISOR", 1),
         ("poll", "raclette.ledgers.poll.election.CHOICE_BYTES_MAX", 1),
     ],
 )

@@ -136,8 +136,8 @@ def test_division_of_numbers_with_extreme_digits():
 
 
 def add_without_cached_rules(_):
-    native_machine._terms_of.cache_clear()
-    native_machine._rules_of = native_machine._rules_of.__wrapped__
+    native_machine._fork_constants.cache_clear()
+    native_machine._opcode_rules = native_machine._opcode_rules.__wrapped__
     world = World("native")
     return world.send(world.contract("1 2 ADD")).gas_used
 

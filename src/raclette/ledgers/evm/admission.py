@@ -59,7 +59,7 @@ def blob_gas(message: Message) -> int:
     return GAS_BLOB * len(message.blobs or ())
 
 
-def most_wei(message: Message) -> int:
+def max_cost_wei(message: Message) -> int:
     """Return the maximum cost to the sender, in wei."""
     return message.gas * message.max_fee + blob_gas(message) * message.max_blob_fee + message.value
 
@@ -80,17 +80,17 @@ def flaw(message: Message, fork: Fork, code_max: int = 0) -> Refusal | None:
         return "gas-per-transaction"
     if message.to is None and prices.initcode_max is not None and len(message.data) > prices.initcode_max:
         return "initcode-size"
-    if most_wei(message) > WEI_MAX:
+    if max_cost_wei(message) > WEI_MAX:
         return "insufficient-funds"
     if message.gas < max(intrinsic_gas(message, fork), floor_gas(message, fork)):
         return "intrinsic-gas"
     # A set-code transaction (EIP-7702) may not create a contract, and needs at least one authorization.
     if message.authorizations is not None and (message.to is None or not message.authorizations):
         return "no-creation" if message.to is None else "no-authorizations"
-    return None if message.blobs is None else _flaw_of_blobs(message, prices.blobs_per_transaction)
+    return None if message.blobs is None else _check_blobs(message, prices.blobs_per_transaction)
 
 
-def _flaw_of_blobs(message: Message, blobs_max: int) -> Refusal | None:
+def _check_blobs(message: Message, blobs_max: int) -> Refusal | None:
     """Check a blob transaction (EIP-4844): it needs a receiver, and 1 to `blobs_max` hashes of the known version."""
     blobs = message.blobs or ()
     if message.to is None:
@@ -118,7 +118,7 @@ def obstacle(
     # An account with code cannot send (EIP-3607), unless that code is only a delegation (EIP-7702).
     if code and not message.unlocked and (fork < Fork.PRAGUE or delegate_of(code) is None):
         return "sender-has-code"
-    return "insufficient-funds" if most_wei(message) > sender.balance else None
+    return "insufficient-funds" if max_cost_wei(message) > sender.balance else None
 
 
 def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str:

@@ -1,7 +1,7 @@
 """Loading of compiled contracts (creation code and ABI) from files or from the bundled set.
 
-The argument `what` is the user's reference to a contract: FILE, FILE:NAME, or the name of a *bundled* contract, which
-is an example that comes with Raclette (`contracts`). Hex code that contains "__" is *unlinked*: it still has a
+A `reference` is the text with which a user names a contract: FILE, FILE:NAME, or the name of a *bundled* contract,
+which is an example that comes with Raclette (`contracts`). Hex code that contains "__" is *unlinked*: it still has a
 placeholder for a library's address.
 """
 
@@ -40,38 +40,38 @@ class Compiled(NamedTuple):
     runtime: RuntimePattern = RuntimePattern()
 
 
-def compiled_in(what: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
+def compiled_in(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     """Return the contract in a file (FILE:NAME if it has several), or a bundled one. Raises ConfigError.
 
     A relative path starts at `folder`.
     """
-    file, name = _split(what, folder)
+    file, name = _split_reference(reference, folder)
     if not (folder / file).exists():
-        return _bundled_or_raise(what, file)
-    contracts = _read(folder, file)
+        return _load_bundled(reference, file)
+    contracts = _read_file(folder, file)
     with_code = [contract for contract in contracts if contract.code]
     if contracts and not with_code:
         names = ", ".join(contract.name for contract in contracts)
         raise ConfigError(f"{file}: {names} has no code: it is an interface, an abstract contract, or a failed build")
-    chosen = _choose(with_code, name, file)
+    chosen = _select_contract(with_code, name, file)
     if "__" in chosen.code:
         raise ConfigError(f"{file}: the code lacks the address of a library: link it first, as the compiler can")
-    return _compiled(chosen, file)
+    return _to_compiled(chosen, file)
 
 
-def interface_in(what: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
+def interface_in(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     """Return the contract in a file as `compiled_in` does. An ABI alone will do; `code` is empty then."""
-    file, name = _split(what, folder)
+    file, name = _split_reference(reference, folder)
     if not (folder / file).exists():
-        return _bundled_or_raise(what, file)
-    return _compiled(_choose(_read(folder, file), name, file), file)
+        return _load_bundled(reference, file)
+    return _to_compiled(_select_contract(_read_file(folder, file), name, file), file)
 
 
-def _compiled(parsed: ParsedContract, file: str) -> Compiled:
+def _to_compiled(parsed: ParsedContract, file: str) -> Compiled:
     code = b"" if "__" in parsed.code else _parse_code(parsed.code, file)
     # Unlinked code cannot be deployed, but can still be recognised: each placeholder matches any address.
     runtime = RuntimePattern.of(parse_unlinked(parsed.code), parse_unlinked(parsed.runtime_code))
-    return Compiled(parsed.name, code, _interface(parsed, file), runtime=runtime)
+    return Compiled(parsed.name, code, _parse_interface(parsed, file), runtime=runtime)
 
 
 def bundled(name: str) -> Compiled:
@@ -81,30 +81,30 @@ def bundled(name: str) -> Compiled:
     return Compiled(name, contract.code, contract.interface, sources=sources, runtime=RuntimePattern.of(contract.code))
 
 
-def file_of(what: str, folder: Path) -> Path:
+def file_of(reference: str, folder: Path) -> Path:
     """Return the file that `compiled_in` reads; it does not exist for a bundled contract."""
-    return folder / _split(what, folder)[0]
+    return folder / _split_reference(reference, folder)[0]
 
 
-def _split(what: str, folder: Path) -> tuple[str, str]:
+def _split_reference(reference: str, folder: Path) -> tuple[str, str]:
     """Return the file, and the contract's name, which may have colons itself: FILE:src/a.sol:Token."""
-    parts = what.split(":")
+    parts = reference.split(":")
     # A path may contain colons too, so take the longest prefix that names an existing file.
     for end in range(len(parts), 0, -1):
         file = ":".join(parts[:end])
         if (folder / file).is_file():
             return file, ":".join(parts[end:])
-    return what, ""
+    return reference, ""
 
 
-def _bundled_or_raise(what: str, file: str) -> Compiled:
-    if what in NAMES:
-        return bundled(what)
-    hint = did_you_mean(what, NAMES)
+def _load_bundled(reference: str, file: str) -> Compiled:
+    if reference in NAMES:
+        return bundled(reference)
+    hint = did_you_mean(reference, NAMES)
     raise ConfigError(f"there is no file {file}; {hint}contracts that come with Raclette: {', '.join(NAMES)}")
 
 
-def _read(folder: Path, file: str) -> list[ParsedContract]:
+def _read_file(folder: Path, file: str) -> list[ParsedContract]:
     text = read_text(folder / file, size_max=FILE_BYTES_MAX)
     try:
         return read_contracts(text, PurePath(file).stem)
@@ -114,7 +114,7 @@ def _read(folder: Path, file: str) -> list[ParsedContract]:
         raise ConfigError(f"{file} {error}") from None
 
 
-def _choose(contracts: list[ParsedContract], name: str, file: str) -> ParsedContract:
+def _select_contract(contracts: list[ParsedContract], name: str, file: str) -> ParsedContract:
     """Return the only contract that `name` matches; an empty name matches all. Raises ConfigError."""
     # `full_name` includes the source file, as in src/a.sol:Token.
     chosen = [entry for entry in contracts if name in ("", entry.name, entry.full_name)]
@@ -126,7 +126,7 @@ def _choose(contracts: list[ParsedContract], name: str, file: str) -> ParsedCont
     raise ConfigError(f"{file} has {len(contracts)} contracts with code: {', '.join(labels) or 'none'}{hint}")
 
 
-def _interface(contract: ParsedContract, file: str) -> Interface:
+def _parse_interface(contract: ParsedContract, file: str) -> Interface:
     try:
         return Interface(contract.abi)
     except Misuse as error:
@@ -147,7 +147,7 @@ def contracts_in(text: str, file: str) -> list[Compiled]:
             # that exact text.
             metadata = contract.entry.get("rawMetadata") or contract.entry.get("metadata") or ""
             metadata = metadata if isinstance(metadata, str) else ""
-            contracts.append(_compiled(contract, file)._replace(metadata=metadata, sources=sources))
+            contracts.append(_to_compiled(contract, file)._replace(metadata=metadata, sources=sources))
     return contracts
 
 

@@ -69,7 +69,7 @@ class ParsedContract(NamedTuple):
     @property
     def runtime_code(self) -> str:
         """Runtime code in the form of `code`; empty if the file has none."""
-        return _code_of(self.entry, _RUNTIME_PATHS)
+        return _find_code(self.entry, _RUNTIME_PATHS)
 
 
 def read_contracts(text: str, name: str) -> list[ParsedContract]:
@@ -78,9 +78,9 @@ def read_contracts(text: str, name: str) -> list[ParsedContract]:
     if not stripped:
         raise ConfigError("is empty: an interface has no code, and a failed build leaves none")
     if stripped[0] in "[{":
-        return _in_json(stripped, name)
+        return _parse_json_text(stripped, name)
     if _SOLC_HEADING.search(stripped):
-        return list(_in_solc_text(stripped))
+        return list(_parse_solc_text(stripped))
     if _HEX.fullmatch(stripped):
         return [ParsedContract(name, source="", code=stripped, abi=[])]
     if _SOURCE.search(stripped):
@@ -88,14 +88,14 @@ def read_contracts(text: str, name: str) -> list[ParsedContract]:
     raise ConfigError("has no contract; accepted: what solc, Vyper, Foundry or Hardhat write, or bare code")
 
 
-def _in_json(text: str, name: str) -> list[ParsedContract]:
+def _parse_json_text(text: str, name: str) -> list[ParsedContract]:
     try:
         parsed = parse_json(text)
     except TextError:
         # The text may be Vyper's output, with the ABI on the first line and the hex code on the second.
         abi, _, code = text.partition("\n")
         if text[0] == "[" and _HEX.fullmatch(code.strip()):
-            return [ParsedContract(name, source="", code=code.strip(), abi=_abi_of(parse_json(abi)))]
+            return [ParsedContract(name, source="", code=code.strip(), abi=_parse_abi(parse_json(abi)))]
         raise
     return contracts_of(parsed, name)
 
@@ -103,23 +103,23 @@ def _in_json(text: str, name: str) -> list[ParsedContract]:
 def contracts_of(parsed: Any, name: str) -> list[ParsedContract]:
     """List the contracts of parsed JSON, as `read_contracts` does. Raises ConfigError."""
     if isinstance(parsed, list):
-        return [ParsedContract(name, source="", code="", abi=_abi_of(parsed))]
+        return [ParsedContract(name, source="", code="", abi=_parse_abi(parsed))]
     if not isinstance(parsed, dict):
         return []
     if parsed.keys() >= {"status", "result"}:
-        return _in_explorers_answer(parsed, name)
+        return _parse_etherscan_response(parsed, name)
     contracts = list(_find_contracts(parsed, name, source=""))
     if not contracts:
-        _check_errors(parsed)
+        _raise_if_build_failed(parsed)
     return contracts
 
 
-def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[ParsedContract]:
+def _parse_etherscan_response(answer: Mapping[str, Any], name: str) -> list[ParsedContract]:
     """Parse Etherscan's `getabi` response, whose result is the ABI as text or an error message."""
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
         raise ConfigError(f"has an explorer's refusal: {_printable(result)}")
-    return [ParsedContract(name, source="", code="", abi=_abi_of(result))]
+    return [ParsedContract(name, source="", code="", abi=_parse_abi(result))]
 
 
 def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterator[ParsedContract]:
@@ -127,21 +127,25 @@ def _find_contracts(node: Any, name: str, source: str, depth: int = 0) -> Iterat
     if not isinstance(node, dict) or depth > _DEPTH_MAX:
         return
     if "abi" in node:
-        contract_name = node.get("contractName") or (PurePath(name).stem if _is_file(name) else name)
-        yield ParsedContract(str(contract_name), source, _code_of(node, _CREATION_PATHS), _abi_of(node["abi"]), node)
+        contract_name = node.get("contractName") or (PurePath(name).stem if _is_file_name(name) else name)
+        yield ParsedContract(
+            str(contract_name), source, _find_code(node, _CREATION_PATHS), _parse_abi(node["abi"]), node
+        )
         return
     for key, inner in node.items():
         path, _, inner_name = key.rpartition(":")
         # A key is either "src/a.sol:Token", or the two are nested: {"src/a.sol": {"Token": ...}}.
         # In the nested form, `name` is the source file, except at depth 0, where it is only the default name.
-        yield from _find_contracts(inner, inner_name, path or (name if depth and _is_file(name) else source), depth + 1)
+        yield from _find_contracts(
+            inner, inner_name, path or (name if depth and _is_file_name(name) else source), depth + 1
+        )
 
 
-def _is_file(name: str) -> bool:
+def _is_file_name(name: str) -> bool:
     return name.endswith((".sol", ".vy", ".vyi", ".yul", ".json"))
 
 
-def _code_of(entry: Mapping[str, Any], paths: Sequence[Sequence[str]]) -> str:
+def _find_code(entry: Mapping[str, Any], paths: Sequence[Sequence[str]]) -> str:
     """Return the hex code at the first JSON path that holds a string; empty if there is none or it is only "0x"."""
     for path in paths:
         value: Any = entry
@@ -152,7 +156,7 @@ def _code_of(entry: Mapping[str, Any], paths: Sequence[Sequence[str]]) -> str:
     return ""
 
 
-def _abi_of(value: Any) -> list[Any]:
+def _parse_abi(value: Any) -> list[Any]:
     """Return the ABI, which compilers before solc 0.8 and explorers write as a text within JSON. Raises ConfigError."""
     if isinstance(value, str):
         value = parse_json(value or "[]")
@@ -161,7 +165,7 @@ def _abi_of(value: Any) -> list[Any]:
     return value
 
 
-def _check_errors(parsed: Mapping[str, Any]) -> None:
+def _raise_if_build_failed(parsed: Mapping[str, Any]) -> None:
     """Raise ConfigError with the compiler's message if the build failed."""
     errors = parsed.get("errors")
     for error in errors if isinstance(errors, list) else []:
@@ -175,7 +179,7 @@ def _printable(text: str) -> str:
     return STEERING.sub(" ", text).strip()[:_QUOTED_CHARACTERS_MAX]
 
 
-def _in_solc_text(text: str) -> Iterator[ParsedContract]:
+def _parse_solc_text(text: str) -> Iterator[ParsedContract]:
     """Read what `solc --bin --abi` prints."""
     headings = list(_SOLC_HEADING.finditer(text))
     for heading, following in zip(headings, [*headings[1:], None], strict=True):
@@ -183,5 +187,5 @@ def _in_solc_text(text: str) -> Iterator[ParsedContract]:
         values = dict(_SOLC_PART.findall(part))
         source, _, name = heading[1].rpartition(":")
         yield ParsedContract(
-            name, source, values.get("Binary", "").strip(), _abi_of(values.get("Contract JSON ABI", "").strip())
+            name, source, values.get("Binary", "").strip(), _parse_abi(values.get("Contract JSON ABI", "").strip())
         )

@@ -10,20 +10,20 @@ from raclette.chain.header import Header
 # The gas target is the limit divided by this.
 _ELASTICITY = 2
 # The base fee changes by at most itself divided by this.
-_FEE_PARTS = 8
+_BASE_FEE_CHANGE_DIVISOR = 8
 # The gas limit changes by less than itself divided by this.
-_LIMIT_PARTS = 1024
+_GAS_LIMIT_CHANGE_DIVISOR = 1024
 
 
 def next_base_fee(parent: Header) -> int:
     """Return the next base fee: higher after a block above its gas target, lower after one below."""
     fee, gas_target = parent.base_fee, parent.gas_limit // _ELASTICITY
     if parent.gas_used > gas_target:
-        return fee + max(fee * (parent.gas_used - gas_target) // gas_target // _FEE_PARTS, 1)
-    return fee - fee * (gas_target - parent.gas_used) // gas_target // _FEE_PARTS
+        return fee + max(fee * (parent.gas_used - gas_target) // gas_target // _BASE_FEE_CHANGE_DIVISOR, 1)
+    return fee - fee * (gas_target - parent.gas_used) // gas_target // _BASE_FEE_CHANGE_DIVISOR
 
 
 def next_gas_limit(limit: int, target: int) -> int:
     """Return the gas limit moved one step towards the target."""
-    step = limit // _LIMIT_PARTS - 1
+    step = limit // _GAS_LIMIT_CHANGE_DIVISOR - 1
     return min(limit + step, target) if limit < target else max(limit - step, target)

@@ -71,25 +71,27 @@ class ForkSchedule:
 
     def at(self, number: int, timestamp: int) -> Fork:
         """Return the fork of a block."""
-        return next(fork for fork, start, since in self._activations if number >= start and timestamp >= since)
+        return next(
+            fork for fork, from_block, from_time in self._activations if number >= from_block and timestamp >= from_time
+        )
 
 
-def timetable_of(said: Any) -> ForkSchedule:
-    """Parse `said`, the genesis parameter `fork`: a fork's name or a mapping with geth's keys.
+def timetable_of(config: Any) -> ForkSchedule:
+    """Parse the genesis parameter `fork`: a fork's name or a mapping with geth's keys.
 
     Letter case is ignored. Raises ConfigError.
     """
-    if not isinstance(said, Mapping):
-        return ForkSchedule({fork_called(said, "config.ledger.fork"): (0, 0)})
-    said = respelled(said, _FORK_BY_KEY)  # gives each key the letter case that it has in the table
+    if not isinstance(config, Mapping):
+        return ForkSchedule({fork_called(config, "config.ledger.fork"): (0, 0)})
+    config = respelled(config, _FORK_BY_KEY)  # gives each key the letter case that it has in the table
     # Each key's block number or Unix time. `quantity` parses a number, and names the setting if it is invalid.
-    starts = {key: quantity(said[key], f"config.{key}") for key in _FORK_BY_KEY if said.get(key) is not None}
-    for key in said:
+    starts = {key: quantity(config[key], f"config.{key}") for key in _FORK_BY_KEY if config.get(key) is not None}
+    for key in config:
         if key not in _FORK_BY_KEY and key != _MERGE_KEY and not _IGNORED_KEYS.fullmatch(key):
-            question = did_you_mean(key, _FORK_BY_KEY)
-            raise ConfigError(f"config.{key} is unknown; {question}accepted: {', '.join(_FORK_BY_KEY)}")
+            suggestion = did_you_mean(key, _FORK_BY_KEY)
+            raise ConfigError(f"config.{key} is unknown; {suggestion}accepted: {', '.join(_FORK_BY_KEY)}")
     # Each fork's (first block number, first timestamp), with 0 for the one that its key does not give.
-    begins: dict[Fork, tuple[int, int]] = {}
+    activation_points: dict[Fork, tuple[int, int]] = {}
     for unit in ("Block", "Time"):
         keys = [key for key in starts if key.endswith(unit)]
         for before, key in pairwise(keys):
@@ -97,18 +99,20 @@ def timetable_of(said: Any) -> ForkSchedule:
                 raise ConfigError(
                     f"config.{key} is {starts[key]}, but config.{before} {starts[before]}; accepted: forks in order"
                 )
-        begins |= {_FORK_BY_KEY[key]: (starts[key], 0) if unit == "Block" else (0, starts[key]) for key in keys}
+        activation_points |= {
+            _FORK_BY_KEY[key]: (starts[key], 0) if unit == "Block" else (0, starts[key]) for key in keys
+        }
     # As in geth, Petersburg by default begins with Constantinople, whose faulty EIP-1283 it removes.
-    if Fork.PETERSBURG not in begins and Fork.CONSTANTINOPLE in begins:
-        begins[Fork.PETERSBURG] = begins[Fork.CONSTANTINOPLE]
+    if Fork.PETERSBURG not in activation_points and Fork.CONSTANTINOPLE in activation_points:
+        activation_points[Fork.PETERSBURG] = activation_points[Fork.CONSTANTINOPLE]
     # A chain that is merged from the start gets the rules of Paris together with London's, unless a key says when.
     if (
-        Fork.LONDON in begins
-        and said.get(_MERGE_KEY) is not None
-        and not quantity(said[_MERGE_KEY], f"config.{_MERGE_KEY}")
+        Fork.LONDON in activation_points
+        and config.get(_MERGE_KEY) is not None
+        and not quantity(config[_MERGE_KEY], f"config.{_MERGE_KEY}")
     ):
-        begins.setdefault(Fork.PARIS, begins[Fork.LONDON])
-    return ForkSchedule(begins)
+        activation_points.setdefault(Fork.PARIS, activation_points[Fork.LONDON])
+    return ForkSchedule(activation_points)
 
 
 def fork_called(name: Any, setting: str) -> Fork:

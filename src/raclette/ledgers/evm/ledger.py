@@ -89,8 +89,8 @@ _PARAMETERS = (
     "targetGasLimit",
 )
 _ACCOUNT_KEYS = ("balance", "nonce", "code", "storage", "name", "publicKey", "node")
-# How many fields of a header have come with each fork after London.
-_LATER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
+# The number of header fields that each fork after London added.
+_ADDED_HEADER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
 _IGNORED_ACCOUNT_KEYS = ("comment", "privateKey")
 
 
@@ -141,32 +141,35 @@ class Evm(SimulatedCalls, Bank):
         - `targetGasLimit`: the value towards which the gas limit moves; default: `gas_limit`;
         - `market`: number of sample accounts that trade on the sample market; default: no market.
         """
-        remaining = dict(parameters or {})
-        for key in remaining:
+        unread_parameters = dict(parameters or {})
+        for key in unread_parameters:
             if key not in _PARAMETERS:
-                question = did_you_mean(key, _PARAMETERS)
-                raise ConfigError(f"config.ledger.{key} is unknown; {question}accepted: {', '.join(_PARAMETERS)}")
-        self._forks = timetable_of(remaining.pop("fork", ASSUMED_FORK.name))
-        self._has_fork_fields = _pop_flag(remaining, "forkFields")
+                suggestion = did_you_mean(key, _PARAMETERS)
+                raise ConfigError(f"config.ledger.{key} is unknown; {suggestion}accepted: {', '.join(_PARAMETERS)}")
+        self._forks = timetable_of(unread_parameters.pop("fork", ASSUMED_FORK.name))
+        self._has_fork_fields = _pop_flag(unread_parameters, "forkFields")
         self._base_fee_moves, self._burns_base_fee = (
-            _pop_flag(remaining, "movingBaseFee"),
-            _pop_flag(remaining, "burnBaseFee"),
+            _pop_flag(unread_parameters, "movingBaseFee"),
+            _pop_flag(unread_parameters, "burnBaseFee"),
         )
         # A moving base fee must also fall on an idle chain, which takes empty blocks. The node checks every
         # `idle_seconds` whether one is due (`node.consensus.idle`): each second with a moving fee, else never (0).
         self.idle_seconds = int(self._base_fee_moves)
-        self._trader_count = quantity(remaining.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX)
+        self._trader_count = quantity(
+            unread_parameters.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX
+        )
         newest, oldest = self._forks.forks[0], self._forks.forks[-1]
         gas_limit_max = GAS_LIMIT_MAX if oldest >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
         if gas_limit > gas_limit_max:
             raise ConfigError(
                 f"gasLimit is {gas_limit}; accepted with contracts of {oldest.name.lower()}: up to {gas_limit_max}"
             )
-        target = remaining.pop("targetGasLimit", gas_limit)
+        target = unread_parameters.pop("targetGasLimit", gas_limit)
         self._target_gas_limit = quantity(target, "config.ledger.targetGasLimit", low=GAS_LIMIT_MIN, high=gas_limit_max)
         # `Bank` gets the lowest base fee and the highest gas limit of any block; `price_at` handles a moving fee.
-        fee, limit = 0 if self._base_fee_moves else base_fee, max(gas_limit, self._target_gas_limit)
-        super().__init__(chain_id, base_fee=fee, gas_limit=limit, parameters=remaining)
+        lowest_base_fee = 0 if self._base_fee_moves else base_fee
+        highest_gas_limit = max(gas_limit, self._target_gas_limit)
+        super().__init__(chain_id, base_fee=lowest_base_fee, gas_limit=highest_gas_limit, parameters=unread_parameters)
         if self.free_gas and self._base_fee_moves:
             raise ConfigError(f"config.ledger.movingBaseFee raises the fee after full blocks; accepted: no {FREE_GAS}")
         lowest_gas_limit = min(gas_limit, self._target_gas_limit)
@@ -186,7 +189,7 @@ class Evm(SimulatedCalls, Bank):
         state: dict[bytes, bytes] = {}
         total = 0
         for owner, (address_text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
-            total += _put_account(owner, entry, f"alloc.{address_text}", state)
+            total += _write_genesis_account(owner, entry, f"alloc.{address_text}", state)
             # Enter the account's name and public key into the directory, if the entry has them.
             directory.publish_genesis(owner, entry, f"alloc.{address_text}", state)
         if total > SUPPLY_WEI_MAX:
@@ -227,8 +230,8 @@ class Evm(SimulatedCalls, Bank):
         except DecodeError as error:
             raise Refused(error.reason, str(error)) from None
         message = self._signed_message(sender, detail)
-        # Both functions give the same verdict, but an interpreter's may also prepare the message for execution. None is
-        # loaded just for that, since this process may never execute a block.
+        # Both `flaw` functions give the same verdict, but the interpreter's may also prepare the message for execution.
+        # No interpreter is loaded just for that, since this process may never execute a block.
         find_flaw = flaw if self._make is None else self._make.flaw
         flaws = [find_flaw(message, fork) for fork in self._forks.forks]
         # A flaw is a reason code. Refuse only if every fork finds one, and report that of the newest fork.
@@ -242,7 +245,7 @@ class Evm(SimulatedCalls, Bank):
         )
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the accounts that are called, created, paid, pay, log or move tokens, for the address index.
+        """Yield an address index entry for each account that the transaction calls, creates or otherwise involves.
 
         MET marks an account as involved in the transaction, and CREATED as deployed by it. The receipt's `moves` are
         the internal transfers and creations.
@@ -313,21 +316,21 @@ class Evm(SimulatedCalls, Bank):
         # before the block decide who may enter a full roll.
         types, registry = types_of(fork), Registry(state, self.chain_id, self.stakes_before(state))
         result = Execution()
-        passed_over = 0
+        skipped_count = 0
         for transaction in transactions:
-            is_known = transaction.detail.type in types
-            outcome = machine.transact(transaction.prepared) if is_known else "type-not-supported"
+            is_supported_type = transaction.detail.type in types
+            outcome = machine.transact(transaction.prepared) if is_supported_type else "type-not-supported"
             if isinstance(outcome, Result):
                 result.gas_used += outcome.gas_used
-                result.receipts.append(_receipt(transaction, outcome, registry, result.gas_used))
+                result.receipts.append(_register_and_build_receipt(transaction, outcome, registry, result.gas_used))
                 result.included.append(transaction)
             elif strict:
                 raise InvalidBlock(outcome, f"transaction {len(result.included)}, 0x{transaction.hash.hex()}")
             elif outcome != "gas-limit":
                 result.refused.append((transaction, outcome))
             else:
-                passed_over += 1
-                if passed_over == PASSED_OVER_MAX:
+                skipped_count += 1
+                if skipped_count == PASSED_OVER_MAX:
                     break
         if context.reward:
             machine.credit(context.beneficiary, context.reward)
@@ -348,7 +351,7 @@ class Evm(SimulatedCalls, Bank):
         if context.reward or fork > self._recorded_fork(state):
             return False
         # From Prague on, even an empty block stores its parent's hash (EIP-2935). `record_parent` does that directly,
-        # or returns False if it takes an interpreter.
+        # or returns False if an interpreter is needed.
         return fork < Fork.PRAGUE or record_parent(context, state)
 
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
@@ -402,14 +405,16 @@ class Evm(SimulatedCalls, Bank):
 
     def terms_after(self, parent: Header) -> GasTerms:
         """Return the next block's base fee and gas limit. The base fee moves only from London on."""
-        moves = self._base_fee_moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
-        fee = next_base_fee(parent) if moves else parent.base_fee
+        fee_moves = self._base_fee_moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
+        fee = next_base_fee(parent) if fee_moves else parent.base_fee
         return GasTerms(fee, next_gas_limit(parent.gas_limit, self._target_gas_limit))
 
     def later_fields(self, number: int, timestamp: int) -> int:
         """Return how many header fields the block has beyond London's (`chain.ledger.OptionalMembers`)."""
         fork = self._forks.at(number, timestamp)
-        return sum(count for since, count in _LATER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
+        return (
+            sum(count for since, count in _ADDED_HEADER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
+        )
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
         """Return the effective gas price at this base fee."""
@@ -421,7 +426,7 @@ class Evm(SimulatedCalls, Bank):
         detail: EthereumTransaction = transaction.detail
         if detail.gas > context.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {context.gas_limit}")
-        if len(self._forks.forks) > 1:  # else `decode` has done it
+        if len(self._forks.forks) > 1:  # on a chain with one fork, `decode` has already made these checks
             fork = self._forks.at(context.number, context.timestamp)
             reason = flaw(transaction.prepared, fork) if detail.type in types_of(fork) else "type-not-supported"
             if reason is not None:
@@ -432,7 +437,7 @@ class Evm(SimulatedCalls, Bank):
         total = 0
         for key, value in entries:
             if directory.is_account_key(key):
-                total += decode_balance(value)[1]  # of (nonce, balance)
+                total += decode_balance(value)[1]  # the decoded record is (nonce, balance)
             elif key == BURNT_KEY:
                 total += int.from_bytes(value)
         return total
@@ -463,7 +468,9 @@ def _pop_flag(parameters: dict[str, Any], key: str) -> bool:
     return value
 
 
-def _receipt(transaction: Transaction, outcome: Result, registry: Registry, cumulative_gas: int) -> Receipt:
+def _register_and_build_receipt(
+    transaction: Transaction, outcome: Result, registry: Registry, cumulative_gas: int
+) -> Receipt:
     """Apply any directory or registry request, and build the receipt."""
     detail: EthereumTransaction = transaction.detail
     succeeded = outcome.succeeded
@@ -480,14 +487,14 @@ def _balance_decrease(changes: Changes, state: StateReader) -> int:
     return before - sum(change.account.balance for change in changes.accounts.values() if change.account is not None)
 
 
-def _put_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes]) -> int:
+def _write_genesis_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes]) -> int:
     """Write an `alloc` entry to the state and return its balance. `path` names the entry in error messages."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f'{path} is {entry!r}; accepted: an object like {{"balance": "1000"}}')
     for key in entry:
         if key not in _ACCOUNT_KEYS and key not in _IGNORED_ACCOUNT_KEYS:
-            question = did_you_mean(key, _ACCOUNT_KEYS)
-            raise ConfigError(f"{path}.{key} is unknown; {question}accepted: {', '.join(_ACCOUNT_KEYS)}")
+            suggestion = did_you_mean(key, _ACCOUNT_KEYS)
+            raise ConfigError(f"{path}.{key} is unknown; {suggestion}accepted: {', '.join(_ACCOUNT_KEYS)}")
     balance = quantity(entry.get("balance", 0), f"{path}.balance", high=SUPPLY_WEI_MAX)
     code = _parse_bytes(entry.get("code") or "", f"{path}.code")
     storage = {

@@ -22,18 +22,18 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 
 # The creator of the three contracts: an address without a known private key.
-MAKER = bytes(14) + b"market"
-TOKENS = (created_address(MAKER, 0), created_address(MAKER, 1))
-EXCHANGE = created_address(MAKER, 2)
+CREATOR = bytes(14) + b"market"
+TOKENS = (created_address(CREATOR, 0), created_address(CREATOR, 1))
+EXCHANGE = created_address(CREATOR, 2)
 # (name, symbol) of each token.
 NAMES = (("Raclette", "RAC"), ("Fondue", "FON"))
 # Address and contract name, by the name that commands accept.
 CONTRACTS = {symbol: (token, "Token") for token, (_, symbol) in zip(TOKENS, NAMES, strict=True)} | {
     "Exchange": (EXCHANGE, "Exchange")
 }
-# Initial amount of each token: HOLDING for each trader, and HEAP as the exchange's liquidity.
+# Initial amount of each token that every trader holds, and that the exchange holds.
 HOLDING = 1_000 * ETHER
-HEAP = 10_000 * ETHER
+LIQUIDITY = 10_000 * ETHER
 TRADERS_MAX = 10_000
 _GAS = 10_000_000
 _UNLIMITED_ALLOWANCE = 2**256 - 1
@@ -57,30 +57,30 @@ class Holdings(NamedTuple):
         }
 
 
-def traders(count: int) -> list[bytes]:
+def traders(trader_count: int) -> list[bytes]:
     """Return the addresses of the sample accounts that hold tokens."""
-    return [sample_key(index).address for index in range(count)]
+    return [sample_key(index).address for index in range(trader_count)]
 
 
-def minted(count: int) -> int:
-    """Return each token's supply for `count` traders."""
-    return HEAP + count * HOLDING
+def minted(trader_count: int) -> int:
+    """Return each token's supply for `trader_count` traders."""
+    return LIQUIDITY + trader_count * HOLDING
 
 
-def open_market(machine: Machine, count: int) -> None:
-    """Deploy the contracts and distribute the tokens to `count` traders and the exchange."""
+def open_market(machine: Machine, trader_count: int) -> None:
+    """Deploy the contracts and distribute the tokens to `trader_count` traders and the exchange."""
     # These are bundled, compiled contracts. Their `interface.creation` and `interface.call` only encode transaction
     # data, which `_execute` then runs.
     token, exchange = contract_called("Token"), contract_called("Exchange")
     for nonce, names in enumerate(NAMES):
-        _execute(machine, MAKER, None, token.interface.creation(token.code, *names), nonce)
-    _execute(machine, MAKER, None, exchange.interface.creation(exchange.code, *TOKENS), nonce=2)
+        _execute(machine, CREATOR, None, token.interface.creation(token.code, *names), nonce)
+    _execute(machine, CREATOR, None, exchange.interface.creation(exchange.code, *TOKENS), nonce=2)
     for address in TOKENS:
-        for owner, amount in [(MAKER, HEAP), *((trader, HOLDING) for trader in traders(count))]:
-            _execute(machine, MAKER, address, token.interface.call("mint", owner, amount))
+        for owner, amount in [(CREATOR, LIQUIDITY), *((trader, HOLDING) for trader in traders(trader_count))]:
+            _execute(machine, CREATOR, address, token.interface.call("mint", owner, amount))
             _execute(machine, owner, address, token.interface.call("approve", EXCHANGE, _UNLIMITED_ALLOWANCE))
     # The arguments are the pool shares to buy, and the maximum to pay of each token.
-    _execute(machine, MAKER, EXCHANGE, exchange.interface.call("deposit", HEAP, HEAP, HEAP))
+    _execute(machine, CREATOR, EXCHANGE, exchange.interface.call("deposit", LIQUIDITY, LIQUIDITY, LIQUIDITY))
 
 
 def _execute(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: int = 0) -> bytes:
@@ -94,14 +94,14 @@ def _execute(machine: Machine, sender: bytes, to: bytes | None, data: bytes, non
     return result.output
 
 
-def audit(machine: Machine, count: int) -> list[Holdings]:
-    """Read each token's supply, and the balances of the exchange, the creator and the `count` traders."""
+def audit(machine: Machine, trader_count: int) -> list[Holdings]:
+    """Read each token's supply, and the balances of the exchange, the creator and the `trader_count` traders."""
     interface = contract_called("Token").interface
     holdings = []
     for token in TOKENS:
-        calls = [interface.call("balanceOf", owner) for owner in (EXCHANGE, MAKER, *traders(count))]
-        balances = [_execute(machine, MAKER, token, call) for call in calls]
-        supply = int.from_bytes(_execute(machine, MAKER, token, interface.call("totalSupply")))
+        calls = [interface.call("balanceOf", owner) for owner in (EXCHANGE, CREATOR, *traders(trader_count))]
+        balances = [_execute(machine, CREATOR, token, call) for call in calls]
+        supply = int.from_bytes(_execute(machine, CREATOR, token, interface.call("totalSupply")))
         held = sum(map(int.from_bytes, balances))
         holdings.append(Holdings(token, supply, held, keccak256(b"".join(balances))))
     return holdings
@@ -125,4 +125,4 @@ def swap_in(logs: Sequence[Log]) -> int:
 def purse(machine: Machine, owner: bytes) -> int:
     """Return an owner's total of both tokens, which have about the same value."""
     call = contract_called("Token").interface.call("balanceOf", owner)
-    return sum(int.from_bytes(_execute(machine, MAKER, token, call)) for token in TOKENS)
+    return sum(int.from_bytes(_execute(machine, CREATOR, token, call)) for token in TOKENS)

@@ -64,9 +64,9 @@ def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes
     return transactions
 
 
-def built_address(place: int) -> bytes:
-    """Return the address of the contract that `built` deploys from `creations[place]`."""
-    return created_address(BUILDER, place)
+def built_address(index: int) -> bytes:
+    """Return the address of the contract that `built` deploys from `creations[index]`."""
+    return created_address(BUILDER, index)
 
 
 class _EmptyState(StateView):
@@ -100,10 +100,10 @@ def built(creations: Sequence[bytes]) -> dict[str, Any]:
                 "balance": str(change.account.balance),
                 "nonce": str(change.account.nonce),
                 "code": "0x" + changes.codes[change.account.code_hash].hex(),
-                "storage": _storage(change.storage),
+                "storage": _storage_json(change.storage),
             }
     return alloc
 
 
-def _storage(slots: Mapping[int, int]) -> dict[str, str]:
+def _storage_json(slots: Mapping[int, int]) -> dict[str, str]:
     return {hex(slot): hex(value) for slot, value in sorted(slots.items()) if value}

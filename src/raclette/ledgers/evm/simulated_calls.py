@@ -139,7 +139,8 @@ class SimulatedCalls(ABC):
 
         No fee is charged, but the sender must be able to afford it. A message without a gas price sees a base fee of 0.
         """
-        return self._call_free(message, context, state)[0]
+        result, _ = self._call_free(message, context, state)
+        return result
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
@@ -234,7 +235,7 @@ class SimulatedCalls(ABC):
 
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
         precompiles = delegated(fork, lambda: self.machine(context, state))
-        # The client has moved or removed precompiles: `context.precompiles` maps each address to the standard one.
+        # The client has moved or removed precompiles: `context.precompiles` maps each address to its standard address.
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}
         machine = PlainMachine(fork, self.environment(context), reader, watcher, precompiles)

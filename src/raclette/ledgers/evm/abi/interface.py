@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from raclette.ledgers.evm.abi.types import Value, decode, encode, type_called
+from raclette.ledgers.evm.abi.types import Value, decode, encode, parse_type
 from raclette.ledgers.evm.contract import Log
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.hashing import keccak256
@@ -186,8 +186,8 @@ def _mutability(item: Mapping[str, Any]) -> str:
 
 
 def _parse_parameter(item: Mapping[str, Any]) -> Parameter:
-    # `type_called` validates the type and gives its canonical name, such as uint256 for uint.
-    return Parameter(item.get("name", ""), type_called(_type_of(item)).name, item.get("indexed", False))
+    # `parse_type` validates the type and gives its canonical name, such as uint256 for uint.
+    return Parameter(item.get("name", ""), parse_type(_type_of(item)).name, item.get("indexed", False))
 
 
 def _type_of(item: Mapping[str, Any]) -> str:
@@ -206,7 +206,7 @@ def _encode(entry: Entry, arguments: tuple[Value, ...]) -> bytes:
 
 def _read_topic(parameter: Parameter, topic: bytes) -> Value:
     """Decode an indexed value; a topic holds only the hash of a dynamic or composite value."""
-    is_hash = type_called(parameter.type).is_dynamic or parameter.type.endswith(("]", ")"))
+    is_hash = parse_type(parameter.type).is_dynamic or parameter.type.endswith(("]", ")"))
     return topic if is_hash else decode([parameter.type], topic)[0]
 
 

@@ -1,6 +1,6 @@
 """Parsing of function signatures and arguments from the command line, and formatting of results.
 
-*Typed* means entered by the user. A `kind` is the name of a type in Ethereum's contract ABI, such as `uint256`,
+A `kind` is the name of a type in Ethereum's contract ABI, such as `uint256`,
 `address[]` or `(bool,bytes)`. Values are only converted here; the encoder checks that they fit their types.
 """
 
@@ -11,7 +11,7 @@ from typing import Any
 
 from raclette.ledgers.evm.abi import Entry, Value
 from raclette.ledgers.evm.abi.interface import Parameter
-from raclette.ledgers.evm.abi.types import split_types, type_called
+from raclette.ledgers.evm.abi.types import parse_type, split_types
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
@@ -39,7 +39,7 @@ def function_of(text: str) -> Entry:
     outputs, rest = _split_group(parenthesis + tail) if parenthesis else ("", "")
     if match is None or not inputs or not _MODIFIERS.fullmatch(modifiers) or rest.strip(" ;{}"):
         raise ConfigError(f"{text[:80]!r} is not a function signature such as 'transfer(address,uint256)'")
-    return Entry("function", match[1], _parameters(inputs), _parameters(outputs))
+    return Entry("function", match[1], _parse_parameters(inputs), _parse_parameters(outputs))
 
 
 def _split_group(text: str) -> tuple[str, str]:
@@ -52,33 +52,36 @@ def _split_group(text: str) -> tuple[str, str]:
     return "", text
 
 
-def _parameters(group: str) -> tuple[Parameter, ...]:
+def _parse_parameters(group: str) -> tuple[Parameter, ...]:
     """Parse a parenthesised parameter list, such as `(address to, bytes memory data)`."""
     parts = [part.strip() for part in split_types(group[1:-1])]
     if parts in ([], [""]):
         return ()
     # Drop the data location and the parameter name.
     kinds = [re.sub(r"(?<=[\w\])]) [\w$ ]+$", "", part) for part in parts]
-    return tuple(Parameter(name="", type=type_called(kind.replace(" ", "")).name) for kind in kinds)
+    return tuple(Parameter(name="", type=parse_type(kind.replace(" ", "")).name) for kind in kinds)
 
 
-async def values_of(entry: Entry, typed: Sequence[str], find: Find) -> list[Value]:
+async def values_of(entry: Entry, texts: Sequence[str], resolve_address: Find) -> list[Value]:
     """Parse a function's arguments from text. Raises ConfigError."""
-    if len(typed) != len(entry.inputs):
-        raise ConfigError(f"{entry.signature} takes {len(entry.inputs)} values, not {len(typed)}")
-    return [await _parse_value(parameter.type, text, find) for parameter, text in zip(entry.inputs, typed, strict=True)]
+    if len(texts) != len(entry.inputs):
+        raise ConfigError(f"{entry.signature} takes {len(entry.inputs)} values, not {len(texts)}")
+    return [
+        await _parse_value(parameter.type, text, resolve_address)
+        for parameter, text in zip(entry.inputs, texts, strict=True)
+    ]
 
 
-async def _parse_value(kind: str, raw: Any, find: Find) -> Value:
+async def _parse_value(kind: str, raw: Any, resolve_address: Find) -> Value:
     """Parse one argument from text, or from an element of a JSON list."""
     if kind.endswith(("]", ")")):
-        return await _parse_array_or_tuple(kind, raw, find)
+        return await _parse_array_or_tuple(kind, raw, resolve_address)
     if kind == "bool":
         return raw if isinstance(raw, bool) else _YES_OR_NO.get(bare(str(raw)).lower(), raw)
     if not isinstance(raw, str) or kind == "string":
         return raw
     if kind == "address":
-        return await find(raw)
+        return await resolve_address(raw)
     if kind.startswith("bytes"):
         try:
             return parse_hex(raw)
@@ -90,7 +93,7 @@ async def _parse_value(kind: str, raw: Any, find: Find) -> Value:
     return number if isinstance(number, int) else parse_amount(raw, unit="wei")
 
 
-async def _parse_array_or_tuple(kind: str, raw: Any, find: Find) -> Value:
+async def _parse_array_or_tuple(kind: str, raw: Any, resolve_address: Find) -> Value:
     try:
         items = json.loads(raw) if isinstance(raw, str) else raw  # orjson would round integers beyond 64 bits
     except (ValueError, RecursionError):
@@ -103,7 +106,9 @@ async def _parse_array_or_tuple(kind: str, raw: Any, find: Find) -> Value:
             raise ConfigError(f"{kind} has {len(item_kinds)} values, not {len(items)}")
     else:
         item_kinds = [kind[: kind.rindex("[")]] * len(items)
-    return [await _parse_value(item_kind, item, find) for item_kind, item in zip(item_kinds, items, strict=True)]
+    return [
+        await _parse_value(item_kind, item, resolve_address) for item_kind, item in zip(item_kinds, items, strict=True)
+    ]
 
 
 def plain_value(kind: str, value: Value) -> Any:

@@ -21,7 +21,7 @@ from raclette.primitives.errors import DecodeError, Misuse
 Value: TypeAlias = Any
 """int, bool, bytes, str, or a list or tuple of such."""
 
-WORD = 32
+WORD_BYTES = 32
 # Sizes in bytes. A function is an address and a selector.
 _FIXED_SIZES = {"address": 20, "function": 24}
 # Maximum nesting of arrays and tuples, to protect Python's stack.
@@ -41,26 +41,26 @@ class _Reader:
         self.data = data
         self._read_budget = _READ_MAX * len(data)
 
-    def bytes(self, at: int, count: int) -> bytes:
-        self.require(at, count)
+    def bytes(self, offset: int, count: int) -> bytes:
+        self.require(offset, count)
         self._read_budget -= count
         if self._read_budget < 0:
             raise DecodeError("abi-overlap", "the same bytes stand for too many values")
-        return self.data[at : at + count]
+        return self.data[offset : offset + count]
 
-    def number(self, at: int) -> int:
-        return int.from_bytes(self.bytes(at, WORD))
+    def number(self, offset: int) -> int:
+        return int.from_bytes(self.bytes(offset, WORD_BYTES))
 
-    def require(self, at: int, count: int) -> None:
-        if at + count > len(self.data):
-            raise DecodeError("abi-short", f"{len(self.data)} bytes, expected {count} at offset {at}")
+    def require(self, offset: int, count: int) -> None:
+        if offset + count > len(self.data):
+            raise DecodeError("abi-short", f"{len(self.data)} bytes, expected {count} at offset {offset}")
 
 
 class Type(ABC):
-    """An ABI type with its canonical `name`. `head` is the size of its head in bytes."""
+    """An ABI type with its canonical `name`."""
 
     name: str
-    head = WORD
+    head_bytes = WORD_BYTES
     is_dynamic = False
 
     @abstractmethod
@@ -68,8 +68,8 @@ class Type(ABC):
         """Encode a value. Raises Misuse if it does not have this type."""
 
     @abstractmethod
-    def decode(self, reader: _Reader, at: int) -> Value:
-        """Decode the value at offset `at`. Raises DecodeError."""
+    def decode(self, reader: _Reader, offset: int) -> Value:
+        """Decode the value at `offset`. Raises DecodeError."""
 
     def _type_error(self, value: Value) -> Misuse:
         text = repr(value)
@@ -85,10 +85,10 @@ class _Integer(Type):
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, int) or isinstance(value, bool) or not self._min <= value < self._end:
             raise self._type_error(value)
-        return value.to_bytes(WORD, signed=self._signed)
+        return value.to_bytes(WORD_BYTES, signed=self._signed)
 
-    def decode(self, reader: _Reader, at: int) -> int:
-        value = int.from_bytes(reader.bytes(at, WORD), signed=self._signed)
+    def decode(self, reader: _Reader, offset: int) -> int:
+        value = int.from_bytes(reader.bytes(offset, WORD_BYTES), signed=self._signed)
         if not self._min <= value < self._end:
             raise DecodeError("abi-range", f"{value} is no {self.name}")
         return value
@@ -100,10 +100,10 @@ class _Bool(Type):
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, bool):
             raise self._type_error(value)
-        return value.to_bytes(WORD)
+        return value.to_bytes(WORD_BYTES)
 
-    def decode(self, reader: _Reader, at: int) -> bool:
-        value = reader.number(at)
+    def decode(self, reader: _Reader, offset: int) -> bool:
+        value = reader.number(offset)
         if value > 1:
             raise DecodeError("abi-range", f"{value} is no bool")
         return value == 1
@@ -115,15 +115,15 @@ class _FixedBytes(Type):
     def __init__(self, name: str, count: int) -> None:
         self.name = name
         self._count = count
-        self._start = WORD - count if name == "address" else 0
+        self._start = WORD_BYTES - count if name == "address" else 0
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, bytes) or len(value) != self._count:
             raise self._type_error(value)
-        return (bytes(self._start) + value).ljust(WORD, b"\0")
+        return (bytes(self._start) + value).ljust(WORD_BYTES, b"\0")
 
-    def decode(self, reader: _Reader, at: int) -> bytes:
-        word = reader.bytes(at, WORD)
+    def decode(self, reader: _Reader, offset: int) -> bytes:
+        word = reader.bytes(offset, WORD_BYTES)
         value = word[self._start : self._start + self._count]
         if self.encode(value) != word:  # the padding is not all zeros
             raise DecodeError("abi-range", f"0x{word.hex()} is no {self.name}")
@@ -145,10 +145,10 @@ class _Bytes(Type):
             data = value.encode() if isinstance(value, str) else value
         except UnicodeEncodeError:
             raise self._type_error(value) from None
-        return len(data).to_bytes(WORD) + data + bytes(-len(data) % WORD)
+        return len(data).to_bytes(WORD_BYTES) + data + bytes(-len(data) % WORD_BYTES)
 
-    def decode(self, reader: _Reader, at: int) -> bytes | str:
-        data = reader.bytes(at + WORD, reader.number(at))
+    def decode(self, reader: _Reader, offset: int) -> bytes | str:
+        data = reader.bytes(offset + WORD_BYTES, reader.number(offset))
         return data.decode("utf-8", "replace") if self.name == "string" else data
 
 
@@ -159,22 +159,22 @@ class _Array(Type):
         self.name = f"{item.name}[{length or ''}]"
         self._item, self._length = item, length
         self.is_dynamic = length is None or item.is_dynamic
-        self.head = WORD if self.is_dynamic else item.head * (length or 0)
+        self.head_bytes = WORD_BYTES if self.is_dynamic else item.head_bytes * (length or 0)
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, (list, tuple)) or self._length not in (None, len(value)):
             raise self._type_error(value)
-        prefix = len(value).to_bytes(WORD) if self._length is None else b""
+        prefix = len(value).to_bytes(WORD_BYTES) if self._length is None else b""
         return prefix + _encode_group([self._item] * len(value), value)
 
-    def decode(self, reader: _Reader, at: int) -> list[Value]:
+    def decode(self, reader: _Reader, offset: int) -> list[Value]:
         length = self._length
         if length is None:
-            length = reader.number(at)
-            at += WORD
+            length = reader.number(offset)
+            offset += WORD_BYTES
         # Check the untrusted length before a list of that size is allocated.
-        reader.require(at, length * self._item.head)
-        return list(_decode_group([self._item] * length, reader, at))
+        reader.require(offset, length * self._item.head_bytes)
+        return list(_decode_group([self._item] * length, reader, offset))
 
 
 class Tuple(Type):
@@ -184,23 +184,23 @@ class Tuple(Type):
         self.name = f"({','.join(part.name for part in parts)})"
         self._parts = parts
         self.is_dynamic = any(part.is_dynamic for part in parts)
-        self.head = WORD if self.is_dynamic else sum(part.head for part in parts)
+        self.head_bytes = WORD_BYTES if self.is_dynamic else sum(part.head_bytes for part in parts)
 
     def encode(self, value: Value) -> bytes:
         if not isinstance(value, (list, tuple)) or len(value) != len(self._parts):
             raise self._type_error(value)
         return _encode_group(self._parts, value)
 
-    def decode(self, reader: _Reader, at: int) -> tuple[Value, ...]:
-        return tuple(_decode_group(self._parts, reader, at))
+    def decode(self, reader: _Reader, offset: int) -> tuple[Value, ...]:
+        return tuple(_decode_group(self._parts, reader, offset))
 
 
 def _encode_group(kinds: Sequence[Type], values: Sequence[Value]) -> bytes:
-    heads, tails, tail_offset = [], [], sum(kind.head for kind in kinds)
+    heads, tails, tail_offset = [], [], sum(kind.head_bytes for kind in kinds)
     for kind, value in zip(kinds, values, strict=True):
         encoded = kind.encode(value)
         if kind.is_dynamic:
-            heads.append(tail_offset.to_bytes(WORD))
+            heads.append(tail_offset.to_bytes(WORD_BYTES))
             tails.append(encoded)
             tail_offset += len(encoded)
         else:
@@ -209,26 +209,26 @@ def _encode_group(kinds: Sequence[Type], values: Sequence[Value]) -> bytes:
 
 
 def _decode_group(kinds: Iterable[Type], reader: _Reader, start: int) -> Iterator[Value]:
-    at = start
+    offset = start
     for kind in kinds:
-        yield kind.decode(reader, start + reader.number(at) if kind.is_dynamic else at)
-        at += kind.head
+        yield kind.decode(reader, start + reader.number(offset) if kind.is_dynamic else offset)
+        offset += kind.head_bytes
 
 
 @lru_cache(maxsize=1_024)
-def type_called(name: str, nesting: int = 0) -> Type:
+def parse_type(name: str, nesting: int = 0) -> Type:
     """Parse a type name that lies within `nesting` arrays or tuples. Raises Misuse if it is unknown or too deep."""
     if nesting > _NESTING_MAX:
         raise Misuse(f"a type within more than {_NESTING_MAX} others")
     if array := _ARRAY.fullmatch(name):
-        return _Array(type_called(array[1], nesting + 1), int(array[2]) if array[2] else None)
+        return _Array(parse_type(array[1], nesting + 1), int(array[2]) if array[2] else None)
     if name.startswith("(") and name.endswith(")"):
-        return Tuple([type_called(part, nesting + 1) for part in split_types(name[1:-1])])
+        return Tuple([parse_type(part, nesting + 1) for part in split_types(name[1:-1])])
     match = _ELEMENTARY.fullmatch(name)
     kind, size = (match[1], int(match[2] or 0)) if match else ("", 0)
     if kind in ("uint", "int") and size % 8 == 0 and size <= 256:
         return _Integer(size or 256, signed=kind == "int")
-    if kind == "bytes" and 0 < size <= WORD:
+    if kind == "bytes" and 0 < size <= WORD_BYTES:
         return _FixedBytes(name, size)
     if kind in ("bytes", "string") and not size:
         return _Bytes(kind)
@@ -252,9 +252,9 @@ def split_types(names: str) -> Iterator[str]:
 
 def encode(types: Iterable[str], values: Sequence[Value]) -> bytes:
     """Encode values like the arguments of a call. Raises Misuse."""
-    return Tuple([type_called(name) for name in types]).encode(values)
+    return Tuple([parse_type(name) for name in types]).encode(values)
 
 
 def decode(types: Iterable[str], data: bytes) -> tuple[Value, ...]:
     """Decode values, ignoring trailing bytes. Malformed data raises only DecodeError."""
-    return Tuple([type_called(name) for name in types]).decode(_Reader(data), 0)
+    return Tuple([parse_type(name) for name in types]).decode(_Reader(data), 0)

@@ -69,7 +69,7 @@ GAS_MAX = 2**24  # per transaction (EIP-7825)
 # An account whose code is this prefix and an address runs the code of that address (EIP-7702).
 DELEGATION = b"\xef\x01\x00"
 # PUSH1 0 PUSH1 0 REVERT, which costs 6 gas; and the opcode INVALID, which consumes all gas.
-_REVERT, _WASTE = bytes.fromhex("60006000fd"), b"\xfe"
+_REVERT, _INVALID = bytes.fromhex("60006000fd"), b"\xfe"
 
 
 class Program(NamedTuple):
@@ -80,14 +80,14 @@ class Program(NamedTuple):
 
     @property
     def code(self) -> bytes:
-        """PUSH1 value PUSH1 slot SSTORE, for each."""
+        """Bytecode: PUSH1 value, PUSH1 slot, SSTORE for each write, followed by `ending`."""
         return b"".join(bytes((0x60, value, 0x60, slot, 0x55)) for slot, value in self.writes) + self.ending
 
 
 PROGRAMS = (
-    Program(ending=b"\x00"),
+    Program(ending=b"\x00"),  # STOP
     Program(ending=_REVERT),
-    Program(ending=_WASTE),
+    Program(ending=_INVALID),
     Program(((0, 0), (1, 0), (2, 0))),
     Program(((0, 1), (1, 2), (2, 1))),
     Program(((0, 0), (3, 1)), _REVERT),
@@ -96,7 +96,7 @@ CONTRACTS = {(0xC0DE00 + number).to_bytes(20): program for number, program in en
 
 
 class CallResult(NamedTuple):
-    """Remaining gas of a call, and its changes if it succeeded. `CallResult(0)` is a failure that used all gas."""
+    """Remaining gas of a call, and its changes if it succeeded. By default the call has failed."""
 
     gas: int
     succeeded: bool = False
@@ -114,10 +114,10 @@ class EvmModel(BankModel):
         super().__init__(setting)
         rules = setting.parameters
         fork_setting = rules.get("fork", "osaka")
-        self.forks = timetable(fork_setting if isinstance(fork_setting, Mapping) else {FORKS[fork_setting]: 0})
-        self.moves, self.burns = bool(rules.get("movingBaseFee")), bool(rules.get("burnBaseFee"))
-        self.target = rules.get("targetGasLimit", setting.gas_limit)
-        self.most = max(self.target, setting.gas_limit)  # the highest gas limit that any block can have
+        self.forks = fork_activations(fork_setting if isinstance(fork_setting, Mapping) else {FORKS[fork_setting]: 0})
+        self.base_fee_moves, self.burns_base_fee = bool(rules.get("movingBaseFee")), bool(rules.get("burnBaseFee"))
+        self.target_gas_limit = rules.get("targetGasLimit", setting.gas_limit)
+        self.highest_gas_limit = max(self.target_gas_limit, setting.gas_limit)
         self.codes: dict[bytes, bytes] = {}
         self.storage: dict[tuple[bytes, int], int] = {}  # by (account, slot)
         for index in range(ACCOUNTS):
@@ -143,10 +143,11 @@ class EvmModel(BankModel):
         """Return the next base fee (EIP-1559) and gas limit, which moves by less than 1/1024."""
         fee, limit = self.base_fee, self.gas_limit
         gas_target, step = limit // 2, limit // 1024 - 1
-        if self.moves and self.fork_of(self.block) >= LONDON:
+        if self.base_fee_moves and self.fork_of(self.block) >= LONDON:
             change = fee * abs(used - gas_target) // gas_target // 8
             fee = fee + max(1, change) if used > gas_target else fee - change
-        return fee, min(limit + step, self.target) if limit < self.target else max(limit - step, self.target)
+        target = self.target_gas_limit
+        return fee, min(limit + step, target) if limit < target else max(limit - step, target)
 
     def finish(self) -> None:
         """End the block and update base fee and gas limit."""
@@ -157,19 +158,19 @@ class EvmModel(BankModel):
         # Decoding does not know the block, so it accepts what any fork of this chain allows.
         forks = [fork for fork, *_ in self.forks]
         unprotected = bool(self.setting.parameters.get("allowUnprotected"))
-        if not order.is_readable(raw, self.setting.chain, kinds_of(max(forks)), unprotected=unprotected):
+        if not order.is_readable(raw, self.setting.chain, transaction_types(max(forks)), unprotected=unprotected):
             return None
         is_registration = bytes.fromhex(order.to) in (DIRECTORY, ROLL)
         if is_registration and (order.value or not is_valid_request(order, self.setting.chain)):
             return None
-        if order.gas > self.most or not any(is_sound(order, fork) for fork in forks):
+        if order.gas > self.highest_gas_limit or not any(passes_stateless_checks(order, fork) for fork in forks):
             return None
-        fee = 0 if self.moves else self.setting.base_fee
+        fee = 0 if self.base_fee_moves else self.setting.base_fee
         return Reading(order.sender, order.nonce, fee=min(order.cap, fee + order.bid), gas=order.gas)
 
     def admit(self, sent: Sent) -> Standing | None:
         """Check admission, ignoring a moving base fee, which may fall."""
-        order, fee = sent.order, 0 if self.moves else self.base_fee
+        order, fee = sent.order, 0 if self.base_fee_moves else self.base_fee
         balance, cost = self.balances[order.sender], order.gas * order.cap + order.value
         if order.nonce < self.nonces[order.sender] or order.cap < fee or cost > balance:
             return None
@@ -187,7 +188,7 @@ class EvmModel(BankModel):
     def take(self, sent: Sent) -> Done | str:
         """Include a transaction if its gas limit fits; count only the gas that it uses."""
         order, fork = sent.order, self.fork_of(self.block)
-        if order.envelope not in kinds_of(fork) or not is_sound(order, fork):
+        if order.envelope not in transaction_types(fork) or not passes_stateless_checks(order, fork):
             return REFUSED
         if self.used + order.gas > self.gas_limit:
             return FULL
@@ -208,10 +209,10 @@ class EvmModel(BankModel):
         used = order.gas - result.gas
         # EIP-3529 lowered the maximum refund from a half to a fifth of the used gas.
         refund = min(refund + result.refund, used // (5 if fork >= LONDON else 2))
-        used = max(used - refund, floor_of(order, fork))
+        used = max(used - refund, floor_gas(order, fork))
         price = min(order.cap, self.base_fee + order.bid)
         self.pay(sender, -used * price)
-        self.pay(self.block.beneficiary, used * (price - self.base_fee if self.burns else price))
+        self.pay(self.block.beneficiary, used * (price - self.base_fee if self.burns_base_fee else price))
         succeeded = result.succeeded and (not order.to or register(self.registers, order, self.setting.chain))
         return Done(succeeded, used)
 
@@ -234,10 +235,10 @@ class EvmModel(BankModel):
         return refund
 
     def _call(self, order: Order, fork: int) -> CallResult:
-        to, gas = bytes.fromhex(order.to), order.gas - intrinsic(order, fork)
+        to, gas = bytes.fromhex(order.to), order.gas - intrinsic_gas(order, fork)
         code = self.codes.get(to, b"")
         if code.startswith(DELEGATION):
-            code = self.codes.get(code[3:], b"")
+            code = self.codes.get(code[len(DELEGATION) :], b"")
         result = self.run(
             code, to, gas, [slot for owner, *slots in order.access if owner == order.to for slot in slots]
         )
@@ -247,34 +248,36 @@ class EvmModel(BankModel):
             self.storage |= {(to, slot): word for slot, word in result.writes.items()}
         return result
 
-    def run(self, code: bytes, whose: bytes, gas: int, warm: Collection[int] = ()) -> CallResult:
-        """Evaluate code on the storage of the account `whose`. `warm` are its slots in the access list (EIP-2929).
+    def run(self, code: bytes, storage_owner: bytes, gas: int, warm: Collection[int] = ()) -> CallResult:
+        """Evaluate code on an account's storage. `warm` are that account's slots in the access list (EIP-2929).
 
         Code that is none of the PROGRAMS succeeds if it is empty or all zeros (STOP), and fails otherwise.
         """
         program = next((program for program in PROGRAMS if program.code == code), None)
         if program is None:
-            return CallResult(0) if any(code) else CallResult(gas, succeeded=True)
+            return CallResult(gas=0) if any(code) else CallResult(gas, succeeded=True)
         refund = 0
         for slot, word in program.writes:
             gas -= 6  # two PUSH1
-            if gas <= 2_300:  # EIP-2200
-                return CallResult(0)
-            before = self.storage.get((whose, slot), 0)
-            gas -= 0 if slot in warm else 2_100
+            if gas <= 2_300:  # EIP-2200: a call with no more than the stipend may not write
+                return CallResult(gas=0)
+            before = self.storage.get((storage_owner, slot), 0)
+            gas -= 0 if slot in warm else 2_100  # the first access to a slot (EIP-2929)
             # SSTORE's cost for an unchanged value, a changed one, and a slot that was zero.
             gas -= 100 if word == before else 2_900 if before else 20_000
             if gas < 0:
-                return CallResult(0)
-            if before and not word:
+                return CallResult(gas=0)
+            if before and not word:  # clearing a slot earns a refund
                 refund += 4_800 if self.fork_of(self.block) >= LONDON else 15_000
         if program.ending == _REVERT:
             return CallResult(max(0, gas - 6))
-        return CallResult(0) if program.ending == _WASTE else CallResult(gas, True, refund, dict(program.writes))
+        if program.ending == _INVALID:
+            return CallResult(gas=0)
+        return CallResult(gas, succeeded=True, refund=refund, writes=dict(program.writes))
 
     def _create(self, order: Order, fork: int) -> CallResult:
         """Evaluate a creation; PUSH2 size PUSH1 0 RETURN deploys `size` zero bytes."""
-        data, gas, code = order.payload, order.gas - intrinsic(order, fork), b""
+        data, gas, code = order.payload, order.gas - intrinsic_gas(order, fork), b""
         if data[:1] == b"\x61" and data[3:6] == b"\x60\x00\xf3":
             code = bytes(int.from_bytes(data[1:3]))
             words = (len(code) + 31) // 32
@@ -283,9 +286,9 @@ class EvmModel(BankModel):
         elif data.startswith(_REVERT):
             return CallResult(max(0, gas - 6))
         elif data[:1] not in (b"", b"\x00"):
-            return CallResult(0)
+            return CallResult(gas=0)
         if gas < 0 or len(code) > CODE_MAX:
-            return CallResult(0)
+            return CallResult(gas=0)
         created = keccak256(rlp([order.sender, order.nonce]))[12:]
         self.codes[created], self.nonces[created] = code, 1
         self.pay(order.sender, -order.value)
@@ -317,6 +320,7 @@ class EvmModel(BankModel):
             alloc[next(iter(alloc))] |= {"code": "0x00", "nonce": 1}
         fork: Any = list(FORKS)[newest]
         keys = list(FORKS.values())
+        # Sometimes give a schedule, in which the newest fork can begin after genesis.
         if newest > LONDON and random.chance(1, 3):
             begin = random.below(4) if "Block" in keys[newest] else random.choice((0, 1, 2, 12, 13))
             fork = dict.fromkeys(keys[:newest], 0) | {keys[newest]: begin}
@@ -335,18 +339,18 @@ class EvmModel(BankModel):
         if self.sent and random.chance(1, 8):
             return self._draw_again(random)
         fork = self.fork_of(self.block)
-        order = self._draw_deed(random, draw_transfer(random, self), fork)
-        if order.envelope not in kinds_of(fork):
+        order = self._draw_contract_action(random, draw_transfer(random, self), fork)
+        if order.envelope not in transaction_types(fork):
             order = replace(order, envelope=LEGACY, access=())
         to = bytes.fromhex(order.to)
         if to in (DIRECTORY, ROLL):
             order = replace(order, data=draw_data(random, order.signer, self.setting.chain, to).hex())
-        gas = max(intrinsic(order, fork), floor_of(order, fork))
+        gas = max(intrinsic_gas(order, fork), floor_gas(order, fork))
         # Measure what the code needs, so that the gas limit can be drawn right at that boundary.
         dry_run = self.run(self.codes.get(to, b""), to, 10**6)
         if self.codes.get(to) and random.chance(3, 4):
             gas += near(random, 10**6 - dry_run.gas if dry_run.gas else 50_000, 50_000)
-        elif not to:
+        elif not to:  # a creation: the gas formula is that of `_create`, and 0x61 is PUSH2
             size = int.from_bytes(order.payload[1:3]) if order.data.startswith("61") else 0
             words = (size + 31) // 32
             gas += near(random, 6 + 3 * words + words * words // 512 + 200 * size)
@@ -355,25 +359,27 @@ class EvmModel(BankModel):
         # Choose the value, and often move one field to a boundary of its validity.
         return draw_edge_case(random, order, self)
 
-    def _draw_deed(self, random: Random, order: Order, fork: int) -> Order:
+    def _draw_contract_action(self, random: Random, order: Order, fork: int) -> Order:
         """Turn up to half of the orders into calls, creations or delegations."""
         kind = random.below(8)
-        if kind < 2:
+        if kind < 2:  # a call of one of the CONTRACTS
             to = random.choice(list(CONTRACTS)).hex()
             access = ((to, *range(random.below(4))),) if order.envelope and random.chance(1, 2) else ()
             zeros = random.below(3_000) if random.chance(1, 3) else 0
             return replace(order, to=to, access=access, data="", zeros=zeros)
-        if kind == 2:
+        if kind == 2:  # a creation, with one of the kinds of init code that `_create` knows
             size = near(random, 0, 1, 32, 33, CODE_MAX, CODE_MAX)
             data = random.choice(("", "00", "01", _REVERT.hex(), *[f"61{size:04x}6000f3"] * 4))
             zeros = near(random, INITCODE_MAX) - len(data) // 2 if random.chance(1, 20) else random.below(40)
             return replace(order, to="", data=data, zeros=max(0, zeros))
         if kind == 3 and fork >= PRAGUE:
-            grants = tuple(self._draw_grant(random) for _ in range(random.between(0 if random.chance(1, 8) else 1, 3)))
+            grants = tuple(
+                self._draw_authorization(random) for _ in range(random.between(0 if random.chance(1, 8) else 1, 3))
+            )
             return replace(order, envelope=SET_CODE, grants=grants)
         return order
 
-    def _draw_grant(self, random: Random) -> tuple[int, int, str, int]:
+    def _draw_authorization(self, random: Random) -> tuple[int, int, str, int]:
         """Draw an authorization: (signer's number, chain id, delegate's address, nonce)."""
         signer = random.below(ACCOUNTS)
         chain = random.choice((0, self.setting.chain, self.setting.chain, self.setting.chain + 1))
@@ -382,7 +388,7 @@ class EvmModel(BankModel):
         return signer, chain, delegate.hex(), min(NONCE_MAX + 1, near(random, nonce, nonce, nonce + 1))
 
 
-def timetable(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
+def fork_activations(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
     """Return (fork, first number, first time) for each fork that blocks can have.
 
     `begins` maps geth's keys to a block number or a time. Forks that are already superseded at genesis are left out.
@@ -393,14 +399,14 @@ def timetable(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
     return [begin for begin in activations if begin[0] >= first]
 
 
-def kinds_of(fork: int) -> tuple[int, ...]:
+def transaction_types(fork: int) -> tuple[int, ...]:
     """Return the fork's transaction types."""
     later = ((ACCESS_LIST, BERLIN), (DYNAMIC_FEE, LONDON), (SET_CODE, PRAGUE))
     return (LEGACY, *(kind for kind, since in later if fork >= since))
 
 
-def intrinsic(order: Order, fork: int) -> int:
-    """Return the intrinsic gas."""
+def intrinsic_gas(order: Order, fork: int) -> int:
+    """Return the gas charged before execution: for data, a registration, a creation, access list and grants."""
     data = order.payload
     zeros = data.count(0)
     gas = TRANSFER + 4 * zeros + (16 if fork >= ISTANBUL else 68) * (len(data) - zeros)
@@ -410,7 +416,7 @@ def intrinsic(order: Order, fork: int) -> int:
     return gas + sum(2_400 + 1_900 * len(slots) for _, *slots in order.access) + 25_000 * len(order.lent)
 
 
-def floor_of(order: Order, fork: int) -> int:
+def floor_gas(order: Order, fork: int) -> int:
     """Return the floor gas (EIP-7623); requests to directory and validator registry are exempt."""
     if fork < PRAGUE or bytes.fromhex(order.to) in (DIRECTORY, ROLL):
         return 0
@@ -418,8 +424,8 @@ def floor_of(order: Order, fork: int) -> int:
     return TRANSFER + 10 * (data.count(0) + 4 * (len(data) - data.count(0)))
 
 
-def is_sound(order: Order, fork: int) -> bool:
-    """Return whether the order passes the fork's stateless checks."""
+def passes_stateless_checks(order: Order, fork: int) -> bool:
+    """Return whether the order's fees, gas and sizes are valid under the fork, whatever the state."""
     if order.bid > order.cap or order.gas * order.cap + order.value >= 2**256:
         return False
     if fork >= OSAKA and order.gas > GAS_MAX:
@@ -428,7 +434,7 @@ def is_sound(order: Order, fork: int) -> bool:
         return False
     if order.envelope == SET_CODE and not (order.to and order.lent):
         return False
-    return order.gas >= max(intrinsic(order, fork), floor_of(order, fork))
+    return order.gas >= max(intrinsic_gas(order, fork), floor_gas(order, fork))
 
 
 MODEL = EvmModel

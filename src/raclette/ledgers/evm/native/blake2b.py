@@ -8,17 +8,17 @@ unrolled.
 
 from __future__ import annotations
 
-from raclette.ledgers.evm.precompiles.blake2f import ORDERS, START
+from raclette.ledgers.evm.precompiles.blake2f import IV, SIGMA
 from raclette.primitives.kernel import inline, load8, load64, rotate_left, store64, u64, unrolled
 
-_IV = START
+_IV = IV
 # The message schedule, flattened: for each of ten rounds, the order in which it takes the block's 16 words.
-_SIGMA = tuple(word for order in ORDERS for word in order)
+_FLAT_SIGMA = tuple(word for order in SIGMA for word in order)
 # The words form four rows of four. A round has eight mixes: the four columns, then the four diagonals. Mix i takes word
 # i % 4 of the first row, and from the other rows the words at index i of these tables.
-_SECOND = (4, 5, 6, 7, 5, 6, 7, 4)
-_THIRD = (8, 9, 10, 11, 10, 11, 8, 9)
-_FOURTH = (12, 13, 14, 15, 15, 12, 13, 14)
+_ROW_B = (4, 5, 6, 7, 5, 6, 7, 4)
+_ROW_C = (8, 9, 10, 11, 10, 11, 8, 9)
+_ROW_D = (12, 13, 14, 15, 15, 12, 13, 14)
 
 
 @inline
@@ -56,9 +56,12 @@ def compress(rounds: u64, source: u64, to: u64) -> None:
                 break
             rounds -= 1
             for mix in unrolled(8):
-                a, b, c, d = words[mix % 4], words[_SECOND[mix]], words[_THIRD[mix]], words[_FOURTH[mix]]
-                first, second = block[_SIGMA[16 * round_index + 2 * mix]], block[_SIGMA[16 * round_index + 2 * mix + 1]]
+                a, b, c, d = words[mix % 4], words[_ROW_B[mix]], words[_ROW_C[mix]], words[_ROW_D[mix]]
+                first, second = (
+                    block[_FLAT_SIGMA[16 * round_index + 2 * mix]],
+                    block[_FLAT_SIGMA[16 * round_index + 2 * mix + 1]],
+                )
                 a, b, c, d = _mix(a, b, c, d, first, second)
-                words[mix % 4], words[_SECOND[mix]], words[_THIRD[mix]], words[_FOURTH[mix]] = a, b, c, d
+                words[mix % 4], words[_ROW_B[mix]], words[_ROW_C[mix]], words[_ROW_D[mix]] = a, b, c, d
     for index in unrolled(8):
         store64(to + 8 * index, load64(source + 8 * index) ^ words[index] ^ words[index + 8])

@@ -1,8 +1,8 @@
 """Point addition and scalar multiplication on BN254, y**2 = x**3 + 3, for the EVM's precompiles (EIP-196).
 
 These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.curve` is the Python
-reference. `words` and `to` are the memory addresses of input and output, where a point is two big-endian 32-byte words,
-both zero for infinity. Intermediate values are in Montgomery form: `enter` converts to it, and `leave` back.
+reference. `source` and `to` are the memory addresses of input and output, where a point is two big-endian 32-byte
+words, both zero for infinity. Intermediate values are in Montgomery form (see `bn254_field`).
 
 `add`, `subtract`, `multiply` and `invert` work modulo PRIME, and ONE is 1 in Montgomery form. Loads and stores are
 little-endian, hence `swap_bytes`.
@@ -10,46 +10,55 @@ little-endian, hence `swap_bytes`.
 
 from __future__ import annotations
 
-from raclette.ledgers.evm.native.bn254_field import ONE, PRIME, add, enter, invert, leave, multiply, subtract
+from raclette.ledgers.evm.native.bn254_field import (
+    ONE,
+    PRIME,
+    add,
+    from_montgomery,
+    invert,
+    multiply,
+    subtract,
+    to_montgomery,
+)
 from raclette.ledgers.evm.precompiles.bn254 import field
 from raclette.primitives.kernel import fill, inline, leading_zeros, load256, store256, swap_bytes, u64, u256
 
 _ORDER = field.ORDER  # the number of points on the curve, a prime
 
 
-def is_point(x: u256, y: u256) -> bool:
+def is_valid_point(x: u256, y: u256) -> bool:
     """Return whether the coordinates, not in Montgomery form, are on the curve or infinity."""
     if x >= PRIME or y >= PRIME:
         return False
     if x == 0 and y == 0:
         return True
-    mont_x, mont_y = enter(x), enter(y)
+    mont_x, mont_y = to_montgomery(x), to_montgomery(y)
     three = add(ONE, add(ONE, ONE))
     return multiply(mont_y, mont_y) == add(multiply(multiply(mont_x, mont_x), mont_x), three)
 
 
-def add_points(words: u64, to: u64) -> bool:
-    """Add the two points at `words` and store the sum at `to`. Return False if one is invalid."""
-    ax, ay = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
-    bx, by = swap_bytes(load256(words + 64)), swap_bytes(load256(words + 96))
-    if not is_point(ax, ay) or not is_point(bx, by):
+def add_points(source: u64, to: u64) -> bool:
+    """Add the two points at `source` and store the sum at `to`. Return False if one is invalid."""
+    ax, ay = swap_bytes(load256(source)), swap_bytes(load256(source + 32))
+    bx, by = swap_bytes(load256(source + 64)), swap_bytes(load256(source + 96))
+    if not is_valid_point(ax, ay) or not is_valid_point(bx, by):
         return False
     fill(to, 0, 64)  # start with 64 zero bytes, the point at infinity
     if ax == 0 and ay == 0:
-        _put(to, bx, by)
+        _store_point(to, bx, by)
     elif bx == 0 and by == 0:
-        _put(to, ax, ay)
+        _store_point(to, ax, ay)
     elif ax != bx or ay == by:  # otherwise the points are inverses, and the sum stays infinity
-        _add_different(to, enter(ax), enter(ay), enter(bx), enter(by))
+        _add_finite_points(to, to_montgomery(ax), to_montgomery(ay), to_montgomery(bx), to_montgomery(by))
     return True
 
 
-def _put(to: u64, x: u256, y: u256) -> None:
+def _store_point(to: u64, x: u256, y: u256) -> None:
     store256(to, swap_bytes(x))
     store256(to + 32, swap_bytes(y))
 
 
-def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
+def _add_finite_points(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
     """Store the sum of two finite points, by chord or tangent. They may be equal, but must not be inverses."""
     rise, run = subtract(by, ay), subtract(bx, ax)
     if ax == bx:
@@ -57,27 +66,29 @@ def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
         rise, run = add(square, add(square, square)), add(ay, ay)
     slope = multiply(rise, invert(run))
     x = subtract(subtract(multiply(slope, slope), ax), bx)
-    _put(to, leave(x), leave(subtract(multiply(slope, subtract(ax, x)), ay)))
+    _store_point(to, from_montgomery(x), from_montgomery(subtract(multiply(slope, subtract(ax, x)), ay)))
 
 
-def multiply_point(words: u64, to: u64) -> bool:
-    """Multiply the point at `words` by the scalar after it. Return False if the point is invalid."""
-    x, y = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
-    scalar = swap_bytes(load256(words + 64))
-    if not is_point(x, y):
+def multiply_point(source: u64, to: u64) -> bool:
+    """Multiply the point at `source` by the scalar after it. Return False if the point is invalid."""
+    x, y = swap_bytes(load256(source)), swap_bytes(load256(source + 32))
+    scalar = swap_bytes(load256(source + 64))
+    if not is_valid_point(x, y):
         return False
     while scalar >= _ORDER:
         scalar -= _ORDER
     fill(to, 0, 64)
     if scalar != 0 and (x != 0 or y != 0):
-        x, y, z = _multiply(enter(x), enter(y), scalar)
+        x, y, z = _multiply_jacobian(to_montgomery(x), to_montgomery(y), scalar)
         z_inverse = invert(z)
         square = multiply(z_inverse, z_inverse)
-        _put(to, leave(multiply(x, square)), leave(multiply(y, multiply(square, z_inverse))))
+        _store_point(
+            to, from_montgomery(multiply(x, square)), from_montgomery(multiply(y, multiply(square, z_inverse)))
+        )
     return True
 
 
-def _multiply(px: u256, py: u256, scalar: u256) -> tuple[u256, u256, u256]:
+def _multiply_jacobian(px: u256, py: u256, scalar: u256) -> tuple[u256, u256, u256]:
     """Double and add in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
 
     Requires a finite point and 0 < scalar < group order, so that no step meets infinity or adds equal points. Source:

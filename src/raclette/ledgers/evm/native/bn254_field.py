@@ -1,7 +1,7 @@
 """Native field arithmetic of BN254 in Montgomery form. `precompiles.bn254.field` is the Python reference.
 
 x is stored as x * 2**256, so products need no division (Montgomery, Modular Multiplication Without Trial Division,
-1985); `enter` and `leave` convert. An Fp2 element is a + b*i with i * i = -1, in 512 bits with b above a. An Fp12
+1985). An Fp2 element is a + b*i with i * i = -1, in 512 bits with b above a. An Fp12
 element is six of them at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
 
 The EVM's elliptic-curve precompiles use these functions, which are compiled to machine code
@@ -21,7 +21,7 @@ FP12_BYTES = 6 * FP2_BYTES
 _RADIX = 2**256
 ONE = _RADIX % PRIME
 _RADIX_SQUARED = _RADIX**2 % PRIME
-_PRIME_DIGITS = tuple(PRIME >> 64 * place & 2**64 - 1 for place in range(4))
+_PRIME_DIGITS = tuple(PRIME >> 64 * position & 2**64 - 1 for position in range(4))
 # -1 / PRIME modulo 2**64. A digit has 64 bits, and digits are listed lowest first.
 _NEGATED_INVERSE = -pow(PRIME, -1, 2**64) % 2**64
 # Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5.
@@ -45,11 +45,11 @@ def multiply(a: u256, b: u256) -> u256:
             reduced = factor * _PRIME_DIGITS[index + 1] + u128(u64(product)) + (reduced >> 64)
             total[index] = u64(reduced)
         total[3] = u64(product >> 64) + u64(reduced >> 64)
-    return _below(u256(total[0]) | u256(total[1]) << 64 | u256(total[2]) << 128 | u256(total[3]) << 192)
+    return _reduce_once(u256(total[0]) | u256(total[1]) << 64 | u256(total[2]) << 128 | u256(total[3]) << 192)
 
 
 @inline
-def _below(a: u256) -> u256:
+def _reduce_once(a: u256) -> u256:
     """Reduce a value that is less than twice the prime."""
     return a - PRIME if a >= PRIME else a
 
@@ -57,7 +57,7 @@ def _below(a: u256) -> u256:
 @inline
 def add(a: u256, b: u256) -> u256:
     """Return a + b."""
-    return _below(a + b)
+    return _reduce_once(a + b)
 
 
 @inline
@@ -67,13 +67,13 @@ def subtract(a: u256, b: u256) -> u256:
 
 
 @inline
-def enter(a: u256) -> u256:
+def to_montgomery(a: u256) -> u256:
     """Convert a reduced number to Montgomery form."""
     return multiply(a, _RADIX_SQUARED)
 
 
 @inline
-def leave(a: u256) -> u256:
+def from_montgomery(a: u256) -> u256:
     """Convert from Montgomery form."""
     return multiply(a, 1)
 
@@ -169,7 +169,7 @@ def invert_fp2(a: u512) -> u512:
     return scale(conjugate(a), invert(norm))
 
 
-def times_root(a: u512) -> u512:
+def multiply_by_w6(a: u512) -> u512:
     """Multiply by 9 + i, which is w**6."""
     twice = add_fp2(a, a)
     eight = add_fp2(add_fp2(twice, twice), add_fp2(twice, twice))
@@ -191,7 +191,7 @@ def multiply_fp12(to: u64, a: u64, b: u64) -> None:
             at = product + FP2_BYTES * (a_degree + b_degree)
             store_fp2(at, add_fp2(load_fp2(at), multiply_fp2(factor, load_fp2(b + FP2_BYTES * b_degree))))
     for index in range(6):
-        wrapped = times_root(load_fp2(product + FP12_BYTES + FP2_BYTES * index))
+        wrapped = multiply_by_w6(load_fp2(product + FP12_BYTES + FP2_BYTES * index))
         store_fp2(to + FP2_BYTES * index, add_fp2(load_fp2(product + FP2_BYTES * index), wrapped))
 
 
@@ -245,26 +245,26 @@ def square_of_norm_one(to: u64, a: u64) -> None:
     The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3. `first` and `first_w3` are
     the u and v of A**2; `second` and `third` belong to B**2 and C**2 in the same way.
     """
-    first, first_w3 = _square_half(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
-    second, second_w3 = _square_half(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
-    third, third_w3 = _square_half(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))
+    first, first_w3 = _square_fp4(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
+    second, second_w3 = _square_fp4(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
+    third, third_w3 = _square_fp4(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))
     # The last argument is 1 for odd powers of w, whose old coefficient is added rather than subtracted.
-    _put_square(to, a, 0, first, 0)
-    _put_square(to, a, 1, times_root(third_w3), 1)
-    _put_square(to, a, 2, second, 0)
-    _put_square(to, a, 3, first_w3, 1)
-    _put_square(to, a, 4, third, 0)
-    _put_square(to, a, 5, second_w3, 1)
+    _store_square_coefficient(to, a, 0, first, 0)
+    _store_square_coefficient(to, a, 1, multiply_by_w6(third_w3), 1)
+    _store_square_coefficient(to, a, 2, second, 0)
+    _store_square_coefficient(to, a, 3, first_w3, 1)
+    _store_square_coefficient(to, a, 4, third, 0)
+    _store_square_coefficient(to, a, 5, second_w3, 1)
 
 
-def _square_half(a: u512, b: u512) -> tuple[u512, u512]:
+def _square_fp4(a: u512, b: u512) -> tuple[u512, u512]:
     """Return (c, d) such that (a + b * w**3)**2 = c + d * w**3."""
     product = multiply_fp2(a, b)
-    return add_fp2(square_fp2(a), times_root(square_fp2(b))), add_fp2(product, product)
+    return add_fp2(square_fp2(a), multiply_by_w6(square_fp2(b))), add_fp2(product, product)
 
 
-def _put_square(to: u64, a: u64, degree: u64, square: u512, adds: u64) -> None:
-    """Store the coefficient of w**degree: 3 * square plus (if `adds`) or minus twice that coefficient of `a`."""
+def _store_square_coefficient(to: u64, a: u64, degree: u64, square: u512, adds_old: u64) -> None:
+    """Store the coefficient of w**degree: 3 * square plus (if `adds_old`) or minus twice that coefficient of `a`."""
     old = load_fp2(a + FP2_BYTES * degree)
-    change = add_fp2(square, old) if adds else subtract_fp2(square, old)
+    change = add_fp2(square, old) if adds_old else subtract_fp2(square, old)
     store_fp2(to + FP2_BYTES * degree, add_fp2(add_fp2(change, change), square))

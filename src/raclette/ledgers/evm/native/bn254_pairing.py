@@ -1,7 +1,7 @@
 """Optimal ate pairing on BN254 for the EVM's precompile (EIP-197).
 
 These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.pairing` is the Python
-reference. Numbers are in Montgomery form, to which `enter` converts. An Fp2 element is a u512. An Fp12 element, a
+reference. Numbers are in Montgomery form (see `bn254_field`). An Fp2 element is a u512. An Fp12 element, a
 polynomial in w over Fp2, is passed by its address (u64), and operations on it store into their first argument.
 
 A pair is a point P of the curve and a point Q of its twist over Fp2. The running multiple of Q has homogeneous
@@ -14,7 +14,7 @@ al., Faster Explicit Formulas for Computing Pairings over Ordinary Curves (EUROC
 
 from __future__ import annotations
 
-from raclette.ledgers.evm.native.bn254_curve import is_point
+from raclette.ledgers.evm.native.bn254_curve import is_valid_point
 from raclette.ledgers.evm.native.bn254_field import (
     FP2_BYTES,
     FP12_BYTES,
@@ -24,7 +24,6 @@ from raclette.ledgers.evm.native.bn254_field import (
     add_fp2,
     conjugate,
     conjugate_fp12,
-    enter,
     fp2,
     frobenius,
     invert_fp12,
@@ -37,19 +36,20 @@ from raclette.ledgers.evm.native.bn254_field import (
     square_of_norm_one,
     store_fp2,
     subtract_fp2,
+    to_montgomery,
 )
 from raclette.ledgers.evm.precompiles.bn254 import pairing
 from raclette.primitives.kernel import copy, fill, load64, load256, scratch, swap_bytes, u64, u256, u512
 
 _RADIX = 2**256
 # The constant of the twist's equation y**2 = x**3 + _B.
-_B = sum(part * _RADIX % PRIME << 256 * place for place, part in enumerate(pairing.B))
+_B = sum(part * _RADIX % PRIME << 256 * position for position, part in enumerate(pairing.B))
 # 1 / 2 in the field.
 _HALF = (PRIME + 1) // 2 * _RADIX % PRIME
 # Signed binary digits of 6X + 2 and of X, highest first and without the leading 1. The digit -1 is stored as 2.
-_LOOP = tuple(digit % 3 for digit in pairing.LOOP)
+_LOOP_DIGITS = tuple(digit % 3 for digit in pairing.LOOP_DIGITS)
 _X_DIGITS = tuple(digit % 3 for digit in pairing.X_DIGITS)
-_LOOP_LENGTH, _X_LENGTH = len(_LOOP), len(_X_DIGITS)
+_LOOP_LENGTH, _X_LENGTH = len(_LOOP_DIGITS), len(_X_DIGITS)
 _PAIR_BYTES = 192  # six big-endian words: P's x and y, then Q's x and y, each with its imaginary part first
 
 
@@ -61,10 +61,10 @@ def check_pairing(source: u64, length: u64) -> u64:
         return 2
     for index in range(length // _PAIR_BYTES):
         set_one(factor)
-        if not _pair(source + _PAIR_BYTES * index, factor):
+        if not _evaluate_pair(source + _PAIR_BYTES * index, factor):
             return 2
         multiply_fp12(product, product, factor)
-    _raise(product)  # one final exponentiation serves all pairs
+    _final_exponentiation(product)  # one final exponentiation serves all pairs
     # Compare the product with one, eight bytes at a time.
     set_one(factor)
     for digit in range(FP12_BYTES // 8):
@@ -73,7 +73,7 @@ def check_pairing(source: u64, length: u64) -> u64:
     return 1
 
 
-def _pair(source: u64, factor: u64) -> bool:
+def _evaluate_pair(source: u64, factor: u64) -> bool:
     """Store in `factor` the pairing of the pair at `source`, without the final exponentiation.
 
     `factor` must be one on entry, and is one on return if P or Q is infinity (zeros). Return False for invalid points.
@@ -81,23 +81,23 @@ def _pair(source: u64, factor: u64) -> bool:
     x, y = swap_bytes(load256(source)), swap_bytes(load256(source + 32))
     x1, x0 = swap_bytes(load256(source + 64)), swap_bytes(load256(source + 96))
     y1, y0 = swap_bytes(load256(source + 128)), swap_bytes(load256(source + 160))
-    if not is_point(x, y):
+    if not is_valid_point(x, y):
         return False
     if x0 | x1 | y0 | y1 == 0:
         return True
     if x0 >= PRIME or x1 >= PRIME or y0 >= PRIME or y1 >= PRIME:
         return False
-    qx, qy = fp2(enter(x0), enter(x1)), fp2(enter(y0), enter(y1))
+    qx, qy = fp2(to_montgomery(x0), to_montgomery(x1)), fp2(to_montgomery(y0), to_montgomery(y1))
     if square_fp2(qy) != add_fp2(multiply_fp2(square_fp2(qx), qx), _B):
         return False
-    if not _loop(factor, enter(x), enter(y), qx, qy):
+    if not _miller_loop(factor, to_montgomery(x), to_montgomery(y), qx, qy):
         return False
     if x == 0 and y == 0:  # tested only now, because the loop also validates Q
         set_one(factor)
     return True
 
 
-def _loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
+def _miller_loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
     """Run Miller's loop, accumulating its result in `value`; return False if Q is not in the pairing's subgroup.
 
     The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) if and only if
@@ -110,28 +110,28 @@ def _loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
     minus_qy = subtract_fp2(0, qy)
     for index in range(_LOOP_LENGTH):
         multiply_fp12(value, value, value)
-        _double(value, point, px, py)
-        digit = _LOOP[index]
+        _doubling_step(value, point, px, py)
+        digit = _LOOP_DIGITS[index]
         if digit:
-            _add(value, point, px, py, qx, qy if digit == 1 else minus_qy)
-    ax, ay = _raise_point(qx, qy)
-    _add(value, point, px, py, ax, ay)
-    ax, ay = _raise_point(ax, ay)
-    _add(value, point, px, py, ax, subtract_fp2(0, ay))
-    ax, ay = _raise_point(ax, ay)
+            _addition_step(value, point, px, py, qx, qy if digit == 1 else minus_qy)
+    ax, ay = _frobenius_point(qx, qy)
+    _addition_step(value, point, px, py, ax, ay)
+    ax, ay = _frobenius_point(ax, ay)
+    _addition_step(value, point, px, py, ax, subtract_fp2(0, ay))
+    ax, ay = _frobenius_point(ax, ay)
     z = load_fp2(point + 2 * FP2_BYTES)
-    x_fits = load_fp2(point) == multiply_fp2(ax, z)
-    y_fits = load_fp2(point + FP2_BYTES) == subtract_fp2(0, multiply_fp2(ay, z))
-    return z != 0 and x_fits and y_fits
+    x_matches = load_fp2(point) == multiply_fp2(ax, z)
+    y_matches = load_fp2(point + FP2_BYTES) == subtract_fp2(0, multiply_fp2(ay, z))
+    return z != 0 and x_matches and y_matches
 
 
-def _raise_point(x: u512, y: u512) -> tuple[u512, u512]:
+def _frobenius_point(x: u512, y: u512) -> tuple[u512, u512]:
     """Apply the Frobenius map to a point of the twist."""
     # The map multiplies w**k by ROOT_POWERS[k], and the twist's (x, y) stands for (x * w**2, y * w**3).
     return multiply_fp2(conjugate(x), ROOT_POWERS[2]), multiply_fp2(conjugate(y), ROOT_POWERS[3])
 
 
-def _double(value: u64, point: u64, px: u256, py: u256) -> None:
+def _doubling_step(value: u64, point: u64, px: u256, py: u256) -> None:
     """Double the point, and multiply `value` by the tangent, taken at (px, py)."""
     x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
     # With e = 3 * _B * z**2, f = 3e, g = (y**2 + f) / 2 and h = 2yz, the doubled point is (xy / 2 * (y**2 - f), g**2 -
@@ -147,10 +147,10 @@ def _double(value: u64, point: u64, px: u256, py: u256) -> None:
     store_fp2(point + FP2_BYTES, subtract_fp2(square_fp2(g), add_fp2(e2, add_fp2(e2, e2))))
     store_fp2(point + 2 * FP2_BYTES, multiply_fp2(y2, h))
     w_term = scale(add_fp2(x2, add_fp2(x2, x2)), px)
-    _times_line(value, subtract_fp2(0, scale(h, py)), w_term, subtract_fp2(e, y2))
+    _multiply_by_line(value, subtract_fp2(0, scale(h, py)), w_term, subtract_fp2(e, y2))
 
 
-def _add(value: u64, point: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
+def _addition_step(value: u64, point: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
     """Add (qx, qy) to the point, and multiply `value` by the line through both, taken at (px, py)."""
     x, y, z = load_fp2(point), load_fp2(point + FP2_BYTES), load_fp2(point + 2 * FP2_BYTES)
     # The line's slope is rise / run. The sum is (run * h, rise * (g - h) - run**3 * y, run**3 * z).
@@ -163,10 +163,10 @@ def _add(value: u64, point: u64, px: u256, py: u256, qx: u512, qy: u512) -> None
     store_fp2(point + FP2_BYTES, subtract_fp2(multiply_fp2(rise, subtract_fp2(g, h)), multiply_fp2(run3, y)))
     store_fp2(point + 2 * FP2_BYTES, multiply_fp2(run3, z))
     w3_term = subtract_fp2(multiply_fp2(rise, qx), multiply_fp2(run, qy))
-    _times_line(value, scale(run, py), subtract_fp2(0, scale(rise, px)), w3_term)
+    _multiply_by_line(value, scale(run, py), subtract_fp2(0, scale(rise, px)), w3_term)
 
 
-def _times_line(value: u64, constant: u512, w_term: u512, w3_term: u512) -> None:
+def _multiply_by_line(value: u64, constant: u512, w_term: u512, w3_term: u512) -> None:
     """Multiply `value` by constant + w_term * w + w3_term * w**3."""
     line = scratch(FP12_BYTES)
     fill(line, 0, FP12_BYTES)
@@ -190,7 +190,7 @@ def _power_x(to: u64, a: u64) -> None:
     copy(to, result, FP12_BYTES)
 
 
-def _raise(value: u64) -> None:
+def _final_exponentiation(value: u64) -> None:
     """Apply the final exponentiation, by a multiple of (prime**12 - 1) / order.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.

@@ -1,18 +1,19 @@
 """Entry to and exit from call frames in the compiled EVM: calls, contract creation and SELFDESTRUCT.
 
 These functions are compiled to machine code (`raclette.primitives.kernel`). A record such as `Account` is a pointer, so
-`not u64(account)` tests for null. Stack items have 32 bytes, and the top one is at `frame.top - 32`. `change64` and
-`change256` are writes that a revert undoes; `visit` warms an account and returns the gas for a cold access (EIP-2929).
+`not u64(account)` tests for null. Stack items have 32 bytes, and the top one is at `frame.top - 32`. A revert undoes
+journalled stores. `access_account` warms an account and returns the extra gas if it was cold (EIP-2929).
 
 Most functions return a code of `layout`: CONTINUE, an *ending* (how the frame ended), or a request (ASK_*) to the
 *host*, the Python side, for state or for *room* in a buffer. The instruction is then repeated, so a request must
-precede any write to the frame (gas, `pc`, stack, memory size), the logs or an account, including warming it. `expand`
-may come first: it only zeroes unused memory, and returns the new size and gas without storing them. Only the requests
-of `begin` and `finish` follow such writes: after them, execution resumes in `finish`.
+precede any write to the frame (gas, `pc`, stack, memory size), the logs or an account, including warming it.
+`expand_memory` may come first: it only zeroes unused memory, and returns the new size and gas without storing them.
+Only the requests of `begin_call` and `finish_frame` follow such writes: after them, execution resumes in
+`finish_frame`.
 
 A buffer of the machine, such as `logs` or `returned` (the return data), is filled up to `…_next` and ends at `…_end`.
 `account_at` returns null for an account that is not loaded, and notes its address for ASK_ACCOUNT. `touch` makes an
-account exist; from EIP-161 on it is deleted again if it is *dead* (empty) after the transaction.
+account exist; from EIP-161 on it is deleted again if it is empty after the transaction.
 """
 
 from __future__ import annotations
@@ -42,23 +43,23 @@ from raclette.ledgers.evm.native.layout import (
     LogHead,
     Machine,
 )
-from raclette.ledgers.evm.native.memory import end_of, expand, words_of
+from raclette.ledgers.evm.native.memory import expand_memory, range_end, words_of
 from raclette.ledgers.evm.native.precompiles import run_precompile
 from raclette.ledgers.evm.native.state import (
+    access_account,
     account_at,
     ask_code,
     ask_room,
-    change64,
-    change256,
     has_code,
-    is_dead,
+    is_absent_or_empty,
+    is_nearly_full,
     is_precompile,
-    is_tight,
+    journalled_store64,
+    journalled_store256,
     set_balance,
     touch,
     transfer,
     undo,
-    visit,
 )
 from raclette.ledgers.evm.opcodes import Op
 from raclette.ledgers.evm.schedule import (
@@ -93,21 +94,21 @@ ADDRESS_MASK = 2**160 - 1
 CODE_BYTES_MAX = 24_576  # EIP-170
 INIT_BYTES_MAX = 49_152  # EIP-3860
 NONCE_END = 2**64 - 1  # EIP-2681: an account with this nonce cannot raise it further
-# Zero bytes after a code: a truncated last PUSH reads them, and the next one acts as STOP.
-PADDING = 64
+# Zero bytes that follow all bytecode. A truncated last PUSH reads its operand from them, and the next zero is a STOP.
+CODE_PADDING_BYTES = 64
 
 
-def step(machine: Machine, frame: Frame) -> u64:
+def execute_call_opcode(machine: Machine, frame: Frame) -> u64:
     """Execute a call, creation or SELFDESTRUCT; return CONTINUE, the frame's ending or a request to the host."""
-    # An instruction needs STEP_BYTES free in each buffer that it appends to. `is_tight` checks those for the state.
-    if is_tight(machine) or machine.logs_next + STEP_BYTES > machine.logs_end:
+    # An instruction needs STEP_BYTES free in each buffer that it appends to.
+    if is_nearly_full(machine) or machine.logs_next + STEP_BYTES > machine.logs_end:
         return ask_room(machine, 0)  # no bytes are needed beyond that reserve
     operation = load8(frame.code.text + frame.pc)  # `text` points to the bytecode
     match operation:
         case Op.CREATE | Op.CREATE2:
             return _create(machine, frame, operation)
         case Op.SELFDESTRUCT:
-            return _destruct(machine, frame)
+            return _self_destruct(machine, frame)
         case _:
             return _call(machine, frame, operation)
 
@@ -115,7 +116,7 @@ def step(machine: Machine, frame: Frame) -> u64:
 # Calls
 
 
-def code_of(machine: Machine, account: Account) -> u64:
+def require_code(machine: Machine, account: Account) -> u64:
     """Return CONTINUE if the code for a call of this account is loaded, else the request to the host."""
     if not has_code(account):
         return CONTINUE
@@ -132,10 +133,10 @@ def code_of(machine: Machine, account: Account) -> u64:
     return CONTINUE
 
 
-def runs(machine: Machine, account: Account) -> Code:
+def code_to_run(machine: Machine, account: Account) -> Code:
     """Return the code that a call of this account runs, or 0. Follows at most one delegation (EIP-7702).
 
-    `code_of` must have returned CONTINUE for the account.
+    `require_code` must have returned CONTINUE for the account.
     """
     if not has_code(account):
         return Code(0)
@@ -150,38 +151,44 @@ def runs(machine: Machine, account: Account) -> Code:
 def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
     """Execute CALL, CALLCODE, DELEGATECALL or STATICCALL up to the start of the child frame.
 
-    The operands from the top are gas, address, value (only for CALL and CALLCODE), and then, below `base`, the input's
-    offset and length and the output's offset and length.
+    The operands from the top are gas, address, value (only for CALL and CALLCODE), and then, below `ranges_top`, the
+    input's offset and length and the output's offset and length.
     """
     top = frame.top
     target = load256(top - 64) & ADDRESS_MASK
     account = account_at(machine, target)
     if not u64(account):
         return ASK_ACCOUNT
-    status = code_of(machine, account)
+    status = require_code(machine, account)
     if status != CONTINUE:
         return status
     with_value = operation in (Op.CALL, Op.CALLCODE)
     value = load256(top - 96) if with_value else 0
     if operation == Op.CALL and frame.static and value != 0:
         return WRITE_PROTECTED
-    base = top - 96 if with_value else top - 64
-    gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)
-    # Grow the memory over the input, then the output. `expand` returns the new size and the gas left, or NO_GAS.
-    size, gas = expand(machine, frame.memory, frame.memory_size, end_of(load256(base - 32), load256(base - 64)), gas)
+    ranges_top = top - 96 if with_value else top - 64
+    gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)  # deduct the opcode's fixed gas
+    # Grow the memory over the input, then the output. `expand_memory` returns the new size and the gas left, or NO_GAS.
+    memory_size, gas = expand_memory(
+        machine, frame.memory, frame.memory_size, range_end(load256(ranges_top - 32), load256(ranges_top - 64)), gas
+    )
     if gas != NO_GAS:
-        size, gas = expand(machine, frame.memory, size, end_of(load256(base - 96), load256(base - 128)), gas)
+        memory_size, gas = expand_memory(
+            machine, frame.memory, memory_size, range_end(load256(ranges_top - 96), load256(ranges_top - 128)), gas
+        )
     if gas == NO_GAS:
         return OUT_OF_GAS
-    price = visit(machine, account) + _price_of_delegate(machine, account)
+    # Charge for the account access, the value transfer and a new account. From here on the instruction has effects.
+    gas_cost = access_account(machine, account) + _access_delegate(machine, account)
     if value != 0:
-        price += GAS_CALL_VALUE
-    if operation == Op.CALL and _makes_account(machine, account, value):
-        price += GAS_NEW_ACCOUNT
-    if gas < price:
+        gas_cost += GAS_CALL_VALUE
+    if operation == Op.CALL and _creates_account(machine, account, value):
+        gas_cost += GAS_NEW_ACCOUNT
+    if gas < gas_cost:
         return OUT_OF_GAS
-    gas -= price
-    child_gas = gas - gas // 64  # EIP-150
+    gas -= gas_cost
+    # Forward the requested gas, but at most 63/64 of what is left (EIP-150).
+    child_gas = gas - gas // 64
     if load256(top - 32) < u256(child_gas):
         child_gas = u64(load256(top - 32))
     # Before EIP-150 the requested gas is not capped, and asking for too much fails.
@@ -190,18 +197,18 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
             return OUT_OF_GAS
         child_gas = u64(load256(top - 32))
     frame.gas = gas - child_gas
-    frame.memory_size = size
-    frame.top = base - 128
+    frame.memory_size = memory_size
+    frame.top = ranges_top - 128  # pops all operands; they stay readable until the result is pushed
     frame.pc += 1
     if value != 0:
         child_gas += STIPEND
-    child = _enter(machine, frame, child_gas)
-    child.data = frame.memory + u64(load256(base - 32))
-    child.data_length = u64(load256(base - 64))
-    child.result = u64(load256(base - 96))
-    child.result_length = u64(load256(base - 128))
+    child = _push_frame(machine, frame, child_gas)
+    child.data = frame.memory + u64(load256(ranges_top - 32))
+    child.data_length = u64(load256(ranges_top - 64))
+    child.result = u64(load256(ranges_top - 96))  # where in the caller's memory the output goes
+    child.result_length = u64(load256(ranges_top - 128))
     child.static = 1 if operation == Op.STATICCALL else frame.static
-    child.code = runs(machine, account)
+    child.code = code_to_run(machine, account)
     child.address = target
     child.account = account
     child.caller = frame.address
@@ -213,20 +220,20 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
         child.caller = frame.caller
         child.value = frame.value
     if child.depth > DEPTH_MAX or (value != 0 and frame.account.balance < value):
-        return _leave(machine, frame, child, 0)  # 0: the call fails, but the caller goes on
+        return _resume_caller(machine, frame, child, 0)  # 0: the call fails, but the caller goes on
     if operation == Op.CALL and value != 0:
-        _tell(machine, TRANSFER, frame.address, target, value)
+        _record_move(machine, TRANSFER, frame.address, target, value)
         transfer(machine, frame.account, account, value)
     elif operation in (Op.CALL, Op.STATICCALL):
         touch(machine, account)
-    return begin(machine, target)
+    return begin_call(machine, target)
 
 
-def _tell(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256) -> None:
+def _record_move(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256) -> None:
     """Record a value transfer or creation for the receipt. It is kept among the logs, so a revert drops it too."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(sender)
-    head.topics = MOVE + kind  # more topics than any log has, which marks the entry as a transfer
+    head.topics = MOVE + kind  # more topics than any log has, which tells this entry from a log
     head.length = 0
     body_at = machine.logs_next + LogHead.size
     store256(body_at, swap_bytes(receiver))
@@ -240,22 +247,22 @@ def load_rule(machine: Machine, operation: u64) -> u64:
     return load64(machine.rules + 8 * operation)
 
 
-def _price_of_delegate(machine: Machine, account: Account) -> u64:
-    """Return the gas for accessing the delegate's account (EIP-7702)."""
+def _access_delegate(machine: Machine, account: Account) -> u64:
+    """Warm the account's delegate (EIP-7702) and return the gas for that access; 0 if there is no delegate."""
     if machine.fork < Fork.PRAGUE or not has_code(account) or not account.code.delegates:
         return 0
-    return 100 + visit(machine, account_at(machine, account.code.target))  # 100 is the gas of a warm access
+    return 100 + access_account(machine, account_at(machine, account.code.target))  # 100 is the gas of a warm access
 
 
 @inline
-def _makes_account(machine: Machine, account: Account, value: u256) -> bool:
+def _creates_account(machine: Machine, account: Account, value: u256) -> bool:
     """Return whether the call creates an account; since EIP-161 that needs a value."""
     if machine.fork >= Fork.SPURIOUS:
-        return value != 0 and is_dead(account)
+        return value != 0 and is_absent_or_empty(account)
     return not account.exists
 
 
-def _enter(machine: Machine, frame: Frame, gas: u64) -> Frame:
+def _push_frame(machine: Machine, frame: Frame, gas: u64) -> Frame:
     """Push a child frame, whose memory follows the caller's."""
     child = Frame(u64(frame) + Frame.size)
     fill(u64(child), 0, Frame.size)
@@ -264,26 +271,26 @@ def _enter(machine: Machine, frame: Frame, gas: u64) -> Frame:
     child.stack = frame.stack + STACK_BYTES
     child.top = child.stack
     child.memory = frame.memory + frame.memory_size
-    mark(machine, child)
+    take_checkpoint(machine, child)
     machine.frame = child
     machine.returned_next = machine.returned  # clears the return data
     return child
 
 
-def mark(machine: Machine, frame: Frame) -> None:
+def take_checkpoint(machine: Machine, frame: Frame) -> None:
     """Record the checkpoint to which the frame reverts."""
     frame.journal_mark = machine.journal_next - machine.journal
     frame.refund_mark = machine.refund
     frame.log_mark = machine.logs_next - machine.logs
 
 
-def begin(machine: Machine, target: u256) -> u64:
+def begin_call(machine: Machine, target: u256) -> u64:
     """Start the new frame, which calls the address `target`. A frame without code ends at once."""
     frame = machine.frame
     if is_precompile(machine, target):
         ending = run_precompile(machine, frame, u64(target))
         if ending:
-            return finish(machine, ending)
+            return finish_frame(machine, ending)
         # This precompile has no compiled version, so pass its address, gas and input to the host.
         machine.wanted = target
         machine.call_gas = frame.gas
@@ -291,14 +298,14 @@ def begin(machine: Machine, target: u256) -> u64:
         machine.call_length = frame.data_length
         return ASK_PRECOMPILE
     if not u64(frame.code):
-        return finish(machine, STOPPED)
+        return finish_frame(machine, STOPPED)
     return CONTINUE
 
 
-# Ends
+# Leaving a frame
 
 
-def finish(machine: Machine, ending: u64) -> u64:
+def finish_frame(machine: Machine, ending: u64) -> u64:
     """End the running frame: keep or revert its changes and resume the caller.
 
     After the outermost frame, `machine.frame` is null. If the host must first enlarge a buffer, `machine.pending` keeps
@@ -311,9 +318,9 @@ def finish(machine: Machine, ending: u64) -> u64:
     if frame.creates and (ending in (STOPPED, RETURNED)):
         # Check for room again: a thousand nested creations may end in a row, with no other check between them. Code
         # needs twice its length, because of its map of jump destinations.
-        if is_tight(machine) or machine.codes + 2 * frame.output_length + STEP_BYTES > machine.codes_end:
+        if is_nearly_full(machine) or machine.codes + 2 * frame.output_length + STEP_BYTES > machine.codes_end:
             return ask_room(machine, 2 * frame.output_length)
-        ending = _keep_code(machine, frame, 0 if ending == STOPPED else frame.output_length)
+        ending = _deposit_code(machine, frame, 0 if ending == STOPPED else frame.output_length)
     machine.pending = 0
     succeeded = ending in (STOPPED, RETURNED)
     if not succeeded:
@@ -331,10 +338,10 @@ def finish(machine: Machine, ending: u64) -> u64:
         machine.ending = ending
         machine.frame = Frame(0)
         return CONTINUE
-    return _leave(machine, Frame(u64(frame) - Frame.size), frame, 1 if succeeded else 0)
+    return _resume_caller(machine, Frame(u64(frame) - Frame.size), frame, 1 if succeeded else 0)
 
 
-def _leave(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64:
+def _resume_caller(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64:
     """Resume the caller: return the unused gas, push the result, and copy the output to its memory."""
     machine.frame = caller
     caller.gas += child.gas
@@ -350,11 +357,11 @@ def _leave(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64
     return CONTINUE
 
 
-def _keep_code(machine: Machine, frame: Frame, length: u64) -> u64:
+def _deposit_code(machine: Machine, frame: Frame, length: u64) -> u64:
     """Validate, charge and store a creation's output as the account's code; return the frame's ending."""
     fork = machine.fork
-    price = GAS_CODE_BYTE * length
-    if frame.gas < price:
+    gas_cost = GAS_CODE_BYTE * length
+    if frame.gas < gas_cost:
         if fork >= Fork.HOMESTEAD:  # EIP-2
             return OUT_OF_GAS
         frame.output_length = 0  # before Homestead, the contract is created without code
@@ -363,11 +370,11 @@ def _keep_code(machine: Machine, frame: Frame, length: u64) -> u64:
         return CODE_TOO_LARGE
     if length and load8(frame.output) == 0xEF and fork >= Fork.LONDON:  # EIP-3541
         return INVALID_CODE
-    frame.gas -= price
+    frame.gas -= gas_cost
     if length:
-        code = make_code(machine, frame.output, length)
-        change64(machine, address_of(frame.account.code), u64(code))
-        change256(machine, address_of(frame.account.code_hash), code.hash)
+        code = store_code(machine, frame.output, length)
+        journalled_store64(machine, address_of(frame.account.code), u64(code))
+        journalled_store256(machine, address_of(frame.account.code_hash), code.hash)
     return RETURNED
 
 
@@ -381,18 +388,18 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     if not machine.may_create:
         return CREATION_NOT_PERMITTED
     fork = machine.fork
-    value, offset, count = load256(frame.top - 32), load256(frame.top - 64), load256(frame.top - 96)
+    value, offset, length_operand = load256(frame.top - 32), load256(frame.top - 64), load256(frame.top - 96)
     gas = frame.gas - (load_rule(machine, operation) & 0xFFFFFFFF)
-    size, gas = expand(machine, frame.memory, frame.memory_size, end_of(offset, count), gas)
-    length = u64(count)
+    memory_size, gas = expand_memory(machine, frame.memory, frame.memory_size, range_end(offset, length_operand), gas)
+    length = u64(length_operand)
     # Gas per word of init code: 6 for hashing it (EIP-1014), and 2 by EIP-3860.
-    price = (6 if operation == Op.CREATE2 else 0) + (2 if fork >= Fork.SHANGHAI else 0)
-    price *= words_of(length)
-    if gas == NO_GAS or gas < price or frame.memory + size + room_of(length) > machine.memory_end:
+    gas_cost = (6 if operation == Op.CREATE2 else 0) + (2 if fork >= Fork.SHANGHAI else 0)
+    gas_cost *= words_of(length)
+    if gas == NO_GAS or gas < gas_cost or frame.memory + memory_size + code_record_bytes(length) > machine.memory_end:
         return OUT_OF_GAS
     if fork >= Fork.SHANGHAI and length > INIT_BYTES_MAX:
         return INITCODE_TOO_LARGE
-    gas -= price
+    gas -= gas_cost
     init_code = frame.memory + u64(offset)
     address = (
         address_by_salt(frame.address, load256(frame.top - 128), init_code, length)
@@ -402,7 +409,7 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     account = account_at(machine, address)
     if not u64(account):
         return ASK_ACCOUNT
-    frame.memory_size = size
+    frame.memory_size = memory_size
     frame.pc += 1
     frame.top -= 128 if operation == Op.CREATE2 else 96
     machine.returned_next = machine.returned
@@ -415,14 +422,14 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
     child_gas = gas - gas // 64 if fork >= Fork.TANGERINE else gas
     frame.gas = gas - child_gas
     touch(machine, frame.account)
-    change64(machine, address_of(frame.account.nonce), frame.account.nonce + 1)
-    visit(machine, account)
-    child = _enter(machine, frame, child_gas)
+    journalled_store64(machine, address_of(frame.account.nonce), frame.account.nonce + 1)
+    access_account(machine, account)
+    child = _push_frame(machine, frame, child_gas)
     child.address = address
     child.account = account
     child.caller = frame.address
     child.value = value
-    _tell(machine, CREATE2 if operation == Op.CREATE2 else CREATE, frame.address, address, value)
+    _record_move(machine, CREATE2 if operation == Op.CREATE2 else CREATE, frame.address, address, value)
     return begin_creation(machine, frame.account, init_code, length)
 
 
@@ -430,17 +437,17 @@ def begin_creation(machine: Machine, creator: Account, source: u64, length: u64)
     """Transfer `value` and set up the init code, which lies before the frame's memory and is freed with it."""
     frame = machine.frame
     frame.creates = 1
-    frame.code = lay_code(frame.memory, source, length)
-    frame.memory += room_of(length)
+    frame.code = build_code_at(frame.memory, source, length)
+    frame.memory += code_record_bytes(length)
     account = frame.account
     # An address with a nonce, code or storage is taken; `blank` means that the storage is known to be empty.
     if account.nonce or has_code(account) or (account.exists and not account.blank):  # EIP-684, EIP-7610
-        return finish(machine, ADDRESS_TAKEN)
+        return finish_frame(machine, ADDRESS_TAKEN)
     touch(machine, account)
     # `created`, like `destroyed`, holds the number of the transaction in which that happened.
-    change64(machine, address_of(account.created), machine.transaction)
+    journalled_store64(machine, address_of(account.created), machine.transaction)
     if machine.fork >= Fork.SPURIOUS:
-        change64(machine, address_of(account.nonce), 1)
+        journalled_store64(machine, address_of(account.nonce), 1)
     transfer(machine, creator, account, frame.value)
     return CONTINUE
 
@@ -477,10 +484,10 @@ def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256
     return u256(swap_bytes(load256(buffer))) & ADDRESS_MASK
 
 
-def make_code(machine: Machine, source: u64, length: u64) -> Code:
+def store_code(machine: Machine, source: u64, length: u64) -> Code:
     """Copy and hash code that lasts until the end of the block. The caller has checked for room."""
-    code = lay_code(machine.codes, source, length)
-    machine.codes += room_of(length)
+    code = build_code_at(machine.codes, source, length)
+    machine.codes += code_record_bytes(length)
     digest = scratch(32)
     keccak(source, length, digest)
     code.hash = swap_bytes(load256(digest))
@@ -488,19 +495,19 @@ def make_code(machine: Machine, source: u64, length: u64) -> Code:
 
 
 @inline
-def room_of(length: u64) -> u64:
+def code_record_bytes(length: u64) -> u64:
     """Return the bytes for a `Code` record with its bytecode, padding and jump map, rounded up to 32."""
-    return (Code.size + 2 * length + PADDING + 31) & (0 - u64(32))
+    return (Code.size + 2 * length + CODE_PADDING_BYTES + 31) & (0 - u64(32))
 
 
-def lay_code(place: u64, source: u64, length: u64) -> Code:
-    """Build an analysed `Code` at the address `place` from the bytecode at `source`. Its hash is not set."""
-    code = Code(place)
+def build_code_at(record_at: u64, source: u64, length: u64) -> Code:
+    """Build an analysed `Code` at the address `record_at` from the bytecode at `source`. Its hash is not set."""
+    code = Code(record_at)
     code.length = length
-    code.text = place + Code.size
-    code.jumps = code.text + length + PADDING
+    code.text = record_at + Code.size
+    code.jumps = code.text + length + CODE_PADDING_BYTES
     copy(code.text, source, length)
-    fill(code.text + length, 0, PADDING)
+    fill(code.text + length, 0, CODE_PADDING_BYTES)
     analyse(code)
     return code
 
@@ -528,7 +535,7 @@ def analyse(code: Code) -> None:
 # Destruction
 
 
-def _destruct(machine: Machine, frame: Frame) -> u64:
+def _self_destruct(machine: Machine, frame: Frame) -> u64:
     """Execute SELFDESTRUCT. Since EIP-6780 it deletes only an account created in this transaction."""
     if frame.static:
         return WRITE_PROTECTED
@@ -537,25 +544,25 @@ def _destruct(machine: Machine, frame: Frame) -> u64:
     if not u64(beneficiary):
         return ASK_ACCOUNT
     fork = machine.fork
-    price = load_rule(machine, Op.SELFDESTRUCT) & 0xFFFFFFFF
+    gas_cost = load_rule(machine, Op.SELFDESTRUCT) & 0xFFFFFFFF
     if fork >= Fork.BERLIN:
-        price += GAS_COLD_ACCOUNT if visit(machine, beneficiary) else 0
+        gas_cost += GAS_COLD_ACCOUNT if access_account(machine, beneficiary) else 0
     if fork >= Fork.SPURIOUS:
-        price += GAS_NEW_ACCOUNT if account.balance != 0 and is_dead(beneficiary) else 0
+        gas_cost += GAS_NEW_ACCOUNT if account.balance != 0 and is_absent_or_empty(beneficiary) else 0
     elif fork == Fork.TANGERINE:
-        price += 0 if beneficiary.exists else GAS_NEW_ACCOUNT
-    if frame.gas < price:
+        gas_cost += 0 if beneficiary.exists else GAS_NEW_ACCOUNT
+    if frame.gas < gas_cost:
         return OUT_OF_GAS
-    frame.gas -= price
+    frame.gas -= gas_cost
     is_deleted = fork < Fork.CANCUN or account.created == machine.transaction
     amount = account.balance
-    _tell(machine, SELF_DESTRUCT, frame.address, beneficiary.key, amount)
+    _record_move(machine, SELF_DESTRUCT, frame.address, beneficiary.key, amount)  # `key` is its address
     transfer(machine, account, beneficiary, amount)
     if is_deleted:
         set_balance(machine, account, 0)
         if account.destroyed != machine.transaction:
-            change64(machine, address_of(account.destroyed), machine.transaction)
+            journalled_store64(machine, address_of(account.destroyed), machine.transaction)
             if fork < Fork.LONDON:
                 machine.refund += 24_000  # the gas refund for SELFDESTRUCT, which EIP-3529 removed
     frame.output_length = 0
-    return finish(machine, STOPPED)
+    return finish_frame(machine, STOPPED)

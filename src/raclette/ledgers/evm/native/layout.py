@@ -92,7 +92,7 @@ class Account(Entry):
     nonce: u64
     code: Code  # 0 until the code is loaded
     exists: u64
-    storage: u64  # the group of its slots; a new number discards them all
+    storage: u64  # the `Entry.group` of its slots; assigning a new number discards them all
     blank: u64  # flag: slots that are not cached are known to be zero
     wiped: u64  # flag: it was deleted in this block, with its storage
     changed: u64  # flag: it may differ from its state before the block
@@ -103,7 +103,7 @@ class Account(Entry):
 
 
 class Slot(Entry):
-    """A storage slot. `original` is its value before transaction `since`, `initial` that before the block."""
+    """A storage slot. `original` is its value before transaction `since`; `initial` is its value before the block."""
 
     value: u256
     original: u256
@@ -241,15 +241,15 @@ class Machine(Order):
     blob_base_fee: u256
     burns: u64  # flag: the base fee is burnt instead of paid to the beneficiary
     fork: u64
-    # Pointer to the table of each opcode's gas and stack limits: see `machine._rules_of`.
+    # Pointer to the table of each opcode's gas and stack limits: see `machine._opcode_rules`.
     rules: u64
-    cold_account: u64  # extra gas for a first access (EIP-2929), like `cold_slot`; 0 before Berlin
-    cold_slot: u64
+    cold_account: u64  # extra gas for the first access to an account (EIP-2929); 0 before Berlin
+    cold_slot: u64  # the same for a storage slot
     precompiles: u64  # addresses from 1 to this are precompiles
     # Results. Here and below, a buffer `x` starts at `x`, is filled up to `x_next`, and ends at `x_end`.
     gas_used: u64
     gas_most: u64  # gas used before refunds
-    ending: u64  # of the outermost frame
+    ending: u64  # how the outermost frame ended
     returned: u64  # return data of the latest call
     returned_next: u64
     returned_end: u64
@@ -257,15 +257,15 @@ class Machine(Order):
     logs_next: u64
     logs_end: u64
     # What the host is asked, and what it answers
-    wanted: u256
-    about: u256
+    wanted: u256  # the request's argument, as listed beside the ASK_* codes
+    about: u256  # address of the account whose code or slot is requested
     call_gas: u64  # gas available to a precompile; in the answer, the gas left
     call_data: u64  # pointer to its input; in the answer, to its output
     call_length: u64
-    call_ending: u64
+    call_ending: u64  # in the answer: RETURNED, OUT_OF_GAS or PRECOMPILE_FAILED
     answered: u64  # the ASK_* code that the host has just answered, else 0
     answer: u256  # a balance, a pointer to a `Code`, a slot's value or a block hash
-    answer_hash: u256  # this and the next three: the other fields of a requested account
+    answer_hash: u256  # for ASK_ACCOUNT, this field and the next three hold the rest of the account
     answer_nonce: u64
     answer_exists: u64
     answer_blank: u64
@@ -273,9 +273,9 @@ class Machine(Order):
     phase: u64  # where `message.transact` resumes
     transaction: u64  # number of the current transaction, from 1
     frame: Frame  # the running frame, or 0
-    # The ending of `frame` until `calls.finish` has processed it, else 0.
+    # The ending of `frame` until `calls.finish_frame` has processed it, else 0.
     pending: u64
-    refund: u64  # gas
+    refund: u64  # gas refund that the transaction has earned so far
     storages: u64  # the last number assigned to an `Account.storage`
     # Regions
     secret: u64  # key of the hash table's hash function
@@ -294,7 +294,7 @@ class Machine(Order):
     codes: u64  # where the next `Code` created in this block is allocated
     codes_end: u64
     hashes: u64  # cache of block hashes
-    frames: u64  # array of frames by depth, as `stacks` is of their stacks
-    stacks: u64
+    frames: u64  # array of call frames, indexed by depth
+    stacks: u64  # array of their stacks
     memory: u64  # EVM memory of all frames
     memory_end: u64

@@ -3,10 +3,10 @@
 These functions are compiled to machine code (`raclette.primitives.kernel`). Integers wrap around. Records are pointers,
 so `not u64(account)` tests for null. Stack items are little-endian and EVM memory is big-endian, hence `swap_bytes`.
 
-If an account, code, slot or block hash is not loaded, or a buffer is nearly full (`is_tight`), the loop returns a
+If an account, code, slot or block hash is not loaded, or a buffer is nearly full, the loop returns a
 request (ASK_*) to the *host*, the Python side. The instruction is repeated after the answer, so it must have had no
-effect, and saves `gas_before` as the frame's gas. `visit` and `visit_slot` warm an account or slot, and return the
-extra gas if it was cold (EIP-2929).
+effect, and saves `gas_before` as the frame's gas. `access_account` and `access_slot` warm an account or slot, and
+return the extra gas if it was cold (EIP-2929).
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ from raclette.ledgers.evm.native.layout import (
     LogHead,
     Machine,
 )
-from raclette.ledgers.evm.native.memory import copy_padded, end_of, expand, word_at, words_of
+from raclette.ledgers.evm.native.memory import copy_padded, expand_memory, range_end, word_at, words_of
 from raclette.ledgers.evm.native.state import (
+    access_account,
+    access_slot,
     account_at,
     ask_code,
     ask_room,
-    change256,
     has_code,
-    is_dead,
-    is_tight,
+    is_absent_or_empty,
+    is_nearly_full,
+    journalled_store256,
     slot_at,
     transient_at,
-    visit,
-    visit_slot,
     write_slot,
 )
 from raclette.ledgers.evm.native.words import (
@@ -78,12 +78,12 @@ from raclette.primitives.kernel import (
 )
 from raclette.primitives.kernel.keccak import keccak
 
-WORD = 32
+WORD_BYTES = 32
 ADDRESS_MASK = 2**160 - 1
 
 
 @inline
-def _save(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
+def _save_registers(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
     """Write the loop's *registers*, its local copies of these fields, back to the frame."""
     frame.pc = pc
     frame.gas = gas
@@ -91,8 +91,8 @@ def _save(frame: Frame, pc: u64, gas: u64, top: u64, memory_size: u64) -> None:
     frame.memory_size = memory_size
 
 
-def _why_not(rule: u64, stack_bytes: u64) -> u64:
-    """Return the error for an opcode that the fork lacks or that violates the stack limits in its `rule` (below)."""
+def _opcode_error(rule: u64, stack_bytes: u64) -> u64:
+    """Return the error for an opcode that failed the stack check in `execute`, which explains the bits of `rule`."""
     if (rule >> 32) & 0xFFFF == 0xFFFF:
         return INVALID_OPCODE
     return STACK_UNDERFLOW if stack_bytes < (rule >> 32) & 0xFFFF else STACK_OVERFLOW
@@ -119,7 +119,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
         rule = load64(rules + 8 * operation)
         stack_bytes = top - stack
         if stack_bytes < (rule >> 32) & 0xFFFF or stack_bytes > rule >> 48:
-            return _why_not(rule, stack_bytes)
+            return _opcode_error(rule, stack_bytes)
         gas_before = gas
         if gas < rule & 0xFFFFFFFF:
             return OUT_OF_GAS
@@ -158,14 +158,15 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.EXP:
                 exponent = load256(second)
                 exponent_bytes = 32 - u64(leading_zeros(exponent) >> 3)
-                price = exponent_bytes * (50 if machine.fork >= Fork.SPURIOUS else 10)  # EIP-160
-                if gas < price:
+                gas_cost = exponent_bytes * (50 if machine.fork >= Fork.SPURIOUS else 10)  # EIP-160
+                if gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 store256(second, power(load256(first), exponent))
                 top = first
             case Op.SIGNEXTEND:
                 if load256(first) < 31:
+                    # Shift the sign byte to the top of the word, and back again with sign extension.
                     high_bits = 248 - 8 * load256(first)
                     store256(second, shift_signed(load256(second) << high_bits, high_bits))
                 top = first
@@ -214,57 +215,58 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 store256(first, leading_zeros(load256(first)))
             case Op.KECCAK256:
                 offset, count = load256(first), load256(second)
-                # `expand` grows the memory to the range's end and charges for that; NO_GAS means that it failed.
-                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, count), gas)
-                price = GAS_KECCAK_WORD * words_of(u64(count))
-                if gas == NO_GAS or gas < price:
+                # `expand_memory` grows the memory to the range's end and charges for that; NO_GAS means that it failed.
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
+                gas_cost = GAS_KECCAK_WORD * words_of(u64(count))
+                if gas == NO_GAS or gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 digest = scratch(32)  # a temporary buffer of 32 bytes
                 keccak(memory + u64(offset), u64(count), digest)
                 store256(second, swap_bytes(load256(digest)))
                 top = first
             case Op.ADDRESS:
                 store256(top, frame.address)
-                top += WORD
+                top += WORD_BYTES
             case Op.BALANCE | Op.EXTCODESIZE | Op.EXTCODEHASH:
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)  # 0: no bytes are needed beyond the usual reserve
                 # If the account is not loaded, this returns null and notes the address for the request. `slot_at` does
                 # the same for a storage slot.
                 account = account_at(machine, load256(first) & ADDRESS_MASK)
                 if not u64(account):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_ACCOUNT
                 if operation == Op.EXTCODESIZE and has_code(account) and not u64(account.code):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_code(machine, account)
-                price = visit(machine, account)
-                if gas < price:
+                gas_cost = access_account(machine, account)
+                if gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 if operation == Op.BALANCE:
                     store256(first, account.balance)
                 elif operation == Op.EXTCODESIZE:
                     store256(first, u256(account.code.length) if has_code(account) else 0)
                 else:
-                    store256(first, 0 if is_dead(account) else account.code_hash)  # dead: absent or empty
+                    store256(first, 0 if is_absent_or_empty(account) else account.code_hash)
             case Op.ORIGIN:
                 store256(top, machine.sender)
-                top += WORD
+                top += WORD_BYTES
             case Op.CALLER:
                 store256(top, frame.caller)
-                top += WORD
+                top += WORD_BYTES
             case Op.CALLVALUE:
                 store256(top, frame.value)
-                top += WORD
+                top += WORD_BYTES
             case Op.CALLDATALOAD:
                 store256(first, word_at(frame.data, frame.data_length, load256(first)))
             case Op.CALLDATASIZE:
                 store256(top, u256(frame.data_length))
-                top += WORD
+                top += WORD_BYTES
             case Op.CALLDATACOPY | Op.CODECOPY | Op.RETURNDATACOPY:
+                # The operands from the top are memory offset, source offset and byte count.
                 source, source_length = frame.data, frame.data_length
                 if operation == Op.CODECOPY:
                     source, source_length = bytecode, code_length
@@ -272,11 +274,11 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 if operation == Op.RETURNDATACOPY:
                     # The latest nested call's output lies between these two pointers.
                     source, source_length = machine.returned, machine.returned_next - machine.returned
-                memory_size, gas = expand(machine, memory, memory_size, end_of(load256(first), count), gas)
-                price = GAS_COPY_WORD * words_of(u64(count))
-                if gas == NO_GAS or gas < price:
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(load256(first), count), gas)
+                gas_cost = GAS_COPY_WORD * words_of(u64(count))
+                if gas == NO_GAS or gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 if operation == Op.RETURNDATACOPY and (offset >> 64 != 0 or u256(source_length) < offset + count):
                     return OUT_OF_BOUNDS
                 if count != 0:
@@ -284,27 +286,28 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top -= 96
             case Op.CODESIZE:
                 store256(top, u256(code_length))
-                top += WORD
+                top += WORD_BYTES
             case Op.GASPRICE:
                 store256(top, machine.price)  # the effective price in wei per gas
-                top += WORD
+                top += WORD_BYTES
             case Op.EXTCODECOPY:
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 account = account_at(machine, load256(first) & ADDRESS_MASK)
                 if not u64(account):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_ACCOUNT
                 if has_code(account) and not u64(account.code):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_code(machine, account)
+                # The operands from the top are address, memory offset, code offset and byte count.
                 count = load256(top - 128)
-                memory_size, gas = expand(machine, memory, memory_size, end_of(load256(second), count), gas)
-                price = GAS_COPY_WORD * words_of(u64(count)) + visit(machine, account)
-                if gas == NO_GAS or gas < price:
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(load256(second), count), gas)
+                gas_cost = GAS_COPY_WORD * words_of(u64(count)) + access_account(machine, account)
+                if gas == NO_GAS or gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 if count != 0:
                     source, source_length = memory, 0  # without code, only zeros are copied and any pointer will do
                     if has_code(account):
@@ -313,7 +316,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 top -= 128
             case Op.RETURNDATASIZE:
                 store256(top, u256(machine.returned_next - machine.returned))
-                top += WORD
+                top += WORD_BYTES
             case Op.BLOCKHASH:
                 number = load256(first)
                 block_hash: u256 = 0
@@ -322,75 +325,75 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     cache_entry = machine.hashes + 64 * (u64(number) & 0xFF)
                     if load256(cache_entry) != number + 1:
                         machine.wanted = number  # the request's argument
-                        _save(frame, pc, gas_before, top, memory_size)
+                        _save_registers(frame, pc, gas_before, top, memory_size)
                         return ASK_BLOCK_HASH
                     block_hash = load256(cache_entry + 32)
                 store256(first, block_hash)
             case Op.COINBASE:
                 store256(top, machine.beneficiary)
-                top += WORD
+                top += WORD_BYTES
             case Op.TIMESTAMP:
                 store256(top, machine.timestamp)
-                top += WORD
+                top += WORD_BYTES
             case Op.NUMBER:
                 store256(top, machine.number)
-                top += WORD
+                top += WORD_BYTES
             case Op.PREVRANDAO:
                 store256(top, machine.random)
-                top += WORD
+                top += WORD_BYTES
             case Op.GASLIMIT:
                 store256(top, machine.gas_limit)
-                top += WORD
+                top += WORD_BYTES
             case Op.CHAINID:
                 store256(top, machine.chain_id)
-                top += WORD
+                top += WORD_BYTES
             case Op.SELFBALANCE:
                 store256(top, frame.account.balance)
-                top += WORD
+                top += WORD_BYTES
             case Op.BASEFEE:
                 store256(top, machine.base_fee)
-                top += WORD
+                top += WORD_BYTES
             case Op.BLOBHASH:
                 index = load256(first)
                 in_range = index < u256(machine.blob_count)
                 store256(first, load256(machine.blobs + 32 * u64(index)) if in_range else 0)
             case Op.BLOBBASEFEE:
                 store256(top, machine.blob_base_fee)
-                top += WORD
+                top += WORD_BYTES
             case Op.POP:
                 top = first
             case Op.MLOAD:
                 offset = load256(first)
-                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 32), gas)
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, 32), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store256(first, swap_bytes(load256(memory + u64(offset))))
             case Op.MSTORE:
                 offset = load256(first)
-                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 32), gas)
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, 32), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store256(memory + u64(offset), swap_bytes(load256(second)))
                 top = second
             case Op.MSTORE8:
                 offset = load256(first)
-                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, 1), gas)
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, 1), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 store8(memory + u64(offset), load64(second))
                 top = second
             case Op.SLOAD:
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = slot_at(machine, frame.account, load256(first))
                 if not u64(slot):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_SLOT
-                price = visit_slot(machine, slot)
-                if gas < price:
+                gas_cost = access_slot(machine, slot)
+                if gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 store256(first, slot.value)
             case Op.SSTORE:
                 if frame.static:
@@ -398,12 +401,12 @@ def execute(machine: Machine, frame: Frame) -> u64:
                 # EIP-2200: a frame with no more than the stipend may not write.
                 if machine.fork >= Fork.ISTANBUL and gas <= STIPEND:
                     return OUT_OF_GAS
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = slot_at(machine, frame.account, load256(first))
                 if not u64(slot):
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ASK_SLOT
                 gas = write_slot(machine, frame.account, slot, load256(second), gas)
                 if gas == NO_GAS:
@@ -427,61 +430,61 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     continue
             case Op.PC:
                 store256(top, u256(pc))
-                top += WORD
+                top += WORD_BYTES
             case Op.MSIZE:
                 store256(top, u256(memory_size))
-                top += WORD
+                top += WORD_BYTES
             case Op.GAS:
                 store256(top, u256(gas))
-                top += WORD
+                top += WORD_BYTES
             case Op.JUMPDEST:
                 pass
             case Op.TLOAD:
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 store256(first, transient_at(machine, frame.account, load256(first)).value)
             case Op.TSTORE:
                 if frame.static:
                     return WRITE_PROTECTED
-                if is_tight(machine):
-                    _save(frame, pc, gas_before, top, memory_size)
+                if is_nearly_full(machine):
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, 0)
                 slot = transient_at(machine, frame.account, load256(first))
-                change256(machine, address_of(slot.value), load256(second))  # a write that a revert undoes
+                journalled_store256(machine, address_of(slot.value), load256(second))  # a revert undoes this
                 top = second
             case Op.MCOPY:
                 to, offset, count = load256(first), load256(second), load256(top - 96)
-                memory_size, gas = expand(
-                    machine, memory, memory_size, end_of(to if to > offset else offset, count), gas
+                memory_size, gas = expand_memory(
+                    machine, memory, memory_size, range_end(to if to > offset else offset, count), gas
                 )
-                price = GAS_COPY_WORD * words_of(u64(count))
-                if gas == NO_GAS or gas < price:
+                gas_cost = GAS_COPY_WORD * words_of(u64(count))
+                if gas == NO_GAS or gas < gas_cost:
                     return OUT_OF_GAS
-                gas -= price
+                gas -= gas_cost
                 if count != 0:
                     copy(memory + u64(to), memory + u64(offset), u64(count))
                 top -= 96
             case Op.PUSH0:
                 store256(top, 0)
-                top += WORD
+                top += WORD_BYTES
             case Op.PUSH1:
                 pc += 1
                 store256(top, u256(load8(bytecode + pc)))
-                top += WORD
+                top += WORD_BYTES
             case Op.PUSH2:
                 store256(top, u256((load8(bytecode + pc + 1) << 8) | load8(bytecode + pc + 2)))
                 pc += 2
-                top += WORD
+                top += WORD_BYTES
             case _ if operation in PUSHES:
                 width = operation - Op.PUSH0
                 # Read 32 bytes, which the code's padding allows, and keep the first `width` of them.
                 store256(top, swap_bytes(load256(bytecode + pc + 1)) >> (256 - 8 * width))
                 pc += width
-                top += WORD
+                top += WORD_BYTES
             case _ if operation in DUPS:
                 store256(top, load256(top - 32 * (operation - Op.DUP1 + 1)))
-                top += WORD
+                top += WORD_BYTES
             case _ if operation in SWAPS:
                 other = first - 32 * (operation - Op.SWAP1 + 1)
                 top_value = load256(first)
@@ -492,38 +495,38 @@ def execute(machine: Machine, frame: Frame) -> u64:
                     return WRITE_PROTECTED
                 offset, count = load256(first), load256(second)
                 # `memory_size` must stay unchanged until no request can make the instruction repeat.
-                new_size, gas_left = expand(machine, memory, memory_size, end_of(offset, count), gas)
-                price = GAS_LOG_BYTE * u64(count)
-                if gas_left == NO_GAS or gas_left < price:
+                new_size, gas_left = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
+                gas_cost = GAS_LOG_BYTE * u64(count)
+                if gas_left == NO_GAS or gas_left < gas_cost:
                     return OUT_OF_GAS
                 # The log buffer must have room for the data; the reserve STEP_BYTES covers header and topics.
                 if machine.logs_next + u64(count) + STEP_BYTES > machine.logs_end:
-                    _save(frame, pc, gas_before, top, memory_size)
+                    _save_registers(frame, pc, gas_before, top, memory_size)
                     return ask_room(machine, u64(count))
-                memory_size, gas = new_size, gas_left - price
+                memory_size, gas = new_size, gas_left - gas_cost
                 topic_count = operation - Op.LOG0
-                _log(machine, frame.address, topic_count, second, memory + u64(offset), u64(count))
+                _append_log(machine, frame.address, topic_count, second, memory + u64(offset), u64(count))
                 top = second - 32 * topic_count
             case Op.STOP:
                 frame.output_length = 0
-                _save(frame, pc, gas, top, memory_size)
+                _save_registers(frame, pc, gas, top, memory_size)
                 return STOPPED
             case Op.RETURN | Op.REVERT:
                 offset, count = load256(first), load256(second)
-                memory_size, gas = expand(machine, memory, memory_size, end_of(offset, count), gas)
+                memory_size, gas = expand_memory(machine, memory, memory_size, range_end(offset, count), gas)
                 if gas == NO_GAS:
                     return OUT_OF_GAS
                 frame.output = memory + u64(offset)
                 frame.output_length = u64(count)
-                _save(frame, pc, gas, top, memory_size)
+                _save_registers(frame, pc, gas, top, memory_size)
                 return RETURNED if operation == Op.RETURN else REVERTED
             case _:  # calls, creations and SELFDESTRUCT
-                _save(frame, pc, gas_before, top, memory_size)
+                _save_registers(frame, pc, gas_before, top, memory_size)
                 return ENTER
         pc += 1
 
 
-def _log(machine: Machine, address: u256, topic_count: u64, topics_top: u64, source: u64, length: u64) -> None:
+def _append_log(machine: Machine, address: u256, topic_count: u64, topics_top: u64, source: u64, length: u64) -> None:
     """Append a log. Its topics are the stack items below `topics_top`, and its data is at `source`."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(address)

@@ -47,17 +47,17 @@ from raclette.ledgers.evm.native import (
 )
 from raclette.ledgers.evm.native.layout import Code, Machine, WrittenAccount, WrittenSlot
 from raclette.ledgers.evm.native.memory_pool import MachineMemory
-from raclette.ledgers.evm.native.orders import order_of, pack
-from raclette.ledgers.evm.native.regions import Region, number, packer, word
+from raclette.ledgers.evm.native.orders import check_and_pack, pack
+from raclette.ledgers.evm.native.regions import Region, decode_word, encode_word, field_layout
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.schedule import GAS_COLD_ACCOUNT, GAS_COLD_SLOT, GAS_WARM, STACK_MAX, opcodes_of
 from raclette.primitives.errors import CodeUnavailable, Misuse
 from raclette.primitives.kernel import keccak
 
-_CURVE = (bn254_field, bn254_curve, bn254_pairing)
-_KERNELS = (words, keccak, memory, state, blake2b, *_CURVE, precompiles, loop, calls, message)
+_BN254_MODULES = (bn254_field, bn254_curve, bn254_pairing)
+_KERNEL_MODULES = (words, keccak, memory, state, blake2b, *_BN254_MODULES, precompiles, loop, calls, message)
 # The `Result.error` for each ending; None means success.
-_ENDINGS = {
+_ERROR_BY_ENDING = {
     layout.STOPPED: None,
     layout.RETURNED: None,
     layout.REVERTED: "revert",
@@ -92,16 +92,16 @@ _EMPTY_HASH = EMPTY_CODE_HASH[::-1]
 DATA_BYTES_MIN, DATA_BYTES_PER_GAS = 1_024, 32
 
 # Byte offsets (`_AT`) and struct formats of runs of adjacent record fields, each given by its first and last field.
-_BLOCK_AT, _BLOCK = packer(Machine, "number", "precompiles")
-_RESULT_AT, _RESULT = packer(Machine, "gas_used", "logs_next")
-_REQUEST_AT, _REQUEST = packer(Machine, "wanted", "about")
-_CALL_AT, _CALL = packer(Machine, "call_gas", "answered")
-_ANSWER_AT, _WORD_ANSWER = packer(Machine, "answered", "answer")
-_ACCOUNT_ANSWER = packer(Machine, "answered", "answer_blank")[1]
-_ACCOUNT = packer(WrittenAccount, "address", "wiped")[1]
-_SLOT = packer(WrittenSlot, "storage", "value")[1]
-_CODE = packer(Code, "hash", "delegates")[1]
-_LOG = packer(layout.LogHead, "address", "length")[1]
+_BLOCK_AT, _BLOCK = field_layout(Machine, "number", "precompiles")
+_RESULT_AT, _RESULT = field_layout(Machine, "gas_used", "logs_next")
+_REQUEST_AT, _REQUEST = field_layout(Machine, "wanted", "about")
+_CALL_AT, _CALL = field_layout(Machine, "call_gas", "answered")
+_ANSWER_AT, _WORD_ANSWER = field_layout(Machine, "answered", "answer")
+_ACCOUNT_ANSWER = field_layout(Machine, "answered", "answer_blank")[1]
+_ACCOUNT = field_layout(WrittenAccount, "address", "wiped")[1]
+_SLOT = field_layout(WrittenSlot, "storage", "value")[1]
+_CODE = field_layout(Code, "hash", "delegates")[1]
+_LOG = field_layout(layout.LogHead, "address", "length")[1]
 
 
 class Kernels:
@@ -109,7 +109,7 @@ class Kernels:
 
     def __init__(self) -> None:
         """Load the kernels from the cache, or compile them in about three seconds. Raises CodeUnavailable."""
-        code = MachineCode("evm", _identity(), lambda: translate(_KERNELS))
+        code = MachineCode("evm", _cache_key(), lambda: translate(_KERNEL_MODULES))
         pointer, integer = ctypes.c_void_p, ctypes.c_uint64
         # The arguments are the kernel's name, its result type and its parameter types.
         self.credit = code.function("credit", integer, pointer, ctypes.c_char_p)
@@ -120,15 +120,15 @@ class Kernels:
         self.analyse = code.function("analyse", None, pointer)
 
 
-def _identity() -> str:
-    """Return the cache key of the machine code."""
-    return identity(_KERNELS, layout, forks, opcodes)
+def _cache_key() -> str:
+    """Return the key under which the machine code is cached on disk."""
+    return identity(_KERNEL_MODULES, layout, forks, opcodes)
 
 
 def is_compiled() -> bool:
     """Return whether the kernels are cached on this computer, so that they load in milliseconds."""
     try:
-        return is_kept("evm", _identity())  # looks in the cache on disk
+        return is_kept("evm", _cache_key())  # looks in the cache on disk
     except CodeUnavailable:
         return False
 
@@ -140,7 +140,7 @@ def kernels() -> Kernels:
 
 
 @cache
-def _rules_of(fork: Fork) -> Region:
+def _opcode_rules(fork: Fork) -> Region:
     """Build the table with one 64-bit rule for each opcode.
 
     Bits 0-31 hold its fixed gas. Bits 32-47 and 48-63 hold the minimum and maximum stack size before it, in bytes.
@@ -156,15 +156,16 @@ def _rules_of(fork: Fork) -> Region:
 
 
 @cache
-def _terms_of(fork: Fork) -> tuple[int, ...]:
+def _fork_constants(fork: Fork) -> tuple[int, ...]:
     """Return the fork's surcharges for a cold account and a cold slot, and its last consecutive precompile."""
     has_cold_access = fork >= Fork.BERLIN
     precompiles = map(int.from_bytes, precompiles_of(fork))
     return (
         GAS_COLD_ACCOUNT - GAS_WARM if has_cold_access else 0,
         GAS_COLD_SLOT - GAS_WARM if has_cold_access else 0,
-        # PADDING (64) serves only as a bound that excludes P256VERIFY at 0x100, which the kernels test separately.
-        max(address for address in precompiles if address < calls.PADDING),
+        # CODE_PADDING_BYTES (64) serves only as a bound that excludes P256VERIFY at 0x100, which the kernels test
+        # separately.
+        max(address for address in precompiles if address < calls.CODE_PADDING_BYTES),
     )
 
 
@@ -176,11 +177,18 @@ def _analyse_code(code_hash: bytes, code: bytes) -> Region:
     region = _ANALYSED_CODES.get(code_hash)
     if region is None:
         length = len(code)
-        region = Region(Code.size + 2 * length + calls.PADDING)
-        text = region.address + Code.size
+        region = Region(Code.size + 2 * length + calls.CODE_PADDING_BYTES)
+        bytecode_at = region.address + Code.size
         # The fields are hash, delegation target, length, pointers to bytecode and jump map, and the delegation flag.
         # `analyse` fills in the jump map and any delegation (EIP-7702).
-        head = _CODE.pack(word(int.from_bytes(code_hash)), bytes(32), length, text, text + length + calls.PADDING, 0)
+        head = _CODE.pack(
+            encode_word(int.from_bytes(code_hash)),
+            bytes(32),
+            length,
+            bytecode_at,
+            bytecode_at + length + calls.CODE_PADDING_BYTES,
+            0,
+        )
         region.write(region.address, head + code)
         kernels().analyse(region.address)
         _ANALYSED_CODES[code_hash] = region
@@ -197,7 +205,7 @@ class NativeMachine:
     @staticmethod
     def flaw(message: Message, fork: Fork) -> Refusal | None:
         """Return why the transaction is invalid in any state, or None. Caches the packed transaction."""
-        return order_of(message, fork).flaw
+        return check_and_pack(message, fork).flaw
 
     def __init__(self, fork: Fork, environment: Environment, reader: Reader) -> None:
         """Load the kernels and set up the block. Raises CodeUnavailable."""
@@ -207,13 +215,13 @@ class NativeMachine:
         self._fork = fork
         # The kernels hold only the table's address, so this reference keeps it alive. The cache does not suffice: if
         # two threads build the table at once, it keeps only one copy.
-        self._rules = _rules_of(fork)
+        self._rules = _opcode_rules(fork)
         self._environment = environment
         self._reader = reader
         self._precompiles = precompiles_of(fork)
         self._gas_left = environment.gas_limit
         # Accounts as they were before the block.
-        self._loaded: dict[bytes, AccountRecord | None] = {}
+        self._accounts_before: dict[bytes, AccountRecord | None] = {}
         # Keeps alive the codes that the kernels point to, even if the cache evicts them.
         self._codes: list[Region] = []
         self._is_interrupted = False
@@ -230,18 +238,18 @@ class NativeMachine:
         block, fork = self._environment, self._fork
         randao_or_difficulty = int.from_bytes(block.random) if fork >= Fork.PARIS else block.difficulty
         return _BLOCK.pack(
-            word(block.number),
-            word(block.timestamp),
+            encode_word(block.number),
+            encode_word(block.timestamp),
             block.beneficiary[::-1],
-            word(block.gas_limit),
-            word(block.base_fee),
-            word(randao_or_difficulty),
-            word(block.chain_id),
-            word(block.blob_base_fee),
+            encode_word(block.gas_limit),
+            encode_word(block.base_fee),
+            encode_word(randao_or_difficulty),
+            encode_word(block.chain_id),
+            encode_word(block.blob_base_fee),
             block.burns,
             fork,
             self._rules.address,
-            *_terms_of(fork),
+            *_fork_constants(fork),
         )
 
     # Transactions
@@ -250,7 +258,7 @@ class NativeMachine:
         """Execute one transaction after those before it, its fee included."""
         # `flaw` is a refusal that holds in any state, `packed` the transaction in the kernels' layout, and `created`
         # the address of the contract that it would create.
-        _, flaw, packed, created = order_of(message, self._fork)
+        _, flaw, packed, created = check_and_pack(message, self._fork)
         # A `free` message is a call without a fee, which takes none of the block's gas.
         refusal = flaw or (None if message.free else self._check_against_block(message))
         if refusal is not None:
@@ -263,7 +271,7 @@ class NativeMachine:
         )
         if not message.free:
             self._gas_left -= gas_used
-        error = _ENDINGS[ending]
+        error = _ERROR_BY_ENDING[ending]
         output = ctypes.string_at(returned, returned_end - returned) if returned != returned_end else b""
         logs, moves = (
             _read_logs(ctypes.string_at(logs_start, logs_end - logs_start)) if logs_start != logs_end else ((), ())
@@ -320,36 +328,38 @@ class NativeMachine:
             wanted, about = _REQUEST.unpack_from(shared.control.bytes, _REQUEST_AT)
             if status == layout.ASK_ROOM:
                 # Enlarge the buffers that are nearly full. `reindex` refills the hash table if that grows.
-                shared.make_room(number(wanted), self._kernels.reindex)
+                shared.make_room(decode_word(wanted), self._kernels.reindex)
             elif status == layout.ASK_PRECOMPILE:
-                self._call_precompile(_address(wanted))
+                self._call_precompile(_decode_address(wanted))
             elif status == layout.ASK_ACCOUNT:
                 _ACCOUNT_ANSWER.pack_into(
-                    shared.control.bytes, _ANSWER_AT, status, *self._find_account(_address(wanted))
+                    shared.control.bytes, _ANSWER_AT, status, *self._account_answer(_decode_address(wanted))
                 )
             else:
-                _WORD_ANSWER.pack_into(shared.control.bytes, _ANSWER_AT, status, self._find_word(status, wanted, about))
+                _WORD_ANSWER.pack_into(
+                    shared.control.bytes, _ANSWER_AT, status, self._word_answer(status, wanted, about)
+                )
 
-    def _find_word(self, request: int, wanted: bytes, about: bytes) -> bytes:
+    def _word_answer(self, request: int, wanted: bytes, about: bytes) -> bytes:
         """Return the answer to a request for a slot's value, a block hash, or a pointer to analysed code."""
         if request == layout.ASK_SLOT:
-            return word(self._reader.slot(_address(about), number(wanted)))
+            return encode_word(self._reader.slot(_decode_address(about), decode_word(wanted)))
         if request == layout.ASK_BLOCK_HASH:
-            return self._reader.block_hash(number(wanted))[::-1]
+            return self._reader.block_hash(decode_word(wanted))[::-1]
         code_hash = wanted[::-1]
         region = _ANALYSED_CODES.get(code_hash) or _analyse_code(code_hash, self._reader.code(code_hash))
         self._codes.append(region)
-        return word(region.address)
+        return encode_word(region.address)
 
-    def _find_account(self, address: bytes) -> tuple[bytes, bytes, int, int, int]:
+    def _account_answer(self, address: bytes) -> tuple[bytes, bytes, int, int, int]:
         """Return balance, code hash, nonce, existence, and whether the storage is known to be empty."""
-        account = self._loaded[address] = self._reader.account(address)
+        account = self._accounts_before[address] = self._reader.account(address)
         if account is None:
             return bytes(32), _EMPTY_HASH, 0, 0, 1
         # Existing storage prevents a contract creation (EIP-7610). Look for it only if no nonce or code does so anyway.
         is_creatable = not account.nonce and account.code_hash == EMPTY_CODE_HASH
         has_empty_storage = is_creatable and not self._reader.has_storage(address)
-        return word(account.balance), account.code_hash[::-1], account.nonce, 1, int(has_empty_storage)
+        return encode_word(account.balance), account.code_hash[::-1], account.nonce, 1, int(has_empty_storage)
 
     def _call_precompile(self, address: bytes) -> None:
         """Run a precompile in Python, and answer with the gas left, the output's address and length, and the ending."""
@@ -359,12 +369,12 @@ class NativeMachine:
         gas -= precompile.gas(data)
         output = precompile.run(data) if gas >= 0 else None
         if output is not None:
-            outcome = gas, self._memory.put_answer(output), len(output), layout.RETURNED
+            outcome = gas, self._memory.store_precompile_output(output), len(output), layout.RETURNED
         else:
             outcome = 0, 0, 0, layout.OUT_OF_GAS if gas < 0 else layout.PRECOMPILE_FAILED
         _CALL.pack_into(control, _CALL_AT, *outcome, layout.ASK_PRECOMPILE)  # the last field names the request
 
-    # What has changed
+    # The block's changes
 
     def changes(self) -> Changes:
         """Return all differences from the parent's state, sorted by address."""
@@ -372,14 +382,14 @@ class NativeMachine:
         # the storage number (`Account.storage`) that links them to their account.
         storages: dict[int, dict[int, int]] = {}
         for storage, slot, value in _SLOT.iter_unpack(self._memory.gather(self._kernels.gather_slots)):
-            storages.setdefault(storage, {})[number(slot)] = number(value)
+            storages.setdefault(storage, {})[decode_word(slot)] = decode_word(value)
         changed: dict[bytes, AccountChange] = {}
         codes: dict[bytes, bytes] = {}
         accounts = _ACCOUNT.iter_unpack(self._memory.gather(self._kernels.gather_accounts))
         for key, balance, code_hash, nonce, code, exists, storage, wiped in sorted(accounts):
-            address = key[12:]
-            before, slots = self._loaded[address], storages.get(storage, {})
-            after = AccountRecord(nonce, number(balance), code_hash) if exists else None
+            address = key[12:]  # the last 20 bytes of a big-endian word
+            before, slots = self._accounts_before[address], storages.get(storage, {})
+            after = AccountRecord(nonce, decode_word(balance), code_hash) if exists else None
             is_wiped = bool(wiped) and before is not None  # deleted in this block, so its stored slots must go
             if after != before or slots or is_wiped:
                 changed[address] = AccountChange(after, slots, is_wiped)
@@ -392,7 +402,7 @@ class NativeMachine:
         return Changes(changed, codes)
 
 
-def _address(key: bytes) -> bytes:
+def _decode_address(key: bytes) -> bytes:
     """Convert a little-endian word to an address."""
     return key[19::-1]
 
@@ -419,5 +429,5 @@ def _read_logs(data: bytes) -> tuple[tuple[Log, ...], tuple[Move, ...]]:
 
 
 def _bytecode_at(record_address: int) -> bytes:
-    length, text = _CODE.unpack(ctypes.string_at(record_address, _CODE.size))[2:4]
-    return ctypes.string_at(text, length)
+    length, bytecode_at = _CODE.unpack(ctypes.string_at(record_address, _CODE.size))[2:4]
+    return ctypes.string_at(bytecode_at, length)

@@ -13,26 +13,26 @@ from raclette.primitives.kernel import copy, fill, inline, load256, scratch, swa
 
 # Limit of a frame's memory in bytes. No transaction can pay for more: 2**32 bytes cost 3.5e13 gas.
 REACH_MAX = 2**32
-NOWHERE = 2**63  # an end offset beyond REACH_MAX, which `expand` always refuses
+UNAFFORDABLE_END = 2**63  # an end offset beyond REACH_MAX, which `expand_memory` always refuses
 
 
 @inline
-def end_of(offset: u256, count: u256) -> u64:
-    """Return the end of a memory range: 0 if it is empty, NOWHERE if it is unaffordable."""
+def range_end(offset: u256, count: u256) -> u64:
+    """Return the end of a memory range: 0 if it is empty, UNAFFORDABLE_END if it is too large to pay for."""
     if count == 0:
         return 0
     if (offset | count) >> 32 != 0:
-        return NOWHERE
+        return UNAFFORDABLE_END
     return u64(offset) + u64(count)
 
 
 @inline
-def _price(words: u64) -> u64:
+def _total_memory_gas(words: u64) -> u64:
     """Return the total gas for `words` of memory (Yellow Paper, appendix H, C_mem)."""
     return GAS_MEMORY_WORD * words + words * words // 512
 
 
-def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tuple[u64, u64]:
+def expand_memory(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tuple[u64, u64]:
     """Grow the `size` bytes at `memory` to cover `end` bytes; return (new size, gas left).
 
     The gas left is the sentinel NO_GAS if the gas does not suffice or the shared region is full.
@@ -42,7 +42,7 @@ def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tupl
     new_size = (end + 31) & (0 - u64(32))  # rounded up to whole words
     if end > REACH_MAX or memory + new_size > machine.memory_end:
         return size, NO_GAS
-    cost = _price(new_size >> 5) - _price(size >> 5)
+    cost = _total_memory_gas(new_size >> 5) - _total_memory_gas(size >> 5)
     if gas < cost:
         return size, NO_GAS
     fill(memory + size, 0, new_size - size)  # zero the new bytes, which an earlier frame may have used

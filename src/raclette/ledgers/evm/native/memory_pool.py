@@ -16,7 +16,7 @@ from raclette.ledgers.evm.schedule import DEPTH_MAX, HASHES_KEPT
 # it: spread over 1,024 frames, it buys each 21,600 words of 32 bytes, which leaves each over 100 kB for init code.
 MEMORY_BYTES_MAX = 1 << 30
 _HASHES_BYTES = 64 * HASHES_KEPT  # each cached block hash takes 32 bytes, and 32 for its block number
-# Initial sizes. Regions grow on demand; those above _KEPT_BYTES_MAX are not reused.
+# Initial sizes. Regions grow on demand; those larger than _KEPT_BYTES_MAX are not reused.
 INDEX_BYTES = 1 << 15
 CHUNK_BYTES = 1 << 20
 LINE_BYTES = 1 << 18
@@ -34,10 +34,10 @@ idle: list["MachineMemory"] = []
 class MachineMemory:
     """Memory of one machine. `control` holds the machine's record at `address`, then block hashes and call frames.
 
-    Regions grow in three ways. A *line* is a contiguous buffer, which is copied to a larger region. *Chunks* hold
+    Regions grow in three ways. A *buffer* is contiguous, and is copied to a larger region. *Chunks* hold
     objects that are referenced by address and cannot move, so a further chunk is added: "arena" has the cached accounts
     and storage slots, "codes" the newly created code. The *index*, a hash table of 8-byte pointers into the arena, is
-    rebuilt. The names of lines and chunks are those of their fields in the record.
+    rebuilt. The names of buffers and chunks are those of their fields in the record.
     """
 
     def __init__(self) -> None:
@@ -46,11 +46,11 @@ class MachineMemory:
         self.address = self.control.address
         self._stacks = Region(STACK_BYTES * (DEPTH_MAX + 2))
         self._memory = Region(MEMORY_BYTES_MAX)
-        # The lines are the undo log, the list of touched accounts, the event logs and the latest call's return data.
-        self._lines = {name: Region(LINE_BYTES) for name in ("journal", "touched", "logs", "returned")}
+        # The buffers are the undo log, the list of touched accounts, the event logs and the latest call's return data.
+        self._buffers = {name: Region(LINE_BYTES) for name in ("journal", "touched", "logs", "returned")}
         self._chunks = {name: [Region(CHUNK_BYTES)] for name in ("arena", "codes")}
         self._index = Region(INDEX_BYTES)
-        self._output = Region(LINE_BYTES)  # shared by `put_answer` and `gather`
+        self._output = Region(LINE_BYTES)  # shared by `store_precompile_output` and `gather`
         # Bytes used in each chunk of the arena but the last.
         self._arena_bytes_used: list[int] = []
         # Cached initial bytes of the machine's record; empty if they must be rebuilt because a region may have changed.
@@ -63,34 +63,34 @@ class MachineMemory:
             memory = idle.pop()
         except IndexError:  # checking first would race with other threads
             memory = cls()
-        memory._clean()
+        memory._reset()
         return memory
 
     def give_back(self) -> None:
         """Return the memory to the pool."""
         if len(idle) < _IDLE_MAX:
-            self._memory.forget(_KEPT_BYTES_MAX)  # returns the pages beyond this size to the operating system
+            self._memory.release_pages_after(_KEPT_BYTES_MAX)
             idle.append(self)
 
-    def _clean(self) -> None:
+    def _reset(self) -> None:
         """Reset the record, the cached block hashes and the index, so that nothing of the previous block is found."""
         if not self._initial_record:
-            self._lay_out()
+            self._write_initial_record()
             self._initial_record = bytes(self.control.bytes[: Machine.size])
         self.write(0, self._initial_record)
         ctypes.memset(self.address + Machine.size, 0, _HASHES_BYTES)
         self._index.clear(self._index.size)
 
-    def _lay_out(self) -> None:
+    def _write_initial_record(self) -> None:
         """Write the regions' addresses to the record, replacing regions that are too large to keep."""
         self.control.clear(Machine.size)
         hashes = self.address + Machine.size
         self.set(secret=_SECRET, hashes=hashes, frames=hashes + _HASHES_BYTES, stacks=self._stacks.address)
         self.set(memory=self._memory.address, memory_end=self._memory.address + self._memory.size)
-        for name, line in self._lines.items():
-            if line.size > _KEPT_BYTES_MAX:
-                line = self._lines[name] = Region(LINE_BYTES)
-            self._point_to_line(name, line, used=0)
+        for name, buffer in self._buffers.items():
+            if buffer.size > _KEPT_BYTES_MAX:
+                buffer = self._buffers[name] = Region(LINE_BYTES)
+            self._point_to_buffer(name, buffer, used=0)
         for name, chunks in self._chunks.items():
             del chunks[1:]
             self._point_to_last_chunk(name)
@@ -118,7 +118,7 @@ class MachineMemory:
 
     # Outputs
 
-    def put_answer(self, output: bytes) -> int:
+    def store_precompile_output(self, output: bytes) -> int:
         """Store a precompile's output until the kernels copy it; return its address."""
         if len(output) > self._output.size:
             self._output = Region(2 * len(output))
@@ -139,22 +139,22 @@ class MachineMemory:
             outputs.append(ctypes.string_at(start, end - start))
         return b"".join(outputs)
 
-    # Room
+    # Growing the regions
 
-    def make_room(self, wanted: int, reindex: Callable[[int, int, int], None]) -> None:
-        """Enlarge the regions so that each has `wanted` plus SPARE_BYTES free bytes.
+    def make_room(self, extra_bytes: int, reindex: Callable[[int, int, int], None]) -> None:
+        """Enlarge the regions so that each has `extra_bytes` plus SPARE_BYTES free bytes.
 
         `reindex(machine, old_index, old_bucket_count)` is the kernel that moves the entries into a new index.
         """
         self._initial_record = b""
-        needed = wanted + SPARE_BYTES
-        for name, line in self._lines.items():
-            used = self.get(f"{name}_next") - line.address
-            if used + needed > line.size:
+        needed = extra_bytes + SPARE_BYTES
+        for name, buffer in self._buffers.items():
+            used = self.get(f"{name}_next") - buffer.address
+            if used + needed > buffer.size:
                 larger = Region(2 * (used + needed))
-                ctypes.memmove(larger.address, line.address, used)
-                self._lines[name] = larger
-                self._point_to_line(name, larger, used)
+                ctypes.memmove(larger.address, buffer.address, used)
+                self._buffers[name] = larger
+                self._point_to_buffer(name, larger, used)
         for name, chunks in self._chunks.items():
             if self.get(f"{name}_end") - self.get(name) < needed:
                 if name == "arena":
@@ -171,8 +171,12 @@ class MachineMemory:
             self.set(index=self._index.address, mask=buckets - 1)
             reindex(self.address, old.address, old.size // 8)
 
-    def _point_to_line(self, name: str, line: Region, used: int) -> None:
-        values = {name: line.address, f"{name}_next": line.address + used, f"{name}_end": line.address + line.size}
+    def _point_to_buffer(self, name: str, buffer: Region, used: int) -> None:
+        values = {
+            name: buffer.address,
+            f"{name}_next": buffer.address + used,
+            f"{name}_end": buffer.address + buffer.size,
+        }
         self.set(**values)
 
     def _point_to_last_chunk(self, name: str) -> None:

@@ -17,14 +17,14 @@ from __future__ import annotations
 
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.native.calls import (
-    begin,
+    begin_call,
     begin_creation,
-    code_of,
-    finish,
-    make_code,
-    mark,
-    runs,
-    step,
+    code_to_run,
+    execute_call_opcode,
+    finish_frame,
+    require_code,
+    store_code,
+    take_checkpoint,
 )
 from raclette.ledgers.evm.native.layout import (
     ASK_ACCOUNT,
@@ -50,16 +50,16 @@ from raclette.ledgers.evm.native.loop import execute
 from raclette.ledgers.evm.native.state import (
     EMPTY_HASH,
     account_at,
-    add,
+    add_entry,
     ask_code,
     ask_room,
-    find,
+    find_entry,
     has_code,
-    is_dead,
-    is_tight,
-    lacks,
+    is_absent_or_empty,
+    is_nearly_full,
+    lacks_room,
     set_balance,
-    take_answer,
+    store_host_answer,
     touch,
     transfer,
     warm_up,
@@ -73,28 +73,28 @@ FIRST_FRAME = 2
 FRAMES = 3
 SETTLEMENT = 4
 # Bytes reserved per access list item or authorization, for its cache entry, delegation code and undo records.
-NAMED_BYTES = 1_024
-GAS_PER_AUTHORITY_KNOWN = 12_500  # EIP-7702: refund for an authorization whose account exists already
+BYTES_PER_LIST_ITEM = 1_024
+REFUND_PER_EXISTING_AUTHORITY = 12_500  # EIP-7702: refund for an authorization whose account exists already
 
 
 @exported
 def transact(machine: Machine, order: Order) -> u64:
     """Run a transaction until it ends or needs the host. `order` must not move in the meantime."""
-    take_answer(machine)  # stores the host's answer to the previous request, if there was one
+    store_host_answer(machine)  # does nothing if no request was open
     while True:
         status = CONTINUE
         match machine.phase:
             case 0:  # ARRIVAL
-                _accept(machine, order)
+                _load_transaction(machine, order)
             case 1:  # CHECKS
-                status = _check(machine)
+                status = _validate_and_charge(machine)
             case 2:  # FIRST_FRAME
-                status = _call_first(machine)
+                status = _start_outermost_frame(machine)
             case 3:  # FRAMES
-                status = _run(machine)
+                status = _run_frames(machine)
             case _:  # SETTLEMENT
-                _pay(machine)
-                _clear(machine)
+                _settle_fee(machine)
+                _delete_dead_accounts(machine)
                 machine.phase = ARRIVAL
                 return DONE
         if status != CONTINUE:
@@ -104,19 +104,19 @@ def transact(machine: Machine, order: Order) -> u64:
 @exported
 def credit(machine: Machine, order: Order) -> u64:
     """Mint `value` to the account `to`, as a transaction without a call."""
-    take_answer(machine)
-    if is_tight(machine):  # a buffer is nearly full
-        return ask_room(machine, 0)
+    store_host_answer(machine)
+    if is_nearly_full(machine):
+        return ask_room(machine, 0)  # 0: no bytes are needed beyond the usual reserve
     account = account_at(machine, order.to)
     if not u64(account):
         return ASK_ACCOUNT
-    _begin(machine)
+    _begin_transaction(machine)
     set_balance(machine, account, account.balance + order.value)
-    _clear(machine)
+    _delete_dead_accounts(machine)
     return DONE
 
 
-def _begin(machine: Machine) -> None:
+def _begin_transaction(machine: Machine) -> None:
     """Reset the per-transaction state."""
     # Marks such as `warm`, `touched` and `destroyed` hold a transaction's number, so a new number expires them all.
     machine.transaction += 1
@@ -131,7 +131,7 @@ def _begin(machine: Machine) -> None:
 # Checks and payment
 
 
-def _accept(machine: Machine, order: Order) -> None:
+def _load_transaction(machine: Machine, order: Order) -> None:
     """Copy the transaction into the machine and compute its prices in this block."""
     copy(u64(machine), u64(order), Order.size)  # a `Machine` begins with the fields of an `Order`
     machine.accesses = u64(order) + Order.size
@@ -145,11 +145,11 @@ def _accept(machine: Machine, order: Order) -> None:
     machine.phase = CHECKS
 
 
-def _check(machine: Machine) -> u64:
+def _validate_and_charge(machine: Machine) -> u64:
     """Load the accounts that the transaction names, validate it and charge the fee."""
-    needed = STEP_BYTES + NAMED_BYTES * (machine.access_count + machine.delegation_count)
-    if lacks(machine, needed):  # a buffer has fewer free bytes than that
-        return ask_room(machine, needed)
+    needed_bytes = STEP_BYTES + BYTES_PER_LIST_ITEM * (machine.access_count + machine.delegation_count)
+    if lacks_room(machine, needed_bytes):
+        return ask_room(machine, needed_bytes)
     sender, to = account_at(machine, machine.sender), account_at(machine, machine.to)
     if not u64(sender):
         machine.wanted = machine.sender  # `account_at` notes a missing address here, and `to` may have replaced it
@@ -160,16 +160,16 @@ def _check(machine: Machine) -> u64:
         return ASK_ACCOUNT
     if has_code(sender) and not u64(sender.code):
         return ask_code(machine, sender)
-    status = _find_named(machine)
+    status = _load_listed_accounts(machine)
     if status != CONTINUE:
         return status
     if not machine.free:
-        refusal = _obstacle(machine, sender)
+        refusal = _check_sender(machine, sender)
         if refusal:
             machine.phase = ARRIVAL
             return refusal
     # All requests of this phase are made, so the changes below happen only once.
-    _begin(machine)
+    _begin_transaction(machine)
     if not machine.free:
         set_balance(machine, sender, sender.balance - u256(machine.gas) * machine.price - machine.blob_fee)
         sender.nonce += 1
@@ -178,15 +178,15 @@ def _check(machine: Machine) -> u64:
             set_balance(machine, sender, machine.value)
         # The sender's own authorizations are checked against its incremented nonce.
         if machine.delegation_count:
-            set_balance(machine, sender, sender.balance)  # notes that the account changes
+            set_balance(machine, sender, sender.balance)  # only marks the account as changed
             sender.nonce += 1
-    _warm_up(machine, sender)
-    _delegate(machine)
+    _warm_initial_state(machine, sender)
+    _apply_authorizations(machine)
     machine.phase = FIRST_FRAME
     return CONTINUE
 
 
-def _obstacle(machine: Machine, sender: Account) -> u64:
+def _check_sender(machine: Machine, sender: Account) -> u64:
     """Return the refusal code for the sender's nonce, code or funds, or 0."""
     if machine.nonce != sender.nonce:
         return NONCE_TOO_LOW if machine.nonce < sender.nonce else NONCE_TOO_HIGH
@@ -196,7 +196,7 @@ def _obstacle(machine: Machine, sender: Account) -> u64:
     return INSUFFICIENT_FUNDS if machine.most > sender.balance else 0  # `most` is the maximum cost in wei
 
 
-def _find_named(machine: Machine) -> u64:
+def _load_listed_accounts(machine: Machine) -> u64:
     """Load the accounts of the access list and the authorizations."""
     for index in range(machine.access_count):
         access = Access(machine.accesses + index * Access.size)
@@ -204,7 +204,7 @@ def _find_named(machine: Machine) -> u64:
             return ASK_ACCOUNT
     for index in range(machine.delegation_count):
         delegation = Delegation(machine.delegations + index * Delegation.size)
-        if not _is_for_here(machine, delegation):
+        if not _is_for_this_chain(machine, delegation):
             continue
         authority = account_at(machine, delegation.authority)
         if not u64(authority):
@@ -215,12 +215,12 @@ def _find_named(machine: Machine) -> u64:
 
 
 @inline
-def _is_for_here(machine: Machine, delegation: Delegation) -> bool:
+def _is_for_this_chain(machine: Machine, delegation: Delegation) -> bool:
     """Return whether an authorization is for this chain or for all chains."""
     return delegation.chain_id == 0 or delegation.chain_id == machine.chain_id
 
 
-def _warm_up(machine: Machine, sender: Account) -> None:
+def _warm_initial_state(machine: Machine, sender: Account) -> None:
     """Warm the sender, receiver, beneficiary (EIP-3651) and access list. Precompiles are always warm."""
     warm_up(machine, sender)
     warm_up(machine, account_at(machine, machine.to))
@@ -232,17 +232,17 @@ def _warm_up(machine: Machine, sender: Account) -> None:
         warm_up(machine, account)
         if access.is_slot:
             # Find or add the slot's cache entry. Its value is loaded only when an instruction needs it.
-            slot = Slot(find(machine, access.slot, account.storage))
+            slot = Slot(find_entry(machine, access.slot, account.storage))
             if not u64(slot):
-                slot = Slot(add(machine, access.slot, account.storage, Slot.size))
+                slot = Slot(add_entry(machine, access.slot, account.storage, Slot.size))
             slot.warm = machine.transaction
 
 
-def _delegate(machine: Machine) -> None:
+def _apply_authorizations(machine: Machine) -> None:
     """Apply the valid authorizations and skip the others (EIP-7702)."""
     for index in range(machine.delegation_count):
         delegation = Delegation(machine.delegations + index * Delegation.size)
-        if not _is_for_here(machine, delegation):
+        if not _is_for_this_chain(machine, delegation):
             continue
         authority = account_at(machine, delegation.authority)
         warm_up(machine, authority)
@@ -251,7 +251,7 @@ def _delegate(machine: Machine) -> None:
         if authority.nonce != delegation.nonce:
             continue
         if authority.exists:
-            machine.refund += GAS_PER_AUTHORITY_KNOWN
+            machine.refund += REFUND_PER_EXISTING_AUTHORITY
         touch(machine, authority)  # creates the account if necessary, and marks it as changed
         authority.nonce += 1
         if delegation.address == 0:  # the zero address revokes a delegation
@@ -265,7 +265,7 @@ def _delegate(machine: Machine) -> None:
             store8(designator + 2, 0)
             for byte in range(20):
                 store8(designator + 3 + byte, u64(delegation.address >> u256(152 - 8 * byte)))
-            code = make_code(machine, designator, 23)
+            code = store_code(machine, designator, 23)
             authority.code = code
             authority.code_hash = code.hash
 
@@ -273,11 +273,11 @@ def _delegate(machine: Machine) -> None:
 # The first frame
 
 
-def _call_first(machine: Machine) -> u64:
+def _start_outermost_frame(machine: Machine) -> u64:
     """Set up and start the outermost frame; return CONTINUE or a request to the host."""
     to = account_at(machine, machine.to)
     if not machine.creates:
-        status = code_of(machine, to)  # a request, unless the code to run is already loaded
+        status = require_code(machine, to)
         if status != CONTINUE:
             return status
     frame = Frame(machine.frames)
@@ -290,7 +290,7 @@ def _call_first(machine: Machine) -> u64:
     frame.account = to
     frame.caller = machine.sender
     frame.value = machine.value
-    mark(machine, frame)  # the checkpoint for a revert
+    take_checkpoint(machine, frame)
     machine.frame = frame
     machine.phase = FRAMES
     sender = account_at(machine, machine.sender)
@@ -298,23 +298,24 @@ def _call_first(machine: Machine) -> u64:
         return begin_creation(machine, sender, machine.data, machine.data_length)
     frame.data = machine.data
     frame.data_length = machine.data_length
-    frame.code = runs(machine, to)  # the account's code, or that of its delegate; null if there is none
+    frame.code = code_to_run(machine, to)  # the account's code, or that of its delegate; null if there is none
     if u64(frame.code) and to.code.delegates and machine.fork >= Fork.PRAGUE:
         warm_up(machine, account_at(machine, to.code.target))
     transfer(machine, sender, to, machine.value)
-    return begin(machine, machine.to)  # deals with a precompile or an account without code; `_run` executes code
+    # This handles a precompile or an account without code. Bytecode runs in the next phase.
+    return begin_call(machine, machine.to)
 
 
-def _run(machine: Machine) -> u64:
+def _run_frames(machine: Machine) -> u64:
     """Run frames until the outermost one ends or the host is needed."""
     while u64(machine.frame):
         status = machine.pending  # non-zero if the frame has ended, but had to wait for the host
         if not status:
             status = execute(machine, machine.frame)
             if status == ENTER:  # a call, creation or SELFDESTRUCT
-                status = step(machine, machine.frame)
+                status = execute_call_opcode(machine, machine.frame)
         if status >= STOPPED:  # codes from STOPPED on say how the frame ended
-            status = finish(machine, status)  # keeps or reverts the frame's changes, and returns to its caller
+            status = finish_frame(machine, status)  # keeps or reverts the frame's changes, and returns to its caller
         if status != CONTINUE:
             return status
     machine.phase = SETTLEMENT
@@ -324,40 +325,40 @@ def _run(machine: Machine) -> u64:
 # The settlement
 
 
-def _pay(machine: Machine) -> None:
+def _settle_fee(machine: Machine) -> None:
     """Refund unused gas and pay the beneficiary. A free call only reports its gas."""
     frame = Frame(machine.frames)
-    used = machine.gas - frame.gas
-    max_refund = used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
-    machine.gas_most = machine.floor if used < machine.floor else used  # the gas before refunds
-    used -= max_refund if machine.refund > max_refund else machine.refund
-    if used < machine.floor:  # the minimum charge for the transaction's data (EIP-7623)
-        used = machine.floor
-    machine.gas_used = used
+    gas_used = machine.gas - frame.gas
+    max_refund = gas_used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
+    machine.gas_most = machine.floor if gas_used < machine.floor else gas_used  # the gas before refunds
+    gas_used -= max_refund if machine.refund > max_refund else machine.refund
+    if gas_used < machine.floor:  # the minimum charge for the transaction's data (EIP-7623)
+        gas_used = machine.floor
+    machine.gas_used = gas_used
     if not machine.free:
         sender = account_at(machine, machine.sender)
-        set_balance(machine, sender, sender.balance + u256(machine.gas - used) * machine.price)
+        set_balance(machine, sender, sender.balance + u256(machine.gas - gas_used) * machine.price)
         beneficiary = account_at(machine, machine.beneficiary)
         # On a chain that does not burn the base fee, the beneficiary receives it too.
         tip = machine.price - (machine.base_fee if machine.burns else 0)
-        set_balance(machine, beneficiary, beneficiary.balance + u256(used) * tip)
+        set_balance(machine, beneficiary, beneficiary.balance + u256(gas_used) * tip)
 
 
-def _clear(machine: Machine) -> None:
+def _delete_dead_accounts(machine: Machine) -> None:
     """Remove self-destructed accounts, and empty touched ones."""
     cursor = machine.touched
     while cursor < machine.touched_next:
         account = Account(load64(cursor))
-        cursor += 8
+        cursor += 8  # the list holds pointers
         # EIP-161. A reverted touch leaves the account in the list, but resets its `touched`.
         remove_if_empty = account.touched == machine.transaction and machine.fork >= Fork.SPURIOUS
-        if account.destroyed == machine.transaction or (remove_if_empty and is_dead(account)):
-            _remove(account)
+        if account.destroyed == machine.transaction or (remove_if_empty and is_absent_or_empty(account)):
+            _delete_account(account)
             machine.storages += 1
             account.storage = machine.storages  # cached slots are keyed by this number, so a new one drops them
 
 
-def _remove(account: Account) -> None:
+def _delete_account(account: Account) -> None:
     """Delete an account, including its storage."""
     account.exists = 0
     account.nonce = 0

@@ -9,18 +9,18 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from raclette.ledgers.evm.addresses import created_address
-from raclette.ledgers.evm.admission import blob_gas, flaw, floor_gas, intrinsic_gas, most_wei
+from raclette.ledgers.evm.admission import blob_gas, flaw, floor_gas, intrinsic_gas, max_cost_wei
 from raclette.ledgers.evm.contract import Message, Refusal
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.native.calls import NONCE_END
 from raclette.ledgers.evm.native.layout import Access, Delegation
-from raclette.ledgers.evm.native.layout import Order as Layout
-from raclette.ledgers.evm.native.regions import packer, word
+from raclette.ledgers.evm.native.layout import Order as OrderRecord
+from raclette.ledgers.evm.native.regions import encode_word, field_layout
 
 # The `struct.Struct` of each record, from its first to its last field. It pads a 20-byte address to a word.
-_HEAD = packer(Layout, "sender", "data_length")[1]
-_ACCESS = packer(Access, "address", "is_slot")[1]
-_DELEGATION = packer(Delegation, "chain_id", "nonce")[1]
+_HEAD = field_layout(OrderRecord, "sender", "data_length")[1]
+_ACCESS = field_layout(Access, "address", "is_slot")[1]
+_DELEGATION = field_layout(Delegation, "chain_id", "nonce")[1]
 # The order is cached in the message's `__dict__`, since proposal and validation of a block use the same objects.
 _CACHE_KEY = "native order"
 
@@ -34,7 +34,7 @@ class Order(NamedTuple):
     created: bytes | None
 
 
-def order_of(message: Message, fork: Fork) -> Order:
+def check_and_pack(message: Message, fork: Fork) -> Order:
     """Check and pack a message for this fork, or return the cached result."""
     order: Order | None = vars(message).get(_CACHE_KEY)
     if order is None or order.fork != fork:
@@ -47,15 +47,17 @@ def _make_order(message: Message, fork: Fork) -> Order:
     if refusal is not None:
         return Order(fork, flaw=refusal, packed=b"", created=None)
     created = None if message.to else created_address(message.sender, message.nonce)
-    packed = pack(message, created, most_wei(message), intrinsic_gas(message, fork), floor_gas(message, fork))
+    packed = pack(message, created, max_cost_wei(message), intrinsic_gas(message, fork), floor_gas(message, fork))
     return Order(fork, flaw=None, packed=packed, created=created)
 
 
-def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsic: int = 0, floor: int = 0) -> bytes:
+def pack(
+    message: Message, created: bytes | None = None, max_cost: int = 0, intrinsic: int = 0, floor: int = 0
+) -> bytes:
     """Serialise a message in the kernels' layout.
 
-    `created` is the address of the contract that it creates, and `most` its maximum cost in wei. `intrinsic` is the gas
-    charged before execution, and `floor` the minimum gas charged (EIP-7623).
+    `created` is the address of the contract that it creates, and `max_cost` its maximum cost in wei. `intrinsic` is the
+    gas charged before execution, and `floor` the minimum gas charged (EIP-7623).
     """
     accesses = b"".join(_pack_accesses(message)) if message.access_list else b""
     delegations = b"".join(_pack_delegations(message)) if message.authorizations else b""
@@ -63,10 +65,10 @@ def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsi
     head = _HEAD.pack(
         message.sender[::-1],
         (message.to or created or b"")[::-1],
-        word(message.value),
-        word(message.max_fee),
-        word(message.max_priority_fee),
-        word(most),
+        encode_word(message.value),
+        encode_word(message.max_fee),
+        encode_word(message.max_priority_fee),
+        encode_word(max_cost),
         message.nonce,
         message.gas,
         intrinsic,
@@ -98,4 +100,4 @@ def _pack_delegations(message: Message) -> Iterator[bytes]:
     for chain_id, address, nonce, authority in message.authorizations or ():
         # `authority` is the recovered signer. NONCE_END is 2**64 - 1, the nonce that cannot be raised.
         if authority is not None and nonce < NONCE_END and chain_id.bit_length() <= 256:
-            yield _DELEGATION.pack(word(chain_id), authority[::-1], address[::-1], nonce)
+            yield _DELEGATION.pack(encode_word(chain_id), authority[::-1], address[::-1], nonce)

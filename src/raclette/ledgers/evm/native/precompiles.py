@@ -1,8 +1,8 @@
 """EVM precompiles that run as machine code, because Python, or even the call into it, is too slow for their gas price.
 
 They are identity, BN254 addition, multiplication and pairing, and BLAKE2 compression. The *host*, the Python side of
-the compiled EVM, runs all others. A precompile's *number* is its address. `_prices` runs as Python on import; the other
-functions are compiled (`raclette.primitives.kernel`), and their `data` is a raw pointer.
+the compiled EVM, runs all others. A precompile's *number* is its address. `_gas_by_fork` runs as Python on import; the
+other functions are compiled (`raclette.primitives.kernel`), and their `data` is a raw pointer.
 """
 
 from __future__ import annotations
@@ -21,25 +21,25 @@ _BLAKE2_BYTES = 213  # the only valid input length (EIP-152)
 _PAIR_BYTES = 192  # one pair of points in the pairing's input (EIP-197)
 
 
-def _prices(number: int, data: bytes = b"") -> tuple[int, ...]:
+def _gas_by_fork(number: int, data: bytes = b"") -> tuple[int, ...]:
     """Return the gas for calling a precompile with `data`, indexed by fork; 0 where the fork lacks it."""
     by_fork = [precompiles_of(fork).get(number.to_bytes(20)) for fork in Fork]
     return tuple(precompile.gas(data) if precompile else 0 for precompile in by_fork)
 
 
 # Gas by fork for an empty input, and for one of a single word or pair. The difference is the gas per word or pair.
-_IDENTITY_GAS = _prices(_IDENTITY)
-_ONE_WORD_GAS = _prices(_IDENTITY, b"1")
-_EC_ADD_GAS = _prices(_EC_ADD)
-_EC_MUL_GAS = _prices(_EC_MUL)
-_PAIRING_GAS = _prices(_PAIRING)
-_ONE_PAIR_GAS = _prices(_PAIRING, bytes(_PAIR_BYTES))
-# Minimum gas of the precompiles with numbers below _COUNT, at index fork * _COUNT + number.
-_COUNT = 18  # the consecutively numbered precompiles end at 17
-_MIN_GAS = tuple(price for prices in zip(*map(_prices, range(_COUNT)), strict=True) for price in prices)
+_IDENTITY_GAS = _gas_by_fork(_IDENTITY)
+_ONE_WORD_GAS = _gas_by_fork(_IDENTITY, b"1")
+_EC_ADD_GAS = _gas_by_fork(_EC_ADD)
+_EC_MUL_GAS = _gas_by_fork(_EC_MUL)
+_PAIRING_GAS = _gas_by_fork(_PAIRING)
+_ONE_PAIR_GAS = _gas_by_fork(_PAIRING, bytes(_PAIR_BYTES))
+# Minimum gas of the precompiles with numbers below _NUMBERS_END, at index fork * _NUMBERS_END + number.
+_NUMBERS_END = 18  # the consecutively numbered precompiles end at 17
+_MIN_GAS = tuple(price for prices in zip(*map(_gas_by_fork, range(_NUMBERS_END)), strict=True) for price in prices)
 
 
-def _price(fork: u64, number: u64, data: u64, length: u64) -> u64:
+def _gas_cost(fork: u64, number: u64, data: u64, length: u64) -> u64:
     match number:
         case 4:  # _IDENTITY
             return _IDENTITY_GAS[fork] + words_of(length) * (_ONE_WORD_GAS[fork] - _IDENTITY_GAS[fork])
@@ -62,9 +62,9 @@ def run_precompile(machine: Machine, frame: Frame, number: u64) -> u64:
     """Run the frame's precompile; return RETURNED, OUT_OF_GAS or PRECOMPILE_FAILED, or 0 if the host must run it."""
     if number not in (_IDENTITY, _EC_ADD, _EC_MUL, _PAIRING, _BLAKE2):
         # A call that cannot pay the minimum fails without a request to the host.
-        return OUT_OF_GAS if number < _COUNT and frame.gas < _MIN_GAS[machine.fork * _COUNT + number] else 0
+        return OUT_OF_GAS if number < _NUMBERS_END and frame.gas < _MIN_GAS[machine.fork * _NUMBERS_END + number] else 0
     data, length = frame.data, frame.data_length
-    price = _price(machine.fork, number, data, length)
+    price = _gas_cost(machine.fork, number, data, length)
     if frame.gas < price:
         return OUT_OF_GAS
     frame.gas -= price

@@ -36,10 +36,10 @@ class Region:
             return mmap.mmap(-1, size)
         return mmap.mmap(-1, size, flags=_FLAGS)
 
-    def forget(self, kept: int) -> None:
-        """Release the pages after the first `kept` bytes, if the operating system supports that."""
+    def release_pages_after(self, kept_bytes: int) -> None:
+        """Release the pages after the first `kept_bytes` bytes, if the operating system supports that."""
         if sys.platform != "win32" and isinstance(self.bytes, mmap.mmap):
-            self.bytes.madvise(mmap.MADV_DONTNEED, kept, self.size - kept)
+            self.bytes.madvise(mmap.MADV_DONTNEED, kept_bytes, self.size - kept_bytes)
 
     def write(self, address: int, data: bytes) -> None:
         """Write data at an absolute address within the region."""
@@ -51,7 +51,7 @@ class Region:
         ctypes.memset(self.address, 0, count)
 
 
-def packer(record: type[Record], first: str, last: str) -> tuple[int, struct.Struct]:
+def field_layout(record: type[Record], first: str, last: str) -> tuple[int, struct.Struct]:
     """Return the byte offset and struct format of the record's fields from `first` to `last`, inclusive.
 
     Fields of up to 64 bits are packed from integers, wider ones from bytes.
@@ -65,11 +65,11 @@ def _format_code(field: Field | None) -> str:
     return "Q" if field is None or field.bits <= 64 else f"{field.bits // 8}s"
 
 
-def word(value: int) -> bytes:
+def encode_word(value: int) -> bytes:
     """Encode an integer as a little-endian word."""
     return value.to_bytes(32, "little")
 
 
-def number(data: bytes) -> int:
+def decode_word(data: bytes) -> int:
     """Decode a little-endian word."""
     return int.from_bytes(data, "little")

@@ -6,7 +6,7 @@ Entries are allocated in the *arena* and found through the *index*, a hash table
 
 These functions are compiled to machine code (`raclette.primitives.kernel`); records are pointers, and may be 0. Missing
 state and larger memory regions come from the *host*, the Python side: the caller returns a request (ASK_*) with its
-argument in `machine.wanted` and the owning account in `machine.about`, and `take_answer` stores the reply.
+argument in `machine.wanted` and the owning account in `machine.about`, and `store_host_answer` stores the reply.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ from raclette.primitives.kernel import (
 )
 
 # This bit is set in the group of a transient slot (EIP-1153).
-TRANSIENT = 2**63
-ALWAYS = 2**64 - 1  # `Account.warm` of a precompile: warm in every transaction
+TRANSIENT_BIT = 2**63
+ALWAYS_WARM = 2**64 - 1  # `Account.warm` of a precompile: warm in every transaction
 # Address of the one account whose `touch` a revert does not undo. Ethereum keeps this exception because mainnet once
 # deleted that precompile's empty account after a call to it ran out of gas (EIP-161, addendum).
 RIPEMD160 = 3
@@ -58,24 +58,24 @@ _JOURNAL_ENTRY_BYTES = 48
 
 
 @inline
-def _place_of(machine: Machine, key: u256, group: u64) -> u64:
+def _home_bucket(machine: Machine, key: u256, group: u64) -> u64:
     """Hash a key to its index position. The secret is in every factor, so attackers cannot choose collisions."""
     secret = machine.secret
-    low = _fold(u64(key) ^ secret, u64(key >> 64) ^ group ^ rotate_left(secret, 16))
-    high = _fold(u64(key >> 128) ^ rotate_left(secret, 32), u64(key >> 192) ^ rotate_left(secret, 48))
+    low = _folded_product(u64(key) ^ secret, u64(key >> 64) ^ group ^ rotate_left(secret, 16))
+    high = _folded_product(u64(key >> 128) ^ rotate_left(secret, 32), u64(key >> 192) ^ rotate_left(secret, 48))
     return (low ^ high) & machine.mask  # the number of buckets, a power of two, minus one
 
 
 @inline
-def _fold(a: u64, b: u64) -> u64:
+def _folded_product(a: u64, b: u64) -> u64:
     """Return the xor of both halves of the product."""
     product = u128(a) * u128(b)
     return u64(product) ^ u64(product >> 64)
 
 
-def find(machine: Machine, key: u256, group: u64) -> u64:
+def find_entry(machine: Machine, key: u256, group: u64) -> u64:
     """Return the address of the entry, or 0."""
-    bucket = _place_of(machine, key, group)
+    bucket = _home_bucket(machine, key, group)
     while True:
         entry = Entry(load64(machine.index + 8 * bucket))
         if u64(entry) == 0 or (entry.group == group and entry.key == key):
@@ -83,87 +83,86 @@ def find(machine: Machine, key: u256, group: u64) -> u64:
         bucket = (bucket + 1) & machine.mask
 
 
-def add(machine: Machine, key: u256, group: u64, size: u64) -> u64:
-    """Add a zeroed entry of `size` bytes and return its address. The caller has checked for room (`is_tight`)."""
+def add_entry(machine: Machine, key: u256, group: u64, size: u64) -> u64:
+    """Add a zeroed entry of `size` bytes and return its address. The caller has checked for room (`is_nearly_full`)."""
     entry = Entry(machine.arena)
     machine.arena += size
     fill(u64(entry), 0, size)
     entry.key = key
     entry.group = group
-    _enter(machine, entry)
+    _insert_into_index(machine, entry)
     machine.count += 1
     return u64(entry)
 
 
-def _enter(machine: Machine, entry: Entry) -> None:
-    """Insert the entry into the index."""
-    bucket = _place_of(machine, entry.key, entry.group)
+def _insert_into_index(machine: Machine, entry: Entry) -> None:
+    bucket = _home_bucket(machine, entry.key, entry.group)
     while load64(machine.index + 8 * bucket) != 0:
         bucket = (bucket + 1) & machine.mask
     store64(machine.index + 8 * bucket, u64(entry))
 
 
 @exported
-def reindex(machine: Machine, old: u64, count: u64) -> None:
-    """Move the `count` positions of the `old` index into the new, empty one."""
-    for bucket in range(count):
-        entry = Entry(load64(old + 8 * bucket))
+def reindex(machine: Machine, old_index: u64, old_bucket_count: u64) -> None:
+    """Insert all entries of the previous hash table into the new, empty one."""
+    for bucket in range(old_bucket_count):
+        entry = Entry(load64(old_index + 8 * bucket))
         if u64(entry) != 0:
-            _enter(machine, entry)
+            _insert_into_index(machine, entry)
 
 
 @inline
-def is_tight(machine: Machine) -> bool:
+def is_nearly_full(machine: Machine) -> bool:
     """Return whether a region lacks the room for one instruction, so that the host must enlarge it."""
-    return lacks(machine, STEP_BYTES)
+    return lacks_room(machine, STEP_BYTES)
 
 
 @inline
-def lacks(machine: Machine, count: u64) -> bool:
-    """Return whether a region has less than `count` bytes left, or the index could become half full.
+def lacks_room(machine: Machine, byte_count: u64) -> bool:
+    """Return whether a region has less than `byte_count` bytes left, or the index could become half full.
 
-    An entry takes more than 128 bytes, so `count` bytes hold at most `count >> 7` new entries.
+    An entry takes more than 128 bytes, so `byte_count` bytes hold at most `byte_count >> 7` new entries.
     """
     return (
-        machine.arena + count > machine.arena_end
-        or machine.journal_next + count > machine.journal_end
-        or machine.touched_next + count > machine.touched_end
-        or machine.codes + count > machine.codes_end
-        or (machine.count + (count >> 7)) * 2 > machine.mask
+        machine.arena + byte_count > machine.arena_end
+        or machine.journal_next + byte_count > machine.journal_end
+        or machine.touched_next + byte_count > machine.touched_end
+        or machine.codes + byte_count > machine.codes_end
+        or (machine.count + (byte_count >> 7)) * 2 > machine.mask
     )
 
 
-def ask_room(machine: Machine, count: u64) -> u64:
-    """Request that the host enlarge the tight regions, with `count` additional bytes."""
-    machine.wanted = u256(count)
+def ask_room(machine: Machine, byte_count: u64) -> u64:
+    """Request that the host enlarge the regions that are nearly full, with `byte_count` additional bytes."""
+    machine.wanted = u256(byte_count)
     return ASK_ROOM
 
 
 @inline
-def change64(machine: Machine, place: u64, value: u64) -> None:
-    """Write 64 bits at the memory address `place`, and journal the old value for `undo`."""
+def journalled_store64(machine: Machine, pointer: u64, value: u64) -> None:
+    """Write 64 bits at the memory address `pointer`, and journal the old value for `undo`."""
     entry = machine.journal_next
-    store64(entry, place)
+    store64(entry, pointer)
     store64(entry + 8, 0)
-    store64(entry + 16, load64(place))
+    store64(entry + 16, load64(pointer))
     machine.journal_next = entry + _JOURNAL_ENTRY_BYTES
-    store64(place, value)
+    store64(pointer, value)
 
 
 @inline
-def change256(machine: Machine, place: u64, value: u256) -> None:
-    """Write 256 bits at the memory address `place`, and journal the old value for `undo`."""
+def journalled_store256(machine: Machine, pointer: u64, value: u256) -> None:
+    """Write 256 bits at the memory address `pointer`, and journal the old value for `undo`."""
     entry = machine.journal_next
-    store64(entry, place)
+    store64(entry, pointer)
     store64(entry + 8, 1)
-    store256(entry + 16, load256(place))
+    store256(entry + 16, load256(pointer))
     machine.journal_next = entry + _JOURNAL_ENTRY_BYTES
-    store256(place, value)
+    store256(pointer, value)
 
 
-def undo(machine: Machine, mark: u64) -> None:
-    """Revert all changes after the journal offset `mark`."""
-    checkpoint = machine.journal + mark
+def undo(machine: Machine, journal_offset: u64) -> None:
+    """Revert all changes after the journal offset `journal_offset`."""
+    checkpoint = machine.journal + journal_offset
     while machine.journal_next > checkpoint:
         entry = machine.journal_next - _JOURNAL_ENTRY_BYTES
         if load64(entry + 8) != 0:
@@ -173,18 +172,18 @@ def undo(machine: Machine, mark: u64) -> None:
         machine.journal_next = entry
 
 
-# What has changed
+# Collecting the block's changes for the host
 
 
 @exported
-def gather_accounts(at: u64, end: u64, to: u64) -> u64:
-    """Copy the changed accounts in the arena from `at` up to `end` to the buffer `to`; return the output's end."""
-    while at < end:
-        account = Account(at)
-        if account.group != 0:
-            at += Slot.size
+def gather_accounts(cursor: u64, end: u64, to: u64) -> u64:
+    """Copy the changed accounts in the arena between `cursor` and `end` to the buffer `to`; return the output's end."""
+    while cursor < end:
+        account = Account(cursor)
+        if account.group != 0:  # this entry is a slot
+            cursor += Slot.size
             continue
-        at += Account.size
+        cursor += Account.size
         if account.changed:
             # The host expects address and code hash in big-endian order.
             output = WrittenAccount(to)
@@ -201,15 +200,15 @@ def gather_accounts(at: u64, end: u64, to: u64) -> u64:
 
 
 @exported
-def gather_slots(at: u64, end: u64, to: u64) -> u64:
-    """Copy the changed slots in the arena from `at` up to `end` to the buffer `to`; return the output's end."""
-    while at < end:
-        slot = Slot(at)
-        if slot.group == 0:
-            at += Account.size
+def gather_slots(cursor: u64, end: u64, to: u64) -> u64:
+    """Copy the changed slots in the arena between `cursor` and `end` to the buffer `to`; return the output's end."""
+    while cursor < end:
+        slot = Slot(cursor)
+        if slot.group == 0:  # this entry is an account
+            cursor += Account.size
             continue
-        at += Slot.size
-        if slot.value != slot.initial and slot.group < TRANSIENT:  # `initial` is the value before the block
+        cursor += Slot.size
+        if slot.value != slot.initial and slot.group < TRANSIENT_BIT:  # `initial` is the value before the block
             output = WrittenSlot(to)
             output.storage = slot.group
             output.key = slot.key
@@ -221,12 +220,12 @@ def gather_slots(at: u64, end: u64, to: u64) -> u64:
 # Accounts
 
 
-def take_answer(machine: Machine) -> None:
+def store_host_answer(machine: Machine) -> None:
     """Store the host's answer to the last request."""
     request, machine.answered = machine.answered, 0
     match request:
         case 1:  # ASK_ACCOUNT
-            account = Account(add(machine, machine.wanted, 0, Account.size))
+            account = Account(add_entry(machine, machine.wanted, 0, Account.size))
             account.exists = machine.answer_exists
             account.nonce = machine.answer_nonce
             account.balance = machine.answer
@@ -235,11 +234,11 @@ def take_answer(machine: Machine) -> None:
             machine.storages += 1  # a new group for its slots
             account.storage = machine.storages
             if is_precompile(machine, machine.wanted):
-                account.warm = ALWAYS
+                account.warm = ALWAYS_WARM
         case 2:  # ASK_CODE
             account_at(machine, machine.about).code = Code(u64(machine.answer))
         case 3:  # ASK_SLOT
-            slot = Slot(find(machine, machine.wanted, account_at(machine, machine.about).storage))
+            slot = Slot(find_entry(machine, machine.wanted, account_at(machine, machine.about).storage))
             slot.value = machine.answer
             slot.initial = machine.answer
             slot.known = 1
@@ -252,7 +251,7 @@ def take_answer(machine: Machine) -> None:
             machine.frame.gas = machine.call_gas
             machine.frame.output = machine.call_data
             machine.frame.output_length = machine.call_length
-            machine.pending = machine.call_ending  # how the frame ended, for `calls.finish`
+            machine.pending = machine.call_ending  # how the frame ended, for `calls.finish_frame`
 
 
 def ask_code(machine: Machine, account: Account) -> u64:
@@ -272,25 +271,25 @@ def is_precompile(machine: Machine, address: u256) -> bool:
 
 def account_at(machine: Machine, address: u256) -> Account:
     """Return the account's entry, or 0 after preparing a request to the host."""
-    entry = find(machine, address, 0)
+    entry = find_entry(machine, address, 0)
     if entry == 0:
         machine.wanted = address
     return Account(entry)
 
 
 @inline
-def visit(machine: Machine, account: Account) -> u64:
+def access_account(machine: Machine, account: Account) -> u64:
     """Warm an account; return the additional gas if it was cold (EIP-2929)."""
     # Cold means not yet accessed in this transaction. Its extra gas, `cold_account`, is 0 before the Berlin fork.
     if machine.cold_account == 0 or account.warm >= machine.transaction:
         return 0
-    change64(machine, address_of(account.warm), machine.transaction)
+    journalled_store64(machine, address_of(account.warm), machine.transaction)
     return machine.cold_account
 
 
 @inline
 def warm_up(machine: Machine, account: Account) -> None:
-    """Warm an account without journalling. Precompiles are always warm."""
+    """Warm an account so that a revert does not make it cold again. Precompiles are always warm."""
     if account.warm < machine.transaction:
         account.warm = machine.transaction
 
@@ -301,16 +300,16 @@ def touch(machine: Machine, account: Account) -> None:
     if account.touched != machine.transaction:
         if account.key == RIPEMD160:
             account.touched = machine.transaction  # set before it is journalled, so that a revert keeps it
-        change64(machine, address_of(account.touched), machine.transaction)
+        journalled_store64(machine, address_of(account.touched), machine.transaction)
         store64(machine.touched_next, u64(account))
         machine.touched_next += 8
     if account.exists == 0:
-        change64(machine, address_of(account.exists), 1)
+        journalled_store64(machine, address_of(account.exists), 1)
     account.changed = 1
 
 
 @inline
-def is_dead(account: Account) -> bool:
+def is_absent_or_empty(account: Account) -> bool:
     """Return whether an account is absent or empty (EIP-161)."""
     return account.exists == 0 or (account.nonce == 0 and account.balance == 0 and not has_code(account))
 
@@ -327,7 +326,7 @@ EMPTY_HASH = int.from_bytes(EMPTY_CODE_HASH)
 def set_balance(machine: Machine, account: Account, balance: u256) -> None:
     """Set the balance and touch the account."""
     touch(machine, account)
-    change256(machine, address_of(account.balance), balance)
+    journalled_store256(machine, address_of(account.balance), balance)
 
 
 def transfer(machine: Machine, sender: Account, receiver: Account, value: u256) -> None:
@@ -342,9 +341,9 @@ def transfer(machine: Machine, sender: Account, receiver: Account, value: u256) 
 
 def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
     """Return the slot, or 0 after preparing a request to the host. A transaction's first access sets `original`."""
-    slot = Slot(find(machine, key, account.storage))
+    slot = Slot(find_entry(machine, key, account.storage))
     if u64(slot) == 0:
-        slot = Slot(add(machine, key, account.storage, Slot.size))
+        slot = Slot(add_entry(machine, key, account.storage, Slot.size))
     if slot.known == 0:  # its value is not loaded yet
         if account.blank == 0:  # the unloaded slots of a blank account are known to be zero
             machine.wanted = key
@@ -358,24 +357,24 @@ def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
 
 
 @inline
-def visit_slot(machine: Machine, slot: Slot) -> u64:
+def access_slot(machine: Machine, slot: Slot) -> u64:
     """Warm a slot; return the additional gas if it was cold (EIP-2929)."""
     if machine.cold_slot == 0 or slot.warm == machine.transaction:
         return 0
-    change64(machine, address_of(slot.warm), machine.transaction)
+    journalled_store64(machine, address_of(slot.warm), machine.transaction)
     return machine.cold_slot
 
 
 def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas: u64) -> u64:
     """Execute SSTORE; return the remaining gas, or NO_GAS."""
-    cold_gas = visit_slot(machine, slot)
+    cold_gas = access_slot(machine, slot)
     if cold_gas:
-        cold_gas += GAS_WARM  # `visit_slot` assumes that the fixed gas covered a warm access, but SSTORE has none
+        cold_gas += GAS_WARM  # `access_slot` assumes that the fixed gas covered a warm access, but SSTORE has none
     fork = machine.fork
     current, original = slot.value, slot.original
     # These forks charge for a transaction's net change of the slot. Petersburg, which lies between them, does not.
     if fork >= Fork.ISTANBUL or fork == Fork.CONSTANTINOPLE:
-        cost = _cost_of_write(machine, current, original, value) + cold_gas
+        cost = _meter_net_write(machine, current, original, value) + cold_gas
     else:
         cost = GAS_WRITE_NEW if current == 0 and value != 0 else GAS_WRITE
         if current != 0 and value == 0:
@@ -383,15 +382,15 @@ def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas:
     if gas < cost:
         return NO_GAS
     if current != value:
-        change256(machine, address_of(slot.value), value)
+        journalled_store256(machine, address_of(slot.value), value)
         account.changed = 1
     return gas - cost
 
 
-def _cost_of_write(machine: Machine, current: u256, original: u256, value: u256) -> u64:
+def _meter_net_write(machine: Machine, current: u256, original: u256, value: u256) -> u64:
     """Return the gas by net metering and adjust the refund (EIP-1283, 2200, 2929, 3529)."""
     fork = machine.fork
-    read_gas = GAS_WARM if fork >= Fork.BERLIN else (800 if fork >= Fork.ISTANBUL else 200)
+    read_gas = GAS_WARM if fork >= Fork.BERLIN else (800 if fork >= Fork.ISTANBUL else 200)  # the price of SLOAD
     reset_gas = GAS_WRITE_WARM if fork >= Fork.BERLIN else GAS_WRITE
     clear_refund = 4_800 if fork >= Fork.LONDON else 15_000
     if current == value:
@@ -415,10 +414,10 @@ def _cost_of_write(machine: Machine, current: u256, original: u256, value: u256)
 
 def transient_at(machine: Machine, account: Account, key: u256) -> Slot:
     """Return a transient slot, which is zero at the start of each transaction (EIP-1153)."""
-    group = account.storage | TRANSIENT
-    slot = Slot(find(machine, key, group))
+    group = account.storage | TRANSIENT_BIT
+    slot = Slot(find_entry(machine, key, group))
     if u64(slot) == 0:
-        slot = Slot(add(machine, key, group, Slot.size))
+        slot = Slot(add_entry(machine, key, group, Slot.size))
     if slot.since != machine.transaction:
         slot.since = machine.transaction
         slot.value = 0

@@ -26,14 +26,14 @@ from raclette.primitives.kernel import (
     u512,
 )
 
-ONES = 2**64 - 1  # the largest digit
+LARGEST_DIGIT = 2**64 - 1  # the largest digit
 # Initial approximations of a reciprocal, indexed by the divisor's highest nine bits.
-_GUESSES = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
+_RECIPROCAL_TABLE = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
 
 def reciprocal(divisor: u64) -> u64:
     """Return floor((2**128 - 1) / divisor) - 2**64 for a divisor with its highest bit set (algorithm 3)."""
-    v0 = _GUESSES[(divisor >> 55) - 256]  # v0 to v3 are ever closer approximations, as in the paper
+    v0 = _RECIPROCAL_TABLE[(divisor >> 55) - 256]  # v0 to v3 are ever closer approximations, as in the paper
     high40 = (divisor >> 24) + 1
     v1 = (v0 << 11) - ((v0 * v0 * high40) >> 40) - 1
     v2 = (v1 << 13) + ((v1 * ((1 << 60) - v1 * high40)) >> 47)
@@ -50,7 +50,7 @@ def high_product(left: u64, right: u64) -> u64:
 
 
 @inline
-def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u64]:
+def divide_two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u64]:
     """Divide two digits by one; return (quotient, remainder). Requires high < divisor (algorithm 4).
 
     The divisor's highest bit must be set, and `inverse` is its `reciprocal`.
@@ -67,88 +67,89 @@ def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u6
     return quotient, rest
 
 
-def divide(place: u64, digits: u64, divisor: u256) -> u256:
-    """Replace the number at the address `place` by its quotient, and return the remainder.
+def divide(number_at: u64, digit_count: u64, divisor: u256) -> u256:
+    """Replace the number at the address `number_at` by its quotient, and return the remainder.
 
-    The number has `digits` digits, lowest first, and needs room for one more. The divisor must not be zero.
+    The number has `digit_count` digits, lowest first, and needs room for one more. The divisor must not be zero.
     """
     divisor_digits = 4 - u64(leading_zeros(divisor) >> 6)
     shift = u64(leading_zeros(divisor)) & 63
     if divisor_digits == 1:
-        return u256(_divide_by_digit(place, digits, u64(divisor)))
+        return u256(_divide_by_digit(number_at, digit_count, u64(divisor)))
     # Normalise: shift both numbers until the divisor's top digit has its highest bit set (step D1).
-    _shift_up(place, digits, shift)
+    _shift_left(number_at, digit_count, shift)
     divisor_at = scratch(32)
     store256(divisor_at, divisor << shift)
-    top = load64(divisor_at + 8 * divisor_digits - 8)
-    second = load64(divisor_at + 8 * divisor_digits - 16)
-    inverse = reciprocal(top)
+    divisor_top = load64(divisor_at + 8 * divisor_digits - 8)
+    divisor_second = load64(divisor_at + 8 * divisor_digits - 16)
+    inverse = reciprocal(divisor_top)
     # Each round reduces the digits from `window` to `at`. That frees the one at `at`, which takes the quotient digit.
-    at = place + 8 * digits
-    while at >= place + 8 * divisor_digits:
-        quotient_digit = _estimate(at, top, second, inverse)
+    at = number_at + 8 * digit_count
+    while at >= number_at + 8 * divisor_digits:
+        quotient_digit = _estimate_quotient_digit(at, divisor_top, divisor_second, inverse)
         window = at - 8 * divisor_digits
-        if _subtract(window, divisor_at, divisor_digits, quotient_digit) != 0:
+        if _subtract_multiple(window, divisor_at, divisor_digits, quotient_digit) != 0:
             _add_back(window, divisor_at, divisor_digits)
             quotient_digit -= 1
         store64(at, quotient_digit)
         at -= 8
     # The lowest digits now hold the normalised remainder, and the quotient lies above them.
-    rest = _take_rest(place, divisor_digits) >> shift
-    _move_down(place, digits, divisor_digits)
+    rest = _lowest_digits(number_at, divisor_digits) >> shift
+    _move_quotient_down(number_at, digit_count, divisor_digits)
     return rest
 
 
-def _divide_by_digit(number_at: u64, digits: u64, divisor: u64) -> u64:
+def _divide_by_digit(number_at: u64, digit_count: u64, divisor: u64) -> u64:
     """Divide in place like `divide`, by a divisor of one digit."""
     shift = leading_zeros(divisor)
     normalised = divisor << shift
     inverse = reciprocal(normalised)
-    _shift_up(number_at, digits, shift)
-    rest = load64(number_at + 8 * digits)
-    at = number_at + 8 * digits
+    _shift_left(number_at, digit_count, shift)
+    rest = load64(number_at + 8 * digit_count)
+    at = number_at + 8 * digit_count
     while at > number_at:
         at -= 8
-        quotient, rest = two_by_one(rest, load64(at), normalised, inverse)
+        quotient, rest = divide_two_by_one(rest, load64(at), normalised, inverse)
         store64(at, quotient)
-    store64(number_at + 8 * digits, 0)
+    store64(number_at + 8 * digit_count, 0)
     return rest >> shift
 
 
-def _shift_up(number_at: u64, digits: u64, shift: u64) -> None:
+def _shift_left(number_at: u64, digit_count: u64, shift: u64) -> None:
     """Shift all digits left by less than one digit, into one additional digit."""
     carry = 0
-    for index in range(digits):
+    for index in range(digit_count):
         digit = load64(number_at + 8 * index)
         store64(number_at + 8 * index, (digit << shift) | carry)
         carry = digit >> (64 - shift)
-    store64(number_at + 8 * digits, carry)
+    store64(number_at + 8 * digit_count, carry)
 
 
 @inline
-def _estimate(at: u64, top: u64, second: u64, inverse: u64) -> u64:
+def _estimate_quotient_digit(at: u64, divisor_top: u64, divisor_second: u64, inverse: u64) -> u64:
     """Estimate the next quotient digit, at most one too large (Knuth's step D3).
 
-    `at` points to the dividend's highest remaining digit; `top` and `second` are the divisor's two highest. After an
-    addition, `rest < top` means that the remainder has overflowed a digit, which ends the correction.
+    `at` points to the dividend's highest remaining digit; `divisor_top` and `divisor_second` are the divisor's two
+    highest. After an addition, `rest < divisor_top` means that the remainder has overflowed a digit, which ends the
+    correction.
     """
     high, middle, low = load64(at), load64(at - 8), load64(at - 16)
-    if high >= top:  # the quotient of the top digits would not fit a digit, so start from the largest one
-        estimate, rest = ONES, middle + top
-        if rest < top:
+    if high >= divisor_top:  # the quotient of the top digits would not fit a digit, so start from the largest one
+        estimate, rest = LARGEST_DIGIT, middle + divisor_top
+        if rest < divisor_top:
             return estimate
     else:
-        estimate, rest = two_by_one(high, middle, top, inverse)
-    while u128(estimate) * u128(second) > ((u128(rest) << 64) | u128(low)):
+        estimate, rest = divide_two_by_one(high, middle, divisor_top, inverse)
+    while u128(estimate) * u128(divisor_second) > ((u128(rest) << 64) | u128(low)):
         estimate -= 1
-        rest += top
-        if rest < top:
+        rest += divisor_top
+        if rest < divisor_top:
             return estimate
     return estimate
 
 
 @inline
-def _subtract(window: u64, divisor_at: u64, divisor_digits: u64, factor: u64) -> u64:
+def _subtract_multiple(window: u64, divisor_at: u64, divisor_digits: u64, factor: u64) -> u64:
     """Subtract `factor` times the divisor; return non-zero on underflow (step D4)."""
     borrow = 0
     for index in range(divisor_digits):
@@ -172,15 +173,15 @@ def _add_back(window: u64, divisor_at: u64, divisor_digits: u64) -> None:
 
 
 @inline
-def _take_rest(number_at: u64, size: u64) -> u256:
+def _lowest_digits(number_at: u64, size: u64) -> u256:
     """Return the lowest `size` digits."""
     return load256(number_at) & ((u256(1) << (64 * size)) - 1)
 
 
-def _move_down(number_at: u64, digits: u64, divisor_digits: u64) -> None:
+def _move_quotient_down(number_at: u64, digit_count: u64, divisor_digits: u64) -> None:
     """Move the quotient's digits down over the remainder's."""
-    count = digits - divisor_digits + 1
-    for index in range(digits + 1):
+    count = digit_count - divisor_digits + 1
+    for index in range(digit_count + 1):
         store64(number_at + 8 * index, load64(number_at + 8 * (index + divisor_digits)) if index < count else 0)
 
 
@@ -229,13 +230,13 @@ def remainder_signed(left: u256, right: u256) -> u256:
     return 0 - unsigned if less_signed(left, 0) else unsigned
 
 
-def _remainder_wide(left: u512, digits: u64, right: u256) -> u256:
-    """Return left % right, where `left` has at most `digits` digits and `right` is not zero."""
+def _remainder_wide(left: u512, digit_count: u64, right: u256) -> u256:
+    """Return left % right, where `left` has at most `digit_count` digits and `right` is not zero."""
     buffer = scratch(112)  # 64 bytes for `left`, then 48 zeroed ones for the extra digit of `divide` and a margin
     store256(buffer, u256(left))
     store256(buffer + 32, u256(left >> 256))
     fill(buffer + 64, 0, 48)
-    return divide(buffer, digits, right)
+    return divide(buffer, digit_count, right)
 
 
 def sum_modulo(left: u256, right: u256, modulus: u256) -> u256:

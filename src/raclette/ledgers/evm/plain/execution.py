@@ -31,7 +31,7 @@ class _Precompiled(Frame):
         if gas_left < 0:
             return CallResult(error="out-of-gas", gas=0, output=b"")
         output = function(self.call.data)
-        return CallResult("bad-input", 0, b"") if output is None else CallResult(None, gas_left, output)
+        return CallResult("bad-input", gas=0, output=b"") if output is None else CallResult(None, gas_left, output)
 
 
 class _NotStarted(Frame):
@@ -101,8 +101,8 @@ def _deposit_code(frame: Frame, result: CallResult) -> CallResult:
         # Before Homestead (EIP-2), such a creation succeeds and leaves a contract without code.
         return CallResult(None, result.gas, b"") if fork < Fork.HOMESTEAD else CallResult("out-of-gas", 0, b"")
     if code_max is not None and len(code) > code_max:  # EIP-170
-        return CallResult("code-size", 0, b"")
+        return CallResult("code-size", gas=0, output=b"")
     if fork >= Fork.LONDON and code.startswith(_RESERVED_PREFIX):
-        return CallResult("reserved-code", 0, b"")
+        return CallResult("reserved-code", gas=0, output=b"")
     frame.world.change(frame.call.address, code=code)
     return CallResult(None, gas_left, code)

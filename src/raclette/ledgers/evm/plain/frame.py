@@ -30,9 +30,9 @@ class Halt(RacletteError):
 class Call(NamedTuple):
     """Inputs of a frame. `kind` is the opcode's name.
 
-    `address` owns storage and balance, `code_address` the code. `value` is what the callee sees; it is transferred only
-    if `paid`. The first `output_size` bytes of output go to `output_at` in the caller's memory. `obstacle` is the
-    reason if the call cannot start.
+    The code of `code_address` runs on the storage and balance of `address`. `value` is what the callee sees; it is
+    transferred only if `paid`. The first `output_size` bytes of output go to `output_at` in the caller's memory.
+    `obstacle` is the reason if the call cannot start.
     """
 
     kind: str
@@ -95,7 +95,7 @@ class TransactionContext:
 
 
 class Frame:
-    """The state of one call. `returned` is what the last call within it gave back (EIP-211)."""
+    """The state of one call. `returned` is the output of its latest nested call (EIP-211)."""
 
     __slots__ = ("call", "code", "context", "gas", "mark", "memory", "pc", "returned", "stack", "world")
 

@@ -32,7 +32,7 @@ from raclette.ledgers.evm.plain.code import Code
 from raclette.ledgers.evm.plain.execution import execute
 from raclette.ledgers.evm.plain.frame import Call, CallResult, TransactionContext
 from raclette.ledgers.evm.plain.opcodes import steps_of
-from raclette.ledgers.evm.plain.tracing import ExecutionObserver, watched
+from raclette.ledgers.evm.plain.tracing import ExecutionObserver, traced_steps
 from raclette.ledgers.evm.plain.world import World
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.schedule import REFUND_AUTHORIZATION, opcodes_of, prices_of
@@ -69,9 +69,9 @@ class PlainMachine:
         self._gas_left = environment.gas_limit
         self._watcher = watcher
         self._precompiles = precompiles or precompiles_of(fork)
-        # The dispatch table, indexed by opcode. `watched` wraps each entry so that it first reports to the watcher.
+        # The dispatch table, indexed by opcode.
         steps = steps_of(fork)
-        self._steps = steps if watcher is None else watched(steps, opcodes_of(fork), watcher)
+        self._steps = steps if watcher is None else traced_steps(steps, opcodes_of(fork), watcher)
 
     def transact(self, message: Message) -> Result | Refusal:
         """Execute one transaction after those before it, its fee included."""
@@ -101,14 +101,14 @@ class PlainMachine:
         self._warm_up(message)
         for authorization in message.authorizations or ():
             self._authorize(authorization)
-        result = self._call(message, price)
-        used, before_refunds = self._gas_used(message, result)
-        world.credit(message.sender, (message.gas - used) * price)
+        result = self._run_outermost_call(message, price)
+        gas_used, gas_before_refunds = self._gas_used(message, result)
+        world.credit(message.sender, (message.gas - gas_used) * price)
         # On a chain that does not burn the base fee, the beneficiary receives it along with the tip.
-        world.credit(environment.beneficiary, used * (price - environment.base_fee if environment.burns else price))
+        world.credit(environment.beneficiary, gas_used * (price - environment.base_fee if environment.burns else price))
         world.finish()  # deletes self-destructed accounts, and touched ones that are empty
-        self._gas_left -= used
-        return self._result(message, result, used, before_refunds)
+        self._gas_left -= gas_used
+        return self._result(message, result, gas_used, gas_before_refunds)
 
     def _transact_free(self, message: Message) -> Result:
         """Execute a message without a fee, as for `eth_call`. A sender that cannot afford the value is topped up."""
@@ -124,22 +124,24 @@ class PlainMachine:
         self._warm_up(message)
         for authorization in message.authorizations or ():
             self._authorize(authorization)
-        result = self._call(message, min(message.max_fee, self._environment.base_fee + message.max_priority_fee))
+        result = self._run_outermost_call(
+            message, min(message.max_fee, self._environment.base_fee + message.max_priority_fee)
+        )
         world.finish()
         return self._result(message, result, *self._gas_used(message, result))
 
-    def _result(self, message: Message, result: CallResult, used: int, before_refunds: int) -> Result:
+    def _result(self, message: Message, result: CallResult, gas_used: int, gas_before_refunds: int) -> Result:
         world, succeeded = self._world, result.error is None
         created = created_address(message.sender, message.nonce) if message.to is None and succeeded else None
         logs, moves = tuple(world.logs), tuple(world.moves)  # moves are internal transfers and creations
-        return Result(succeeded, used, result.output, logs, created, result.error, moves, before_refunds)
+        return Result(succeeded, gas_used, result.output, logs, created, result.error, moves, gas_before_refunds)
 
     def _gas_used(self, message: Message, result: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
-        used = message.gas - result.gas
-        refund = min(self._world.refund, used // self._prices.refund_divisor)
+        gas_used = message.gas - result.gas
+        refund = min(self._world.refund, gas_used // self._prices.refund_divisor)
         floor = floor_gas(message, self._fork)  # the minimum charge for the transaction's data (EIP-7623)
-        return max(used - refund, floor), max(used, floor)
+        return max(gas_used - refund, floor), max(gas_used, floor)
 
     def system_call(self, to: bytes, data: bytes) -> None:
         """Make a fee-free system call at the start of a block (EIP-2935, EIP-4788)."""
@@ -208,7 +210,7 @@ class PlainMachine:
             world.refund += REFUND_AUTHORIZATION
         world.change(authority, nonce=nonce + 1, code=b"" if authorization.is_revocation else DELEGATION + address)
 
-    def _call(self, message: Message, price: int) -> CallResult:
+    def _run_outermost_call(self, message: Message, price: int) -> CallResult:
         """Execute the outermost call or creation."""
         world, to, data = self._world, message.to, message.data
         gas = message.gas - intrinsic_gas(message, self._fork)
@@ -218,9 +220,18 @@ class PlainMachine:
             to = created_address(message.sender, message.nonce)
             obstacle = "address-taken" if world.is_taken(to) else None
             world.warm[to] = True
-            # The transaction's data runs as init code, with empty call data. With an `obstacle`, the call fails at
-            # once.
-            call = Call("CREATE", message.sender, to, to, Code(data), b"", message.value, gas, obstacle=obstacle)
+            # The transaction's data runs as init code. With an `obstacle`, the call fails at once.
+            call = Call(
+                "CREATE",
+                message.sender,
+                to,
+                code_address=to,
+                code=Code(data),
+                data=b"",
+                value=message.value,
+                gas=gas,
+                obstacle=obstacle,
+            )
             return execute(context, call, self._watcher)
         code = world.code(to)
         delegate = delegate_of(code.raw) if self._fork >= Fork.PRAGUE else None

@@ -23,7 +23,7 @@ class ExecutionObserver(Protocol):
         """Observe the end of a call. The changes of a failed call are already reverted."""
 
 
-def watched(
+def traced_steps(
     steps: tuple[Step, ...], opcodes: tuple[Opcode | None, ...], watcher: ExecutionObserver
 ) -> tuple[Step, ...]:
     """Wrap the steps so that each is reported to the watcher first. Both tables are indexed by the opcode's byte."""

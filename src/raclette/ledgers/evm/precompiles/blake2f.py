@@ -13,8 +13,8 @@ _INPUT = Struct("<8Q16Q2QB")
 _INPUT_BYTES = 4 + _INPUT.size
 _STRIDE_BITS = 128
 _WORD_MASK = 2**64 - 1
-# The initialisation vector (RFC 7693: IV).
-START = (
+# The initialisation vector.
+IV = (
     0x6A09E667F3BCC908,
     0xBB67AE8584CAA73B,
     0x3C6EF372FE94F82B,
@@ -24,8 +24,8 @@ START = (
     0x1F83D9ABFB41BD6B,
     0x5BE0CD19137E2179,
 )
-# The order in which each round takes the block's 16 words (RFC 7693: SIGMA). It repeats after ten rounds.
-ORDERS = [
+# The order in which each round takes the block's 16 words. It repeats after ten rounds.
+SIGMA = [
     [int(word, 16) for word in order]
     for order in (
         "0123456789abcdef",
@@ -64,11 +64,10 @@ def compress(data: bytes) -> bytes | None:
     *words, t0, t1, is_last = _INPUT.unpack_from(data, 4)
     rounds, block = int.from_bytes(data[:4]), words[8:]
     upper, lower = _pack_row(words[:4]), _pack_row(words[4:8])
-    a, b, c, d = upper, lower, _pack_row(START[:4]), _pack_row(START[4:]) ^ _pack_row((t0, t1, _WORD_MASK * is_last, 0))
+    a, b, c, d = upper, lower, _pack_row(IV[:4]), _pack_row(IV[4:]) ^ _pack_row((t0, t1, _WORD_MASK * is_last, 0))
     # For each round, four rows of message words: G's inputs x and y for the columns, then for the diagonals.
     message_rows = [
-        [_pack_row([block[word] for word in order[at : at + 8 : 2]]) for at in (0, 1, 8, 9)]
-        for order in ORDERS[:rounds]
+        [_pack_row([block[word] for word in order[at : at + 8 : 2]]) for at in (0, 1, 8, 9)] for order in SIGMA[:rounds]
     ]
     for number in range(rounds):
         column_x, column_y, diagonal_x, diagonal_y = message_rows[number % 10]

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from py_arkworks_bls12381 import GT, G1Point, G2Point, Scalar
 
-from raclette.ledgers.evm.precompiles.contract import Precompile, flat
+from raclette.ledgers.evm.precompiles.contract import Precompile, fixed_gas
 
 Point = TypeVar("Point", G1Point, G2Point)
 
@@ -55,7 +55,7 @@ def _pad(data: bytes) -> bytes:
     return b"".join([_PADDING + data[at : at + 48] for at in range(0, len(data), 48)])
 
 
-def _pieces(data: bytes, size: int) -> list[bytes]:
+def _split(data: bytes, size: int) -> list[bytes]:
     """Split data into pieces of `size`. Raises ValueError if it is empty or has a partial piece."""
     if not data or len(data) % size:
         raise ValueError("cut short")
@@ -85,7 +85,7 @@ def _msm(group: type[Point], size: int) -> Callable[[bytes], bytes]:
     """Build the precompile for multi-scalar multiplication: the sum of point * scalar over the input's pairs."""
 
     def run(data: bytes) -> bytes:
-        pieces = _pieces(data, size + _SCALAR_BYTES)
+        pieces = _split(data, size + _SCALAR_BYTES)
         points = [group.from_xy_bytes_be(_unpad(piece[:size])) for piece in pieces]
         scalars = [Scalar.from_be_bytes_mod_order(piece[size:]) for piece in pieces]
         # For a single point, a plain multiplication takes two thirds of the time of `multiexp_unchecked`.
@@ -97,7 +97,7 @@ def _msm(group: type[Point], size: int) -> Callable[[bytes], bytes]:
 
 def _check_pairing(data: bytes) -> bytes:
     """Return 1 in 32 bytes if the pairings of the input's (G1, G2) pairs multiply to one, else 0."""
-    pieces = _pieces(data, _PAIR_BYTES)
+    pieces = _split(data, _PAIR_BYTES)
     g1_points = [G1Point.from_xy_bytes_be(_unpad(piece[:_G1_BYTES])) for piece in pieces]
     g2_points = [G2Point.from_xy_bytes_be(_unpad(piece[_G1_BYTES:])) for piece in pieces]
     return int(GT.pairing_check(g1_points, g2_points)).to_bytes(32)
@@ -111,7 +111,7 @@ def _msm_gas(size: int, mul_gas: int, discounts: tuple[int, ...]) -> Callable[[b
     return gas
 
 
-def _or_none(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
+def _none_if_invalid(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
     """Wrap `run` so that invalid input returns None, which makes the precompile's call fail."""
 
     def guarded(data: bytes) -> bytes | None:
@@ -123,20 +123,22 @@ def _or_none(run: Callable[[bytes], bytes]) -> Callable[[bytes], bytes | None]:
     return guarded
 
 
-# (gas function, implementation) by address, with the prices of EIP-2537; `flat` is a constant price. The last two map a
-# field element to a point of G1 and of G2.
+# (gas function, implementation) by address, with the prices of EIP-2537. The last two map a field
+# element to a point of G1 and of G2.
 PRECOMPILES = {
-    0x0B: Precompile(flat(375), _or_none(_add(G1Point, _G1_BYTES))),
-    0x0C: Precompile(_msm_gas(_G1_BYTES, _G1_MUL_GAS, _G1_DISCOUNTS), _or_none(_msm(G1Point, _G1_BYTES))),
-    0x0D: Precompile(flat(600), _or_none(_add(G2Point, _G2_BYTES))),
-    0x0E: Precompile(_msm_gas(_G2_BYTES, _G2_MUL_GAS, _G2_DISCOUNTS), _or_none(_msm(G2Point, _G2_BYTES))),
-    0x0F: Precompile(lambda data: 37_700 + 32_600 * (len(data) // _PAIR_BYTES), _or_none(_check_pairing)),
+    0x0B: Precompile(fixed_gas(375), _none_if_invalid(_add(G1Point, _G1_BYTES))),
+    0x0C: Precompile(_msm_gas(_G1_BYTES, _G1_MUL_GAS, _G1_DISCOUNTS), _none_if_invalid(_msm(G1Point, _G1_BYTES))),
+    0x0D: Precompile(fixed_gas(600), _none_if_invalid(_add(G2Point, _G2_BYTES))),
+    0x0E: Precompile(_msm_gas(_G2_BYTES, _G2_MUL_GAS, _G2_DISCOUNTS), _none_if_invalid(_msm(G2Point, _G2_BYTES))),
+    0x0F: Precompile(lambda data: 37_700 + 32_600 * (len(data) // _PAIR_BYTES), _none_if_invalid(_check_pairing)),
     0x10: Precompile(
-        flat(5_500),
-        _or_none(lambda data: _pad(G1Point.map_from_fp_be(_unpad_exact(data, _FIELD_BYTES)).to_xy_bytes_be())),
+        fixed_gas(5_500),
+        _none_if_invalid(lambda data: _pad(G1Point.map_from_fp_be(_unpad_exact(data, _FIELD_BYTES)).to_xy_bytes_be())),
     ),
     0x11: Precompile(
-        flat(23_800),
-        _or_none(lambda data: _pad(G2Point.map_from_fp2_be(_unpad_exact(data, 2 * _FIELD_BYTES)).to_xy_bytes_be())),
+        fixed_gas(23_800),
+        _none_if_invalid(
+            lambda data: _pad(G2Point.map_from_fp2_be(_unpad_exact(data, 2 * _FIELD_BYTES)).to_xy_bytes_be())
+        ),
     ),
 }

@@ -18,12 +18,12 @@ class Precompile(NamedTuple):
     run: Callable[[bytes], bytes | None]
 
 
-def flat(price: int) -> Callable[[bytes], int]:
+def fixed_gas(price: int) -> Callable[[bytes], int]:
     """Build a gas function with a constant price."""
     return lambda _: price
 
 
-def numbers(data: bytes, count: int) -> list[int]:
+def read_words(data: bytes, count: int) -> list[int]:
     """Return the first `count` 32-byte words as big-endian integers. Short data is padded with zeros on the right."""
     data = data[: 32 * count].ljust(32 * count, b"\0")
     return [int.from_bytes(data[at : at + 32]) for at in range(0, len(data), 32)]

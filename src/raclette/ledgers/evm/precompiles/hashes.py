@@ -4,9 +4,9 @@ import hashlib
 from collections.abc import Callable
 
 
-def per_word(first: int, word: int) -> Callable[[bytes], int]:
-    """Build a gas function with the base price `first` and the price `word` per 32 bytes, rounded up."""
-    return lambda data: first + word * ((len(data) + 31) >> 5)
+def per_word(base_gas: int, gas_per_word: int) -> Callable[[bytes], int]:
+    """Build a gas function that rounds the input's length up to whole 32-byte words."""
+    return lambda data: base_gas + gas_per_word * ((len(data) + 31) >> 5)
 
 
 def sha256(data: bytes) -> bytes:

@@ -38,7 +38,7 @@ def verify_point(data: bytes) -> bytes | None:
     if int.from_bytes(z) >= _ORDER or int.from_bytes(y) >= _ORDER:
         return None
     try:
-        polynomial, quotient = _point(commitment), _point(proof)
+        polynomial, quotient = _decode_point(commitment), _decode_point(proof)
     except ValueError:
         return None
     # The equation, rearranged: p(tau) + z * quotient(tau) - y = tau * quotient(tau).
@@ -47,7 +47,7 @@ def verify_point(data: bytes) -> bytes | None:
     return _SUCCESS_OUTPUT if GT.pairing_check([left, -quotient], [_G2, _TAU]) else None
 
 
-def _point(data: bytes) -> G1Point:
+def _decode_point(data: bytes) -> G1Point:
     point = G1Point.from_compressed_bytes(data)
     if point.to_compressed_bytes() != data:
         raise ValueError("non-canonical encoding of a point")

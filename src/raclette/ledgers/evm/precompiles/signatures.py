@@ -4,19 +4,19 @@ Each function takes a call's input, which consists of 32-byte *words*: (digest, 
 s, public key's x, y) for `verify_p256`.
 """
 
-from raclette.ledgers.evm.precompiles.contract import numbers
+from raclette.ledgers.evm.precompiles.contract import read_words
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import recover_address
 
 _TRUE = (1).to_bytes(32)
-# Of secp256r1 (SEC 2 v2.0, section 2.4.2): the field's prime, and the number of points.
+# Parameters of secp256r1 (SEC 2 v2.0, section 2.4.2): the field's prime, and the number of points.
 _P256_FIELD = 2**256 - 2**224 + 2**192 + 2**96 - 1
 _P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
 def recover(data: bytes) -> bytes:
     """Return the signer's address as a word, or empty bytes (Yellow Paper, appendix E: ECREC)."""
-    digest, v, r, s = numbers(data, count=4)  # short input is padded with zeros
+    digest, v, r, s = read_words(data, count=4)  # short input is padded with zeros
     if v not in (27, 28):  # 27 plus the recovery bit
         return b""
     try:
@@ -35,7 +35,7 @@ def verify_p256(data: bytes) -> bytes:
 
     if len(data) != 160:
         return b""
-    _, r, s, x, y = numbers(data, 5)
+    _, r, s, x, y = read_words(data, count=5)
     if not (0 < r < _P256_ORDER and 0 < s < _P256_ORDER and x < _P256_FIELD and y < _P256_FIELD):
         return b""
     try:

@@ -23,49 +23,58 @@ from raclette.ledgers.evm.schedule import (
 
 
 def _call(frame: Frame, _: list[int]) -> Outcome:
-    gas, to, value, *ranges = frame.pop(7)  # seven stack items, top first
+    gas, to, value, *memory_ranges = frame.pop(7)  # seven stack items, top first
     if value:
         frame.require_writable()  # halts the frame within a static call
     address = address_of(to)
-    return _prepare_call(frame, "CALL", gas, ranges, frame.call.address, address, address, value)
+    return _prepare_call(frame, "CALL", gas, memory_ranges, frame.call.address, address, address, value)
 
 
 def _call_code(frame: Frame, _: list[int]) -> Outcome:
     """Run another account's code on the caller's storage; the value goes from the caller to itself."""
-    gas, to, value, *ranges = frame.pop(7)
+    gas, to, value, *memory_ranges = frame.pop(7)
     own_address = frame.call.address
-    return _prepare_call(frame, "CALLCODE", gas, ranges, own_address, own_address, address_of(to), value)
+    return _prepare_call(frame, "CALLCODE", gas, memory_ranges, own_address, own_address, address_of(to), value)
 
 
 def _delegate_call(frame: Frame, _: list[int]) -> Outcome:
     """Run like CALLCODE, keeping the caller's sender and value (EIP-7)."""
-    gas, to, *ranges = frame.pop(6)
+    gas, to, *memory_ranges = frame.pop(6)
     call = frame.call
-    return _prepare_call(frame, "DELEGATECALL", gas, ranges, call.sender, call.address, address_of(to), call.value)
+    return _prepare_call(
+        frame, "DELEGATECALL", gas, memory_ranges, call.sender, call.address, address_of(to), call.value
+    )
 
 
 def _static_call(frame: Frame, _: list[int]) -> Outcome:
     """Call with state changes forbidden, also in nested calls (EIP-214)."""
-    gas, to, *ranges = frame.pop(6)
+    gas, to, *memory_ranges = frame.pop(6)
     address = address_of(to)
-    return _prepare_call(frame, "STATICCALL", gas, ranges, frame.call.address, address, address, value=0)
+    return _prepare_call(frame, "STATICCALL", gas, memory_ranges, frame.call.address, address, address, value=0)
 
 
 def _prepare_call(
-    frame: Frame, kind: str, gas: int, ranges: list[int], sender: bytes, address: bytes, code_address: bytes, value: int
+    frame: Frame,
+    kind: str,
+    gas: int,
+    memory_ranges: list[int],
+    sender: bytes,
+    address: bytes,
+    code_address: bytes,
+    value: int,
 ) -> Outcome:
     """Charge for a call and build it: the code of `code_address` will run on the storage and balance of `address`.
 
-    `gas` is the amount that the caller asks to forward, and `ranges` locate input and output in its memory.
+    `gas` is the amount that the caller asks to forward, and `memory_ranges` locate input and output in its memory.
     """
-    input_at, input_size, output_at, output_size = ranges
+    input_at, input_size, output_at, output_size = memory_ranges
     world, fork, transfers_value = frame.world, frame.context.fork, kind != "DELEGATECALL"
     data = frame.read(input_at, input_size)
     frame.expand_memory(output_at, output_size)
     frame.charge_access(code_address)  # extra gas for the transaction's first access to the account (EIP-2929)
     code = _resolve_code(frame, code_address)
-    sent = value if transfers_value else 0
-    if sent:
+    sent_wei = value if transfers_value else 0
+    if sent_wei:
         frame.charge(GAS_CALL_VALUE)
     # EIP-161: a call without value creates no account. A dead account is an absent or empty one.
     if kind == "CALL" and world.is_dead(address) and (value or fork < Fork.SPURIOUS):
@@ -74,7 +83,7 @@ def _prepare_call(
     if fork >= Fork.TANGERINE:
         gas = min(gas, _forwardable_gas(frame))
     frame.charge(gas)
-    if sent:
+    if sent_wei:
         gas += STIPEND  # a callee that receives value gets this gas on top of what is forwarded
     return Call(
         kind,
@@ -90,7 +99,7 @@ def _prepare_call(
         static=frame.call.static or kind == "STATICCALL",
         output_at=output_at,
         output_size=output_size,
-        obstacle=_obstacle(frame, sent),
+        obstacle=_obstacle(frame, sent_wei),
     )
 
 
@@ -100,7 +109,7 @@ def _resolve_code(frame: Frame, address: bytes) -> Code:
     delegate = delegate_of(code.raw) if frame.context.fork >= Fork.PRAGUE else None
     if delegate is None:
         return code
-    # The fixed gas covers only one account, so the delegate's costs a whole access of its own.
+    # The fixed gas covers only one account, so the access to the delegate is charged in full.
     frame.charge(GAS_WARM)
     frame.charge_access(delegate)
     return frame.world.code(delegate)
@@ -111,11 +120,11 @@ def _forwardable_gas(frame: Frame) -> int:
     return frame.gas - frame.gas // 64
 
 
-def _obstacle(frame: Frame, sent: int) -> str | None:
+def _obstacle(frame: Frame, sent_wei: int) -> str | None:
     """Return why a call cannot start, or None."""
     if frame.call.depth >= DEPTH_MAX:
         return "call-depth"
-    return "call-funds" if sent > frame.world.account(frame.call.address).balance else None
+    return "call-funds" if sent_wei > frame.world.account(frame.call.address).balance else None
 
 
 def _create(frame: Frame, _: list[int]) -> Outcome:

@@ -83,13 +83,13 @@ def _store_transient(frame: Frame, stack: list[int]) -> None:
     frame.world.put(frame.world.transient, (frame.call.address, stack.pop()), stack.pop())
 
 
-def _log(topics: int) -> Operation:
+def _log(topic_count: int) -> Operation:
     def operation(frame: Frame, stack: list[int]) -> None:
         frame.require_writable()
-        offset, size, *words = frame.pop(2 + topics)
+        offset, size, *topics = frame.pop(2 + topic_count)
         frame.charge(GAS_LOG_BYTE * size)
         data = frame.read(offset, size)
-        frame.world.logs.append(Log(frame.call.address, tuple(word.to_bytes(32) for word in words), data))
+        frame.world.logs.append(Log(frame.call.address, tuple(word.to_bytes(32) for word in topics), data))
 
     return operation
 
@@ -124,6 +124,6 @@ OPERATIONS: dict[str, Operation] = {
     "SSTORE": _store,
     "TLOAD": _load_transient,
     "TSTORE": _store_transient,
-    **{f"LOG{topics}": _log(topics) for topics in range(5)},
+    **{f"LOG{topic_count}": _log(topic_count) for topic_count in range(5)},
     "SELFDESTRUCT": _self_destruct,
 }

@@ -47,7 +47,7 @@ def _signed_digits(number: int) -> list[int]:
 
 
 # The digits (-1, 0 or 1) over which the Miller loop runs.
-LOOP = _signed_digits(6 * X + 2)
+LOOP_DIGITS = _signed_digits(6 * X + 2)
 X_DIGITS = _signed_digits(X)
 
 
@@ -87,7 +87,7 @@ def is_in_subgroup(point: Twist) -> bool:
     try:
         # Compute (6X + 2) * point + F(point) - F(F(point)), which must equal -F(F(F(point))).
         total = point
-        for digit in LOOP:
+        for digit in LOOP_DIGITS:
             total, _ = _add_with_slope(total, total)
             if digit:
                 total, _ = _add_with_slope(total, point if digit > 0 else _negate(point))
@@ -100,7 +100,7 @@ def is_in_subgroup(point: Twist) -> bool:
     return total == _negate(_frobenius(second))
 
 
-def _times_line(value: Fp12, at: Twist, slope: Fp2, x: int, y: int) -> Fp12:
+def _multiply_by_line(value: Fp12, at: Twist, slope: Fp2, x: int, y: int) -> Fp12:
     """Multiply `value` by the line with this slope through the twist's point `at`, evaluated at (x, y).
 
     The line's value is y - slope * x * w + (slope * at.x - at.y) * w**3.
@@ -116,24 +116,24 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
     value = ONE
     multiples = [twist_point for _, twist_point in pairs]
 
-    def advance(index: int, other: Twist) -> None:
+    def miller_step(index: int, other: Twist) -> None:
         """Add `other` to the pair's running point, and multiply `value` by the line through the two."""
         nonlocal value
         (x, y), at = pairs[index][0], multiples[index]
         multiples[index], slope = _add_with_slope(at, other)
-        value = _times_line(value, at, slope, x, y)
+        value = _multiply_by_line(value, at, slope, x, y)
 
-    for digit in LOOP:
+    for digit in LOOP_DIGITS:
         value = multiply_fp12(value, value)
         for index, (_, twist_point) in enumerate(pairs):
-            advance(index, multiples[index])
+            miller_step(index, multiples[index])
             if digit:
-                advance(index, twist_point if digit > 0 else _negate(twist_point))
+                miller_step(index, twist_point if digit > 0 else _negate(twist_point))
     # The optimal ate pairing ends with two more lines: for the twist point's Frobenius image, and minus its second.
     for index, (_, twist_point) in enumerate(pairs):
         mapped = _frobenius(twist_point)
-        advance(index, mapped)
-        advance(index, _negate(_frobenius(mapped)))
+        miller_step(index, mapped)
+        miller_step(index, _negate(_frobenius(mapped)))
     return _final_exponentiation(value) == ONE
 
 
