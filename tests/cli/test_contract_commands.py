@@ -9,7 +9,7 @@ import pytest
 
 from cli.shell import BALANCE, CHAIN_ID, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.ledgers.evm.abi.typed import function_of, plain_value, shown_value, values_of
+from raclette.ledgers.evm.abi.typed import abi_value_to_json, format_abi_value, parse_signature, values_of
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
@@ -93,33 +93,35 @@ def test_a_ledger_without_contracts_says_so(shell: Shell, people: Wallet, node: 
     ],
 )
 def test_function_signature_is_parsed_in_short_and_solidity_form(typed: str, signature: str, returned: str) -> None:
-    entry = function_of(typed)
+    entry = parse_signature(typed)
     assert (entry.signature, " ".join(part.type for part in entry.outputs)) == (signature, returned)
 
 
 @pytest.mark.parametrize("typed", ["", "f", "f(", "f(uint", "f(number)", "f(uint))"])
 def test_malformed_function_signature_is_refused(typed: str) -> None:
     with pytest.raises(Misuse):
-        function_of(typed)
+        parse_signature(typed)
 
 
 def test_call_arguments_are_parsed_from_text() -> None:
     async def find(who: str) -> bytes:
         return {"bob": b"\xb0" * 20}[who]
 
-    entry = function_of("f(address[2],(bool,bytes2)[],int8,string,uint256)")
+    entry = parse_signature("f(address[2],(bool,bytes2)[],int8,string,uint256)")
     typed = ('["bob", "bob"]', '[["yes", "0x0102"]]', "-1", "a, b", "1.5 ether")
     found = asyncio.run(values_of(entry, typed, find))
     assert found == [[b"\xb0" * 20] * 2, [[True, b"\1\2"]], -1, "a, b", 15 * 10**17]
-    assert plain_value("(address,bytes2)[]", [(b"\xb0" * 20, b"\1\2")]) == [[checksum_address(b"\xb0" * 20), "0x0102"]]
+    assert abi_value_to_json("(address,bytes2)[]", [(b"\xb0" * 20, b"\1\2")]) == [
+        [checksum_address(b"\xb0" * 20), "0x0102"]
+    ]
     for wrong in ("1, 2", "{}", "[1"):
         with pytest.raises(Misuse, match="a list in JSON"):
-            asyncio.run(values_of(function_of("f(uint[])"), [wrong], find))
+            asyncio.run(values_of(parse_signature("f(uint[])"), [wrong], find))
 
 
 def test_list_with_a_large_amount_is_shown():
-    assert shown_value([10**20, ["é", True]]) == '[100000000000000000000,["é",true]]'
+    assert format_abi_value([10**20, ["é", True]]) == '[100000000000000000000,["é",true]]'
 
 
 def test_list_with_a_large_amount_is_read():
-    assert list(asyncio.run(values_of(function_of("f(uint[])"), [f"[{10**20 + 1}]"], None))) == [[10**20 + 1]]
+    assert list(asyncio.run(values_of(parse_signature("f(uint[])"), [f"[{10**20 + 1}]"], None))) == [[10**20 + 1]]

@@ -32,5 +32,5 @@ def test_ledger_answers_a_call_that_reads_gas_at_once_only_on_the_native_evm(mon
     dev = DevChain(make_genesis(Plan(accounts=1)))
     dev.edit(SOMEONE, code=bytes.fromhex("5a5f5260205ff3"))  # returns GAS
     message, context = Message(bytes(20), 0, SOMEONE, 0, b"", 5_000_000), SimulatedContext.of(dev.head, bytes)
-    result = dev.ledger.call_at_once(message, context, dev.state)
+    result = dev.ledger.call_if_brief(message, context, dev.state)
     assert (result and int.from_bytes(result.output)) == (5_000_000 - 21_002 if is_native else None)

@@ -8,7 +8,7 @@ import pytest
 from test_pages import words
 
 from raclette.ledgers.evm.contracts import contract_called
-from raclette.ledgers.evm.metadata import digest_of_file, notes_digest, proven_sources
+from raclette.ledgers.evm.metadata import digest_of_file, embedded_metadata_digest, proven_sources
 from raclette.primitives.hashing import keccak256
 
 # A contract that always returns 7, laid out like compiler output: creation code, runtime code and metadata digest.
@@ -93,7 +93,7 @@ def test_changed_source_or_metadata_fails_verification():
     assert proven_sources(RUNTIME, NOTES, {"a": SOURCE}) == {"contracts/Seven.sol": SOURCE}
     assert proven_sources(RUNTIME, NOTES, {"a": SOURCE + " "}) == {}
     assert proven_sources(RUNTIME, NOTES + " ", {"a": SOURCE}) == {}
-    assert notes_digest(contract_called("Token").code[:8]) is None
+    assert embedded_metadata_digest(contract_called("Token").code[:8]) is None
 
 
 @pytest.mark.slow

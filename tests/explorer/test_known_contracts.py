@@ -16,7 +16,7 @@ from raclette.explorer.known_contracts import ArtifactIndex, parse_upload
 from raclette.explorer.pages.accounts import command_for
 from raclette.explorer.visitors import CLIENT_BYTES_MAX, VisitorUploads
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
-from raclette.ledgers.evm.metadata import digest_of_file, notes_digest
+from raclette.ledgers.evm.metadata import digest_of_file, embedded_metadata_digest
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.http.site import Page, PageRequest
 
@@ -64,7 +64,7 @@ def test_explorer_shows_uploaded_names_only_to_the_uploader(world):
 
 def test_artifact_index_keeps_artifacts_verified_by_the_code(tmp_path, monkeypatch):
     notes = json.dumps({"settings": {"compilationTarget": {"a.sol": "Seven"}}, "output": {"abi": ABI}, "sources": {}})
-    old = notes_digest(RUNTIME)
+    old = embedded_metadata_digest(RUNTIME)
     code = RUNTIME.replace(old, digest_of_file(notes.encode()))
     shown = parse_upload(artifact(rawMetadata=notes), "a.json")
     for shelf in (ArtifactIndex(keep=tmp_path), ArtifactIndex()):

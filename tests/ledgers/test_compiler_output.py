@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from raclette.ledgers.evm.compiled import compiled_in, contracts_in, interface_in
+from raclette.ledgers.evm.compiled import load_contract, load_interface, parse_contracts
 from raclette.primitives.errors import ConfigError
 
 CODE = "6001600c60003960016000f300"
@@ -56,7 +56,7 @@ def write(folder, content):
 
 @pytest.mark.parametrize("content", WHOLE.values(), ids=WHOLE)
 def test_code_and_interface_are_read(content, tmp_path):
-    found = compiled_in(write(tmp_path, content), tmp_path)
+    found = load_contract(write(tmp_path, content), tmp_path)
     assert (found.code.hex(), found.interface.function("limit").signature) == (CODE, "limit()")
     assert found.name == "Vault"
 
@@ -64,21 +64,21 @@ def test_code_and_interface_are_read(content, tmp_path):
 @pytest.mark.parametrize("content", ONLY_ABI.values(), ids=ONLY_ABI)
 def test_an_interface_needs_no_code(content, tmp_path):
     file = write(tmp_path, content)
-    assert interface_in(file, tmp_path).interface.function("limit")
+    assert load_interface(file, tmp_path).interface.function("limit")
     with pytest.raises(ConfigError, match="Vault has no code: it is an interface"):
-        compiled_in(file, tmp_path)
+        load_contract(file, tmp_path)
 
 
 @pytest.mark.parametrize(("content", "cause"), REFUSED.items())
 def test_the_cause_of_a_refusal_is_named(content, cause, tmp_path):
     with pytest.raises(ConfigError, match=cause):
-        compiled_in(write(tmp_path, content), tmp_path)
+        load_contract(write(tmp_path, content), tmp_path)
 
 
 def test_two_contracts_of_one_name_are_told_apart_by_their_sources(tmp_path):
     file = write(tmp_path, {"contracts": TWO})
     with pytest.raises(ConfigError, match=r"src/a.sol:Token, test/b.sol:Token; say which: Vault.json:src/a.sol:Token"):
-        compiled_in(f"{file}:Token", tmp_path)
-    assert compiled_in(f"{file}:src/a.sol:Token", tmp_path).code.hex() == CODE
-    assert compiled_in(f"{file}:test/b.sol:Token", tmp_path).code == b"\0"
-    assert len(contracts_in((tmp_path / file).read_text(), file)) == 2
+        load_contract(f"{file}:Token", tmp_path)
+    assert load_contract(f"{file}:src/a.sol:Token", tmp_path).code.hex() == CODE
+    assert load_contract(f"{file}:test/b.sol:Token", tmp_path).code == b"\0"
+    assert len(parse_contracts((tmp_path / file).read_text(), file)) == 2

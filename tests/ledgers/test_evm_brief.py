@@ -24,7 +24,7 @@ def ask(text, machine="native"):
         evm.genesis({"0x" + at.hex(): {"code": "0x" + assemble(code).hex()} for at, code in codes.items()})
     )
     question = Message(bytes(20), 0, CONTRACT, 0, b"", 50_000_000), BlockContext(1, 0, bytes(20), 0, 30_000_000), state
-    return evm.call_at_once(*question), evm.call(*question)
+    return evm.call_if_brief(*question), evm.call(*question)
 
 
 @pytest.mark.parametrize("text", ["7 5 SSTORE 5 SLOAD" + ANSWER, "0 0 REVERT", ROUNDS.format(1_000) + ANSWER])

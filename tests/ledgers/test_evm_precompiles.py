@@ -16,7 +16,7 @@ from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.precompiles.bn254.field import ORDER, PRIME
 from raclette.ledgers.evm.precompiles.bn254.pairing import is_on_twist
-from raclette.ledgers.evm.simulated_calls import delegated
+from raclette.ledgers.evm.simulated_calls import delegate_slow_precompiles
 from raclette.primitives.keys import AccountKey
 
 TRUE, FALSE = (1).to_bytes(32), bytes(32)
@@ -198,7 +198,7 @@ def test_what_the_native_machine_computes_itself_is_the_same():
 
 def test_traced_machine_delegates_slow_precompiles_to_the_native_one():
     here = World("native")
-    quick = delegated(here.fork, lambda: here.make(here.fork, here.environment, here.state))
+    quick = delegate_slow_precompiles(here.fork, lambda: here.make(here.fork, here.environment, here.state))
     for number, data in ((6, words(1, 2, 1, 2)), (7, words(1, 2, 3)), (7, words(1, 1)), (8, b""), (9, b"")):
         assert quick[number.to_bytes(20)].run(data) == ask(number, data)[1]
 

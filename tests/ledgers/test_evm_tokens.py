@@ -6,7 +6,7 @@ from raclette.chain.address_index import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Men
 from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.receipt import Log
 from raclette.ledgers.evm.abi import encode
-from raclette.ledgers.evm.tokens import Transfer, token_mentions, transfer_in
+from raclette.ledgers.evm.tokens import Transfer, decode_token_transfer, token_mentions
 from raclette.primitives.hashing import keccak256
 
 TOKENS, ALICE, BOB = (bytes([digit]) * 20 for digit in (0xC0, 0xA1, 0xB0))
@@ -27,7 +27,7 @@ SEVERAL = keccak256(b"TransferBatch(address,address,address,uint256[],uint256[])
 )
 def test_transfer_logs_of_each_standard_are_parsed_and_indexed(topics, data, standard, parts):
     log = Log(TOKENS, topics, data)
-    assert transfer_in(log) == Transfer(standard, ALICE, BOB, parts)
+    assert decode_token_transfer(log) == Transfer(standard, ALICE, BOB, parts)
     ids = [token_id.to_bytes(32) if standard == 1155 else b"" for token_id, _ in parts]
     expected = [Mention(TOKEN, TOKENS, 3), Mention(HOLDER, ALICE, 3), Mention(HOLDER, BOB, 3)]
     for each in ids:
@@ -55,4 +55,4 @@ def test_mint_and_burn_mention_one_holder():
     ],
 )
 def test_other_logs_tell_of_no_tokens(topics, data):
-    assert transfer_in(Log(TOKENS, topics, data)) is None
+    assert decode_token_transfer(Log(TOKENS, topics, data)) is None

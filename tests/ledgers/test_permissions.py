@@ -206,7 +206,7 @@ def test_creation_is_judged_by_the_origin(name, creation, through):
     ledger, call = world.ledger, Message(BOB.address, 0, factory, 0, b"", 300_000)
     assert world.refusal(pay(BOB, 0, None)) == "not-permitted"
     assert ledger.call(call, CONTEXT, world.state).error == "creation-not-permitted"
-    traced = ledger.try_out(
+    traced = ledger.call_and_write(
         call, CONTEXT, DictState(dict(world.state.entries)), strict=True, watcher=Bounded(Budget(RpcLimits()))
     )
     assert traced.error == "creation-not-permitted"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from dev_world import World
 
-from raclette.ledgers.evm.compiled import contracts_in, interface_in
+from raclette.ledgers.evm.compiled import load_interface, parse_contracts
 
 pytestmark = pytest.mark.slow
 
@@ -40,6 +40,6 @@ def test_compiled_file_matches_only_its_own_contract(name, shape, deployed, tmp_
     text = json.dumps({"abi": [], **shape(SAMPLES[name]["bytecode"], SAMPLES[name]["deployedBytecode"])})
     (tmp_path / "a.json").write_text(text)
     own = deployed[name]
-    for contract in (contracts_in(text, "a.json")[0], interface_in("a.json", tmp_path)):
+    for contract in (parse_contracts(text, "a.json")[0], load_interface("a.json", tmp_path)):
         assert [other for other, code in deployed.items() if contract.runtime.matches(code)] == [name]
         assert not any(map(contract.runtime.matches, (b"", own[:-1], own + b"\1", b"\0" + own[1:])))

@@ -19,7 +19,7 @@ from raclette.chain.storage_keys import slot_key
 from raclette.chain.transaction import sign_transaction
 from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.evm.ledger import Evm
-from raclette.ledgers.evm.overrides import suppose
+from raclette.ledgers.evm.overrides import overlay_with_overrides
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.errors import RpcError
@@ -54,7 +54,7 @@ def test_trace_matches_the_recorded_answer_of_geth(case: dict[str, Any]) -> None
         int(block["gasLimit"]),
     )
     message = ledger.decode(bytes.fromhex(case["input"][2:])).prepared
-    state = suppose(DictState(ledger.genesis(case["alloc"])), {})
+    state = overlay_with_overrides(DictState(ledger.genesis(case["alloc"])), {})
     turn = ReplayedTransaction(ledger, message, surroundings, state, Budget(RpcLimits()))
     tracer = read_tracer(case["tracer"]) if isinstance(case["tracer"], dict) else call_list_tracer
     told = tracer(turn).decode()

@@ -99,7 +99,9 @@ def call_output(ledger: "Evm", message: Message, context: BlockContext, state: S
     """Return the console output of a read-only call."""
     lines: list[str] = []
     with suppress(_StepLimit, Refused):
-        ledger.try_out(message, context, state, strict=False, watcher=_ConsoleWatcher(lines, iter(range(STEPS_MAX))))
+        ledger.call_and_write(
+            message, context, state, strict=False, watcher=_ConsoleWatcher(lines, iter(range(STEPS_MAX)))
+        )
     return lines
 
 
@@ -111,5 +113,7 @@ def block_output(
     with suppress(_StepLimit, Refused):
         ledger.advance((), context, state)  # runs only what precedes the block's transactions
         for message, lines in zip(messages, outputs, strict=True):
-            ledger.try_out(message, context, state, strict=not message.free, watcher=_ConsoleWatcher(lines, steps))
+            ledger.call_and_write(
+                message, context, state, strict=not message.free, watcher=_ConsoleWatcher(lines, steps)
+            )
     return outputs

@@ -19,7 +19,7 @@ from raclette.dev.fork.genesis import create_fork
 from raclette.dev.fork.node import ForkClient, ForkError
 from raclette.dev.method_prefixes import register_prefixed
 from raclette.dev.plan import Plan, make_genesis
-from raclette.ledgers.evm.overrides import suppose
+from raclette.ledgers.evm.overrides import overlay_with_overrides
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.methods.fees import gas_price
@@ -113,7 +113,7 @@ class InfoMethods:
                 # its state, to collect the output.
                 if ledger.console_call is not None and self._backend.logging_enabled:
                     message, block_context, state = ledger.console_call
-                    overlay = suppose(state, {})
+                    overlay = overlay_with_overrides(state, {})
                     lines = await context.lookup.trace(
                         context.client, lambda: call_output(ledger, message, block_context, overlay)
                     )

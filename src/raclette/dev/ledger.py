@@ -197,7 +197,7 @@ class DevLedger(Evm):
             self.console_call = message, context, state
         return result
 
-    def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
+    def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute a call in the event loop if the native EVM is in use; otherwise return None.
 
         Even a long call may block the loop here, because no consensus protocol runs in it.

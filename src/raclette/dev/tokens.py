@@ -13,7 +13,7 @@ from raclette.chain.storage_keys import is_slot, slot_key
 from raclette.dev.chain import DevChain
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.contract import Message
-from raclette.ledgers.evm.overrides import AccountOverride, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, overlay_with_overrides
 from raclette.ledgers.evm.records import decode_word
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
@@ -54,10 +54,10 @@ def _set_getter_result(dev: DevChain, context: BlockContext, token: bytes, calld
         return int.from_bytes(output[:32]) if len(output) >= 32 else None
 
     def call_with_slot(address: bytes, slot: int, word: int) -> int | None:
-        return call_getter(suppose(dev.state, {address: AccountOverride(storage={slot: word})}))
+        return call_getter(overlay_with_overrides(dev.state, {address: AccountOverride(storage={slot: word})}))
 
-    # `suppose` gives a throwaway overlay of the state, and `Witness` records the keys that are read.
-    witness = Witness(suppose(dev.state, {}))
+    # `overlay_with_overrides` gives a throwaway overlay of the state, and `Witness` records the keys that are read.
+    witness = Witness(overlay_with_overrides(dev.state, {}))
     call_getter(witness)
     for address, slot in _slots_read(witness):
         getter_result = partial(call_with_slot, address, slot)

@@ -9,7 +9,7 @@ from raclette.explorer.tokens import STANDARD_TOKEN_ABI
 from raclette.explorer.transaction_summaries import AccountRef
 from raclette.ledgers.evm.abi import Decoded, Value
 from raclette.ledgers.evm.abi.interface import Parameter
-from raclette.ledgers.evm.abi.typed import plain_value, shown_value
+from raclette.ledgers.evm.abi.typed import abi_value_to_json, format_abi_value
 
 # Most calls of a call tree, and most storage slots of an account, on one page.
 CALLS_MAX = 300
@@ -72,7 +72,9 @@ def values_of(decoded: Decoded) -> list[NamedValue]:
 
 def format_value(parameter: Parameter, value: Value) -> NamedValue:
     """Format one ABI value for display."""
-    shown = AccountRef(value) if parameter.type == "address" else shown_value(plain_value(parameter.type, value))
+    shown = (
+        AccountRef(value) if parameter.type == "address" else format_abi_value(abi_value_to_json(parameter.type, value))
+    )
     return NamedValue(parameter.name, parameter.type, shown)
 
 

@@ -15,7 +15,7 @@ from raclette.explorer.account_rows import AccountRow, account_row, with_unit
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.transaction_rows import ROWS_A_PAGE
 from raclette.explorer.transaction_summaries import TokenAmount
-from raclette.ledgers.evm.tokens import transfer_in
+from raclette.ledgers.evm.tokens import decode_token_transfer
 from raclette.rpc.account_history import events_of, notes_of
 from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import IndexHit, find, first_of, up_to_date
@@ -116,7 +116,7 @@ def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
 
 async def read_transfer(reader: Reader, log: Log) -> TokenTransfer | None:
     """Decode a log as a token transfer, or return None."""
-    transfer = transfer_in(log)
+    transfer = decode_token_transfer(log)
     if transfer is None:
         return None
     shown = transfer.parts[:BATCH_MAX]

@@ -15,9 +15,9 @@ from time import monotonic
 from typing import NamedTuple
 
 from raclette.ledgers.evm.abi import Interface
-from raclette.ledgers.evm.compiled import Compiled, bundled, contracts_in
+from raclette.ledgers.evm.compiled import Compiled, bundled, parse_contracts
 from raclette.ledgers.evm.contracts import NAMES
-from raclette.ledgers.evm.metadata import is_noted_in, named_in, proven_sources
+from raclette.ledgers.evm.metadata import matches_metadata, name_and_abi_of, proven_sources
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import MEBIBYTE
@@ -107,7 +107,7 @@ class ArtifactIndex:
     def publish_verified(self, code: bytes, uploads: Sequence[Compiled]) -> None:
         """Publish the parts of an upload that the contract's code verifies."""
         verified = verify_contract(code, uploads)
-        metadata = next((one.metadata for one in uploads if one.metadata and is_noted_in(code, one.metadata)), "")
+        metadata = next((one.metadata for one in uploads if one.metadata and matches_metadata(code, one.metadata)), "")
         if verified is None:
             return
         published = self.find(code)
@@ -158,12 +158,12 @@ class ArtifactIndex:
 def verify_contract(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
     """Return a contract's name, ABI and sources if its code embeds the hash of metadata in `files`."""
     files = list(files)
-    metadata = next((one.metadata for one in files if one.metadata and is_noted_in(code, one.metadata)), None)
+    metadata = next((one.metadata for one in files if one.metadata and matches_metadata(code, one.metadata)), None)
     if metadata is None:
         return None
     # The index keeps sources of the same name apart.
     texts = {f"{index}/{name}": text for index, one in enumerate(files) for name, text in one.sources.items()}
-    name, abi = named_in(metadata)
+    name, abi = name_and_abi_of(metadata)
     try:
         interface = Interface(abi)
     except Misuse:
@@ -181,7 +181,7 @@ def parse_upload(text: str, name: str) -> list[Compiled]:
     if name.endswith((".sol", ".vy")):
         return [Compiled("", b"", Interface([]), sources={name: text})]
     try:
-        contracts = contracts_in(text, name)
+        contracts = parse_contracts(text, name)
     except Misuse as error:
         raise ConfigError(f"{name}: {error}") from None
     if not contracts:
@@ -196,7 +196,7 @@ def _size(artifact: Compiled) -> int:
 def _save_upload(folder: Path, artifact: Compiled) -> None:
     """Save a contract under a content-derived name, so that nothing is overwritten; skip if the folder is full."""
     sources = {name: {"content": text} for name, text in artifact.sources.items()}
-    _, abi = named_in(artifact.metadata)
+    _, abi = name_and_abi_of(artifact.metadata)
     text = json.dumps(
         {
             "contractName": artifact.name,
@@ -232,7 +232,7 @@ def _parse_file(path: str, mtime_ns: int, upload_bytes_max: int) -> _File:
         if not path.endswith(".json"):
             contracts = [Compiled("", b"", Interface([]), sources={Path(path).name: text})]
         else:
-            contracts = contracts_in(text, path) if '"abi"' in text or '"sources"' in text else []
+            contracts = parse_contracts(text, path) if '"abi"' in text or '"sources"' in text else []
     except (ConfigError, Misuse):
         return _File(mtime_ns, 0, [])
     return _File(mtime_ns, size if is_upload else 0, contracts)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from raclette.chain.address_index import HOLDER, MET, SENT, Place
 from raclette.chain.transaction import EthereumTransaction
 from raclette.ledgers import capabilities_of
-from raclette.ledgers.evm.tokens import transfer_in
+from raclette.ledgers.evm.tokens import decode_token_transfer
 from raclette.ledgers.traits import CONTRACTS, PAYMENTS
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.block_earnings import Earning, earnings_of
@@ -129,7 +129,7 @@ def _movements(context: Context, hit: IndexHit) -> Iterator[Movement]:
     """Yield the token transfers of the hit's log. Log index 0 also stands for the transaction's coin movements."""
     if not hit.place.log and PAYMENTS in capabilities_of(context.view.ledger):
         yield from _coin_movements(hit)
-    if hit.receipt.logs and (transfer := transfer_in(hit.log)) is not None:
+    if hit.receipt.logs and (transfer := decode_token_transfer(hit.log)) is not None:
         for token_id, amount in transfer.parts:
             yield Movement("token", transfer.sender, transfer.receiver, amount, hit.log.address, token_id)
 

@@ -18,7 +18,7 @@ from raclette.chain.block import Block
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import OptionalMembers, Transaction, optional_members
 from raclette.chain.receipt import Log, Receipt
-from raclette.ledgers.evm.tokens import transfer_in
+from raclette.ledgers.evm.tokens import decode_token_transfer
 from raclette.rpc.errors import server_error
 from raclette.rpc.render import gas_used, hex_data, log_json, receipt_json
 from raclette.rpc.state_snapshots import SnapshotView
@@ -183,7 +183,7 @@ def short_receipt(hit: IndexHit) -> dict[str, Any]:
 
 def transfers_json(hit: IndexHit) -> list[dict[str, Any]]:
     """Render the log's token transfers, one entry per token id."""
-    transfer = transfer_in(hit.log)
+    transfer = decode_token_transfer(hit.log)
     if transfer is None:
         return []
     common_fields = {

@@ -360,11 +360,11 @@ class ContractLedger(Protocol):
         """Execute a message without writing to the state. Thread-safe. Raises Refused."""
         ...
 
-    def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
+    def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute as `call` does if that certainly takes only milliseconds; else return None."""
         ...
 
-    def try_out(
+    def call_and_write(
         self,
         message: Message,
         context: BlockContext,
@@ -376,7 +376,7 @@ class ContractLedger(Protocol):
         """Execute a message and write its changes. `strict` checks payment and nonce. Raises Refused."""
         ...
 
-    def play(
+    def simulate_transaction(
         self,
         message: Message,
         context: BlockContext,

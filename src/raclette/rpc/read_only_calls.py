@@ -6,7 +6,7 @@ Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and s
 `estimate` or `find_accesses`, which execute it repeatedly.
 
 Calls normally run in the ledger's fast EVM. With a `watcher` (an observer of the execution) they run in the slower
-Python EVM, within the time and step limits of a trace. `suppose(state, overrides)` returns a writable overlay, so the
+Python EVM, within the time and step limits of a trace. `overlay_with_overrides` returns a writable overlay, so the
 real state never changes.
 """
 
@@ -32,7 +32,7 @@ from raclette.ledgers.evm.abi import reason_of
 from raclette.ledgers.evm.contract import Message, Result
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.opcodes import Op
-from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, overlay_with_overrides
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND, opcodes_of
 from raclette.primitives.errors import Refused
@@ -111,7 +111,9 @@ class ReadOnlyCall:
 
         def last_opcode() -> int:
             watcher, message = _LastOpcode(Budget(self.limits)), self.message._replace(**changes)
-            self.ledger.try_out(message, self.context, suppose(self.state, {}), strict=False, watcher=watcher)
+            self.ledger.call_and_write(
+                message, self.context, overlay_with_overrides(self.state, {}), strict=False, watcher=watcher
+            )
             return watcher.number
 
         try:
@@ -125,14 +127,16 @@ class ReadOnlyCall:
         message = self.message._replace(**changes)
         ledger, context, state = self.ledger, self.context, self.state
         if context.precompiles is None:
-            if (result := ledger.call_at_once(message, context, state)) is not None:
+            if (result := ledger.call_if_brief(message, context, state)) is not None:
                 return result
             return await self.lookup.run_contract_work(self.caller, lambda: ledger.call(message, context, state))
 
         # Overrides have moved or removed precompiles, which only the Python EVM supports.
         def run_in_python() -> Result:
             watcher = Bounded(Budget(self.limits))
-            return ledger.try_out(message, context, suppose(state, {}), strict=False, watcher=watcher)
+            return ledger.call_and_write(
+                message, context, overlay_with_overrides(state, {}), strict=False, watcher=watcher
+            )
 
         return await self.lookup.trace(self.caller, run_in_python)
 
@@ -150,7 +154,7 @@ async def prepare_call(
     if fields.get("chainId", view.chain_id) != view.chain_id:
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
     snapshot = snapshot or await context.lookup.snapshot(view, header)
-    state = suppose(snapshot.state, accounts) if accounts else snapshot.state
+    state = overlay_with_overrides(snapshot.state, accounts) if accounts else snapshot.state
     sender = fields.get("from", bytes(ADDRESS_BYTES))
     # The call's own nonce is ignored: a created contract's address derives from the account's.
     nonce = read_account(state, sender).nonce
@@ -178,8 +182,8 @@ def call_in_python(
     sender = fields.get("from", bytes(ADDRESS_BYTES))
     gas = min(fields.get("gas", limits.call_gas_max), limits.call_gas_max)
     message = ledger.message(sender, unsigned_transaction(fields, read_account(snapshot.state, sender).nonce, gas))
-    context, state = SimulatedContext.of(header, snapshot.block_hash), suppose(snapshot.state, {})
-    return ledger.try_out(message, context, state, strict=False, watcher=Bounded(Budget(limits)))
+    context, state = SimulatedContext.of(header, snapshot.block_hash), overlay_with_overrides(snapshot.state, {})
+    return ledger.call_and_write(message, context, state, strict=False, watcher=Bounded(Budget(limits)))
 
 
 def unsigned_transaction(
@@ -360,7 +364,7 @@ async def find_accesses(call: ReadOnlyCall) -> tuple[AccessList, Result]:
     """Return the access list that saves the call gas, and the call's result with it."""
     access_list: AccessList = call.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
-        witness = Witness(suppose(call.state, {}))
+        witness = Witness(overlay_with_overrides(call.state, {}))
         result = await replace(call, state=witness).ask(access_list=access_list)
         accessed = _accesses(call, witness.seen)
         if accessed == access_list:

@@ -3,7 +3,7 @@
 Source: execution-apis; error messages and codes are geth's.
 
 `read_plan` parses a request into a `Plan`, with one `Step` for each block. `Simulation.run` executes the steps on a
-writable overlay of the state (`suppose`), so each call sees the effects of earlier ones and the chain is unchanged.
+writable overlay of the state, so each call sees the effects of earlier ones and the chain is unchanged.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,7 +20,7 @@ from raclette.ledgers.evm.admission import blob_gas, intrinsic_gas
 from raclette.ledgers.evm.contract import AccountRecord, Result
 from raclette.ledgers.evm.envelope import message_of
 from raclette.ledgers.evm.forks import NEWEST
-from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, overlay_with_overrides
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.primitives.errors import Refused
@@ -101,7 +101,7 @@ class Simulation:
         self, ledger: ContractLedger, chain_id: int, snapshot: StateSnapshot, head: Header, limits: RpcLimits
     ) -> None:
         self._ledger, self._chain_id, self._snapshot = ledger, chain_id, snapshot
-        self._state: StateWriter = suppose(snapshot.state, {})
+        self._state: StateWriter = overlay_with_overrides(snapshot.state, {})
         self._parent = head
         self._gas_left = limits.call_gas_max
         self._budget = Budget(limits)
@@ -119,7 +119,7 @@ class Simulation:
         if step.accounts:
             moved = overridden_precompiles(self._ledger.fork_of(context, self._state), step.accounts)
             context = replace(context, precompiles=moved)
-            self._state = suppose(self._state, step.accounts)
+            self._state = overlay_with_overrides(self._state, step.accounts)
         self._ledger.advance((), context, self._state)  # begins the block, without any transaction
         outcomes: list[_CallOutcome] = []
         receipts: list[Receipt] = []
@@ -177,7 +177,9 @@ class Simulation:
         watcher = Transfers(self._budget) if plan.is_watched else None
         try:
             message = self._ledger.message(sender, detail)
-            result = self._ledger.play(message, context, self._state, strict=plan.strict, watcher=watcher)
+            result = self._ledger.simulate_transaction(
+                message, context, self._state, strict=plan.strict, watcher=watcher
+            )
         except Refused as refused:
             problem = refusal_message(refused, sender, detail, account, context.base_fee)
             text = f"err: {problem} (supplied gas {detail.gas})"

@@ -18,7 +18,7 @@ from raclette.chain.presets import SAMPLE_ACCOUNTS, SAMPLE_BALANCE, sample_key
 from raclette.chain.validator_registry import with_nodes
 from raclette.engine.lightchain import LightChain
 from raclette.ledgers import traits_of, unknown_ledger, written_out
-from raclette.ledgers.evm.planned_calls import Call, built
+from raclette.ledgers.evm.planned_calls import Call, deploy_to_alloc
 from raclette.ledgers.samples import ONE_OUTPUT, Demand, check_outputs, sample_parameters
 from raclette.ledgers.traits import CONTRACTS
 from raclette.node.consensus.lost_record import salt_of
@@ -339,7 +339,7 @@ def make_alloc(config: SimConfig) -> dict[str, Any]:
     alloc = even_alloc(config.accounts + accounts_of(config.workload.mischief), SAMPLE_BALANCE)
     for entry, balance in zip(alloc.values(), config.balances, strict=False):
         entry["balance"] = str(balance)
-    return alloc | purses(config.liars) | built(config.contracts)
+    return alloc | purses(config.liars) | deploy_to_alloc(config.contracts)
 
 
 def workload_parameters(config: SimConfig, accounts: int) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from raclette.chain.genesis import Genesis
 from raclette.chain.ledger import BlockContext, Transaction
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm
-from raclette.ledgers.evm.market import swap_asked, swap_in
+from raclette.ledgers.evm.market import amount_received, token_offered
 from raclette.node.view import NodeView
 
 
@@ -33,9 +33,8 @@ def measure_trades(genesis: Genesis, view: NodeView, sent: Sequence[Transaction]
             continue
         # `free` skips the nonce check: failed transactions are left out, which leaves gaps in the nonces.
         result = machine.transact(transaction.prepared._replace(free=True))
-        if swap_asked(transaction.detail) is not None and isinstance(result, Result) and result.succeeded:
+        if token_offered(transaction.detail) is not None and isinstance(result, Result) and result.succeeded:
             trades += 1
-            # `swap_in` is the amount that the trader received.
-            fair += swap_in(result.logs)
-            real += swap_in(receipts[location.index].logs)
+            fair += amount_received(result.logs)
+            real += amount_received(receipts[location.index].logs)
     return {"trades": trades, "slippage_percent": (fair - real) * 1_000_000 // fair / 10_000} if fair else {}

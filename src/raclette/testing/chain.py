@@ -20,7 +20,7 @@ from raclette.dev.chain import DevChain
 from raclette.dev.rpc_table import Plan, keys_of
 from raclette.dev.start import StartOptions
 from raclette.ledgers.evm.abi import Interface, reason_of
-from raclette.ledgers.evm.compiled import Compiled, compiled_in, contracts_in, interface_in
+from raclette.ledgers.evm.compiled import Compiled, load_contract, load_interface, parse_contracts
 from raclette.ledgers.evm.contract import Log, Result
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.rpc.read_only_calls import words_of
@@ -116,7 +116,7 @@ class Chain:
     def at(self, address: object, what: str | PathLike[str] | Mapping[str, Any] | list[Any]) -> Contract:
         """Return a proxy of an existing contract. `what` is as for `deploy`, or a bare ABI."""
         abi = what.get("abi") if isinstance(what, Mapping) else what
-        interface = Interface(abi) if isinstance(abi, list) else _find_contract(what, interface_in).interface
+        interface = Interface(abi) if isinstance(abi, list) else _find_contract(what, load_interface).interface
         return self._known(address_bytes(address), interface)
 
     def _known(self, address: bytes, interface: Interface) -> Contract:
@@ -294,11 +294,11 @@ class Return(NamedTuple):
 
 
 def _find_contract(
-    what: str | PathLike[str] | Mapping[str, Any] | list[Any], read: Callable[[str], Compiled] = compiled_in
+    what: str | PathLike[str] | Mapping[str, Any] | list[Any], read: Callable[[str], Compiled] = load_contract
 ) -> Compiled:
     """Resolve `what` to a compiled contract. Raises ConfigError."""
     if isinstance(what, Mapping):
-        compiled = [one for one in contracts_in(json.dumps(what), "the object") if one.code]
+        compiled = [one for one in parse_contracts(json.dumps(what), "the object") if one.code]
         if len(compiled) != 1:
             raise ConfigError(
                 f"the object has {len(compiled)} contracts; pass exactly one, with its `abi` and `bytecode`"

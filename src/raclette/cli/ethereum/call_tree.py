@@ -10,7 +10,7 @@ from rich.text import Text
 
 from raclette.cli.output import console, readable
 from raclette.ledgers.evm.abi import Entry, Interface, Value, decode
-from raclette.ledgers.evm.abi.typed import plain_value, shown_value
+from raclette.ledgers.evm.abi.typed import abi_value_to_json, format_abi_value
 from raclette.ledgers.evm.compiled import Compiled
 from raclette.ledgers.evm.contract import Log
 from raclette.primitives.amounts import format_amount
@@ -140,7 +140,7 @@ class TracePrinter:
         return ", ".join(self._format_value(part.type, value) for part, value in zip(entry.inputs, values, strict=True))
 
     def _format_value(self, kind: str, value: Value) -> str:
-        return self._name(f"0x{value.hex()}") if kind == "address" else shown_value(plain_value(kind, value))
+        return self._name(f"0x{value.hex()}") if kind == "address" else format_abi_value(abi_value_to_json(kind, value))
 
 
 def _coins(call: dict[str, Any]) -> str:

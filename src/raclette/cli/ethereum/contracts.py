@@ -19,9 +19,9 @@ from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, I
 from raclette.cli.signing_commands import signs
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
-from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
+from raclette.ledgers.evm.abi.typed import Find, abi_value_to_json, format_abi_value, parse_signature, values_of
 from raclette.ledgers.evm.addresses import created_address
-from raclette.ledgers.evm.compiled import compiled_in, interface_in
+from raclette.ledgers.evm.compiled import load_contract, load_interface
 from raclette.ledgers.traits import CONTRACTS
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
@@ -127,7 +127,7 @@ def deploy(
     gas: Gas = None,
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
-    contract, wei, bid = compiled_in(file), parse_amount(value), gas_price_source(fee)
+    contract, wei, bid = load_contract(file), parse_amount(value), gas_price_source(fee)
     user_wallet, sending = Wallet(wallet), Sender("deploy", wallet, wait, again, payment_id)
     key = signing_key(user_wallet, sender, rpc)
     constructor = contract.interface.constructor
@@ -178,7 +178,7 @@ def call(
     gas: Gas = None,
 ) -> None:
     """Call a contract function: read-only, or as a transaction with --send."""
-    interface = None if abi is None else interface_in(abi).interface
+    interface = None if abi is None else load_interface(abi).interface
     entry = _function_called(address, function, interface)
     wei, bid, user_wallet = parse_amount(value), gas_price_source(fee), Wallet(wallet)
     sending = Sender("call", wallet, wait, again, payment_id)
@@ -228,7 +228,7 @@ def _function_called(address: str, function: str, interface: Interface | None) -
                 f"{function!r} is only a name: add --abi, or give a function signature such as "
                 "'transfer(address,uint256)'"
             )
-        return function_of(function)
+        return parse_signature(function)
     names = {entry.name for entry in interface.entries if entry.kind == "function"}
     if address in names and function.partition("(")[0] not in names:
         raise ConfigError(
@@ -250,12 +250,12 @@ def _print_return_values(entry: Entry, output: bytes, reader: Reader, json: bool
     if not output and kinds:
         raise Refused("no-answer", "the call returned no data: the address has no contract with this function")
     try:
-        values = [plain_value(kind, found) for kind, found in zip(kinds, decode(kinds, output), strict=True)]
+        values = [abi_value_to_json(kind, found) for kind, found in zip(kinds, decode(kinds, output), strict=True)]
     except DecodeError as error:
         raise Refused("other-answer", f"0x{output.hex()} is not what {entry.name} should return: {error}") from None
     if json:
         reader.print_json({"data": output, "values": values})
     else:
-        for shown in map(shown_value, values) if values else [f"0x{output.hex()}"]:
+        for shown in map(format_abi_value, values) if values else [f"0x{output.hex()}"]:
             console.print(readable(shown), soft_wrap=True, markup=False)
         reader.print_block()

@@ -12,7 +12,7 @@ from raclette.cli.connection import at_node
 from raclette.cli.ethereum.call_tree import TracePrinter, walk
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
-from raclette.ledgers.evm.compiled import compiled_in, interface_in
+from raclette.ledgers.evm.compiled import load_contract, load_interface
 from raclette.ledgers.evm.contracts import NAMES
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
@@ -43,7 +43,7 @@ def trace(
 ) -> None:
     """Show a transaction's calls with their arguments, gas and failure reasons."""
     transaction_hash = read_hash(transaction)
-    contracts = [interface_in(file) for file in abi or ()] + [compiled_in(name) for name in NAMES]
+    contracts = [load_interface(file) for file in abi or ()] + [load_contract(name) for name in NAMES]
 
     async def work(client: RpcClient) -> tuple[Any, dict[str, str]]:
         try:

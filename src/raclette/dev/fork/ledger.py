@@ -63,11 +63,11 @@ class ForkLedger(DevLedger):
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
         return self._run_collecting_misses(super().call, message, context, state)
 
-    def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
+    def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Return None to decline this fast path, so that the caller uses `call`, which collects missing keys."""
         return None
 
-    def try_out(
+    def call_and_write(
         self,
         message: Message,
         context: BlockContext,
@@ -76,9 +76,11 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        return self._run_collecting_misses(super().try_out, message, context, state, strict=strict, watcher=watcher)
+        return self._run_collecting_misses(
+            super().call_and_write, message, context, state, strict=strict, watcher=watcher
+        )
 
-    def play(
+    def simulate_transaction(
         self,
         message: Message,
         context: BlockContext,
@@ -87,7 +89,9 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "ExecutionObserver | None" = None,
     ) -> Result:
-        return self._run_collecting_misses(super().play, message, context, state, strict=strict, watcher=watcher)
+        return self._run_collecting_misses(
+            super().simulate_transaction, message, context, state, strict=strict, watcher=watcher
+        )
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
         with self._origin.collecting_misses():

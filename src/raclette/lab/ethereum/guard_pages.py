@@ -27,7 +27,7 @@ def fence(side: str) -> None:
     # Drop the pooled memory, which has no guards. Then shrink the regions' initial sizes and their reserve;
     # `STEP_BYTES` is the free space that one instruction requires.
     memory_pool.idle.clear()
-    memory_pool.LINE_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
+    memory_pool.BUFFER_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
     memory_pool.SPARE_BYTES = STEP_BYTES
     protect = ctypes.CDLL(None, use_errno=True).mprotect
     Region.allot = staticmethod(partial(_allot, side, protect))  # type: ignore[method-assign]

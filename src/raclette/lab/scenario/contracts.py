@@ -16,7 +16,7 @@ from raclette.chain.transaction import enough_gas
 from raclette.lab.scenario.section import ScenarioError, Section, Tuple
 from raclette.ledgers.evm import planned_calls
 from raclette.ledgers.evm.abi import Interface
-from raclette.ledgers.evm.compiled import Compiled, compiled_in
+from raclette.ledgers.evm.compiled import Compiled, load_contract
 from raclette.ledgers.evm.contracts import NAMES, contract_called
 from raclette.ledgers.evm.market import CONTRACTS
 from raclette.primitives.amounts import parse_amount
@@ -101,9 +101,9 @@ def make_plan(
         compiled = _load_compiled(contract.code, folder, path)
         creations.append(_creation_data(compiled, contract.arguments, deployed, f"{path}.arguments"))
         # A genesis contract's address follows from its index, so later constructors can refer to it.
-        deployed[name] = planned_calls.built_address(len(creations) - 1), compiled.interface
+        deployed[name] = planned_calls.deployed_address(len(creations) - 1), compiled.interface
     try:
-        planned_calls.built(creations)  # runs the constructors, only to see whether one fails
+        planned_calls.deploy_to_alloc(creations)  # runs the constructors, only to see whether one fails
     except ConfigError as error:
         raise ScenarioError("workload.contracts", str(error)) from None
     calls_by_sender = [
@@ -118,7 +118,7 @@ def make_plan(
 
 def _load_compiled(code: str, folder: Path, path: str) -> Compiled:
     try:
-        return compiled_in(code, folder)
+        return load_contract(code, folder)
     except (ConfigError, Misuse, OSError) as error:
         raise ScenarioError(path, str(error)) from None
 

@@ -40,7 +40,7 @@ class Compiled(NamedTuple):
     runtime: RuntimePattern = RuntimePattern()
 
 
-def compiled_in(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
+def load_contract(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     """Return the contract in a file (FILE:NAME if it has several), or a bundled one. Raises ConfigError.
 
     A relative path starts at `folder`.
@@ -59,8 +59,8 @@ def compiled_in(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
     return _to_compiled(chosen, file)
 
 
-def interface_in(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
-    """Return the contract in a file as `compiled_in` does. An ABI alone will do; `code` is empty then."""
+def load_interface(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
+    """Return the contract in a file as `load_contract` does. An ABI alone will do; `code` is empty then."""
     file, name = _split_reference(reference, folder)
     if not (folder / file).exists():
         return _load_bundled(reference, file)
@@ -82,7 +82,7 @@ def bundled(name: str) -> Compiled:
 
 
 def file_of(reference: str, folder: Path) -> Path:
-    """Return the file that `compiled_in` reads; it does not exist for a bundled contract."""
+    """Return the file that `load_contract` reads; it does not exist for a bundled contract."""
     return folder / _split_reference(reference, folder)[0]
 
 
@@ -133,7 +133,7 @@ def _parse_interface(contract: ParsedContract, file: str) -> Interface:
         raise ConfigError(f"{file}: {error}") from None
 
 
-def contracts_in(text: str, file: str) -> list[Compiled]:
+def parse_contracts(text: str, file: str) -> list[Compiled]:
     """Return every contract with code in a JSON file, linked or not, with its metadata. Raises ConfigError."""
     try:
         parsed = parse_json(text)

@@ -107,14 +107,14 @@ def audit(machine: Machine, trader_count: int) -> list[Holdings]:
     return holdings
 
 
-def swap_asked(transaction: EthereumTransaction) -> bytes | None:
+def token_offered(transaction: EthereumTransaction) -> bytes | None:
     """Return the address of the token that a transaction sells to the exchange; None if it is not a swap."""
     # `asked` decodes call data into the function (`entry`) and its arguments: swap(token, amount, minimum return).
     call = contract_called("Exchange").interface.asked(transaction.data) if transaction.to == EXCHANGE else None
     return call.values[0] if call is not None and call.entry.name == "swap" else None
 
 
-def swap_in(logs: Sequence[Log]) -> int:
+def amount_received(logs: Sequence[Log]) -> int:
     """Return the amount received from the exchange, according to these logs."""
     interface = contract_called("Exchange").interface
     events = [interface.event(log) for log in logs if log.address == EXCHANGE]
@@ -122,7 +122,7 @@ def swap_in(logs: Sequence[Log]) -> int:
     return sum(event.values[3] for event in events if event is not None and event.entry.name == "Swap")
 
 
-def purse(machine: Machine, owner: bytes) -> int:
+def total_token_balance(machine: Machine, owner: bytes) -> int:
     """Return an owner's total of both tokens, which have about the same value."""
     call = contract_called("Token").interface.call("balanceOf", owner)
     return sum(int.from_bytes(_execute(machine, CREATOR, token, call)) for token in TOKENS)

@@ -1,6 +1,6 @@
 """Verification of contract sources without compiling, by the metadata hash at the end of the code.
 
-The Solidity compiler writes a JSON file of metadata (*notes* in the names here), which lists the Keccak hash of every
+The Solidity compiler writes a JSON file of metadata, which lists the Keccak hash of every
 source. It appends that file's IPFS digest (UnixFS in dag-pb) to the code. The code thus commits to the metadata, and
 the metadata to the sources.
 
@@ -23,7 +23,7 @@ _TAIL_BYTES = 256
 _FILE_BYTES_MAX = 256 * 1024
 
 
-def notes_digest(code: bytes) -> bytes | None:
+def embedded_metadata_digest(code: bytes) -> bytes | None:
     """Return the metadata digest embedded in the code, or None."""
     offset = code.rfind(_DIGEST_PREFIX, -_TAIL_BYTES)
     digest = code[offset + len(_DIGEST_PREFIX) :][:_DIGEST_BYTES]
@@ -45,7 +45,7 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
 
     `sources` maps file names to texts. A text is matched by its hash alone, so its given name does not matter.
     """
-    if not is_noted_in(code, metadata):
+    if not matches_metadata(code, metadata):
         return {}
     by_digest = {"0x" + keccak256(text.encode()).hex(): text for text in sources.values()}
     try:
@@ -56,13 +56,13 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
     return {name: by_digest[digest] for name, digest in digest_by_name.items() if digest in by_digest}
 
 
-def is_noted_in(code: bytes, metadata: str) -> bool:
+def matches_metadata(code: bytes, metadata: str) -> bool:
     """Return whether the code embeds the digest of this metadata."""
-    digest = notes_digest(code)
+    digest = embedded_metadata_digest(code)
     return digest is not None and digest_of_file(metadata.encode()) == digest
 
 
-def named_in(metadata: str) -> tuple[str, list[Any]]:
+def name_and_abi_of(metadata: str) -> tuple[str, list[Any]]:
     """Return the contract's name and ABI from its metadata; empty if they are missing."""
     try:
         parsed = orjson.loads(metadata)

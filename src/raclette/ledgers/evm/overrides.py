@@ -1,7 +1,7 @@
 """State and block overrides for simulated calls, such as those of `eth_call`.
 
-A client can ask what a call would do if accounts or the block had other values. `suppose` applies the account
-overrides, and `SimulatedContext` carries those of the block.
+A client can ask what a call would do if accounts or the block had other values. `overlay_with_overrides` applies the
+account overrides, and `SimulatedContext` carries those of the block.
 """
 
 from collections.abc import Mapping
@@ -20,7 +20,7 @@ class AccountOverride(NamedTuple):
     """Override of an account; None keeps a field.
 
     `storage` changes single slots, or replaces the whole storage if `is_whole`. `moved_to` is the new address of a
-    precompile; `suppose` ignores it, and `rpc.overrides` turns it into `SimulatedContext.precompiles`.
+    precompile; `overlay_with_overrides` ignores it, and `rpc.overrides` turns it into `SimulatedContext.precompiles`.
     """
 
     nonce: int | None = None
@@ -50,7 +50,7 @@ class SimulatedContext(BlockContext):
         return self.chosen or super(SimulatedContext, self).random
 
 
-def suppose(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> StateWriter:
+def overlay_with_overrides(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> StateWriter:
     """Return an overlay of `state` with the overrides applied. `state` is never written."""
     # To replace a whole storage, hide its old slots. `slots_of` gives the prefix of their keys in the state.
     hidden_prefixes = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)

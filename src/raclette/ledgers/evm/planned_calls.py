@@ -1,8 +1,8 @@
 """Contracts deployed in genesis and planned calls to them, for scenarios and lessons.
 
-A scenario describes a simulated run. `built` turns its contracts into genesis accounts (`alloc`), and `sign_calls`
-turns its calls into transactions. The senders are *sample accounts*, whose publicly known keys derive from an index. A
-*creation* is a contract's creation code followed by its constructor arguments.
+A scenario describes a simulated run. `deploy_to_alloc` turns its contracts into genesis accounts (`alloc`), and
+`sign_calls` turns its calls into transactions. The senders are *sample accounts*, whose publicly known keys derive from
+an index. A *creation* is a contract's creation code followed by its constructor arguments.
 """
 
 from collections.abc import Mapping, Sequence
@@ -64,8 +64,8 @@ def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes
     return transactions
 
 
-def built_address(index: int) -> bytes:
-    """Return the address of the contract that `built` deploys from `creations[index]`."""
+def deployed_address(index: int) -> bytes:
+    """Return the address of the contract that `deploy_to_alloc` deploys from `creations[index]`."""
     return created_address(BUILDER, index)
 
 
@@ -77,7 +77,7 @@ class _EmptyState(StateView):
         self.block_hash = no_hash
 
 
-def built(creations: Sequence[bytes]) -> dict[str, Any]:
+def deploy_to_alloc(creations: Sequence[bytes]) -> dict[str, Any]:
     """Run the creations in order and return their contracts as `alloc`. Raises ConfigError if one fails."""
     if not creations:
         return {}

@@ -1,8 +1,8 @@
 """Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions.
 
 `Evm` is the ledger that executes contracts, and these methods serve its RPC. `call` discards a message's changes.
-`try_out` (for traces) and `play` (for `eth_simulateV1`) write them to the given state, and `advance` replays the start
-of a block.
+`call_and_write` (for traces) and `simulate_transaction` (for `eth_simulateV1`) write them to the given state, and
+`advance` replays the start of a block.
 
 A *machine* is an EVM interpreter for one block: either the compiled one, or the *plain* one in Python, which can report
 each step to a *watcher*. A `free` message pays no fee and skips the checks of its sender. An `unlocked` one may come
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
 # Addresses of the BN254 and BLAKE2b precompiles. In Python, one call of them can take minutes and cannot be
 # interrupted. Traces do not show their internals, so a traced call can leave them to the compiled interpreter.
 _SLOW_PRECOMPILES = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
-# Gas for a precompile that `delegated` hands to another machine. The traced call has already paid, so this only has to
-# exceed any price.
+# Gas for a precompile that `delegate_slow_precompiles` hands to another machine. The traced call has already paid, so
+# this only has to exceed any price.
 _PRECOMPILE_GAS = 2**40
-# The gas limit of `call_at_once`: at most 4 ms on the compiled interpreter. A token transfer uses half of it.
+# The gas limit of `call_if_brief`: at most 4 ms on the compiled interpreter. A token transfer uses half of it.
 BRIEF_GAS = 100_000
 # Opcodes that depend on the remaining gas; calls forward a part of it.
 _GAS_DEPENDENT = frozenset({Op.GAS, Op.CALL, Op.CALLCODE, Op.DELEGATECALL, Op.STATICCALL, Op.CREATE, Op.CREATE2})
@@ -53,7 +53,7 @@ def ignores_gas(code: bytes) -> bool:
     """Return whether the code behaves the same with any sufficient gas. Cached: long code takes milliseconds.
 
     A call with the default gas limit can run for a second. If such code finishes within `BRIEF_GAS`, it has the same
-    result as with that limit, so `call_at_once` can return it.
+    result as with that limit, so `call_if_brief` can return it.
     """
     if delegate_of(code) is not None:  # another account's code runs
         return False
@@ -86,7 +86,7 @@ def _transact_or_raise(machine: Machine, message: Message, fork: Fork) -> Result
     return outcome
 
 
-def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precompile]:
+def delegate_slow_precompiles(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precompile]:
     """Return the fork's precompiles; the slow ones run on a machine that `make` creates on first use."""
     machine = cache(make)
 
@@ -142,7 +142,7 @@ class SimulatedCalls(ABC):
         result, _ = self._call_free(message, context, state)
         return result
 
-    def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
+    def call_if_brief(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
         """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
         # With a gas price, the funds that the sender needs depend on the gas limit, so the limit cannot be lowered.
         if message.to is None or message.max_fee or not self.is_quick or not ignores_gas(self.code(message.to, state)):
@@ -154,7 +154,7 @@ class SimulatedCalls(ABC):
         # Any other error may be due to the reduced gas.
         return result if result.error in (None, "revert") else None
 
-    def try_out(
+    def call_and_write(
         self,
         message: Message,
         context: BlockContext,
@@ -180,7 +180,7 @@ class SimulatedCalls(ABC):
             write_changes(Changes({message.sender: after}, codes={}), state)
         return result
 
-    def play(
+    def simulate_transaction(
         self,
         message: Message,
         context: BlockContext,
@@ -234,7 +234,7 @@ class SimulatedCalls(ABC):
         from raclette.ledgers.evm.plain import PlainMachine
 
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
-        precompiles = delegated(fork, lambda: self.machine(context, state))
+        precompiles = delegate_slow_precompiles(fork, lambda: self.machine(context, state))
         # The client has moved or removed precompiles: `context.precompiles` maps each address to its standard address.
         if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[original] for address, original in context.precompiles.items()}

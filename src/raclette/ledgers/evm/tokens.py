@@ -31,7 +31,7 @@ class Transfer(NamedTuple):
     parts: tuple[tuple[int | None, int], ...]
 
 
-def transfer_in(log: Log) -> Transfer | None:
+def decode_token_transfer(log: Log) -> Transfer | None:
     """Decode a log as a token transfer, or return None. Any contract can emit such a log, so it may be malformed."""
     topics, data = log.topics, log.data
     if len(topics) < 3 or topics[0] not in (_TRANSFER, _SINGLE, _BATCH):
@@ -66,7 +66,7 @@ def token_mentions(log: Log, number: int) -> Iterator[Mention]:
     TOKEN and HOLDER point from the token and from both parties to this log. HAS_HAD lists the tokens that an account
     has ever received, and WAS_HAD_BY the accounts that have ever received a token.
     """
-    transfer = transfer_in(log)
+    transfer = decode_token_transfer(log)
     if transfer is None:
         return
     token, (_, sender, receiver, parts) = log.address, transfer

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.evm.overrides import AccountOverride, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, overlay_with_overrides
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, SEND, permissions_of
 from raclette.primitives.errors import Refused
@@ -118,7 +118,7 @@ async def _prepare_first_in_next_block(
     names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
     block_fields = {name: getattr(next_block, name) for name in names} | dict(block)
     # The block's system calls run before its first transaction.
-    state = suppose(snapshot.state, {})  # a writable overlay
+    state = overlay_with_overrides(snapshot.state, {})
     require_contracts(view).advance((), next_block, state)
     after_head = StateSnapshot(
         state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)

@@ -1,7 +1,7 @@
 """Re-execution of transactions on their original state, for tracers.
 
 The node stores states only at block boundaries. So to trace a transaction, this module takes the state after the parent
-block, puts a writable overlay on it (`suppose`), runs the block's earlier transactions untraced (`ledger.advance`), and
+block, puts a writable overlay on it, runs the block's earlier transactions untraced (`ledger.advance`), and
 then calls the tracer. The work runs in a thread, within a `Budget` of time, steps and bytes.
 
 A `Message` is a transaction in the form that the EVM executes. A `free` message pays no fees.
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 from raclette.chain.block import Block
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.overrides import SimulatedContext, suppose
+from raclette.ledgers.evm.overrides import SimulatedContext, overlay_with_overrides
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import server_error
 from raclette.rpc.lookup import ContractLedger, find_block, require_contracts, require_header
@@ -54,7 +54,7 @@ class ReplayedTransaction:
         A `watcher` needs the slow Python EVM. `state` is an optional wrapper of `self.state` to execute on.
         """
         message, state = self.message, state or self.state
-        result = self.ledger.try_out(message, self.context, state, strict=not message.free, watcher=watcher)
+        result = self.ledger.call_and_write(message, self.context, state, strict=not message.free, watcher=watcher)
         self.logs_before += len(result.logs)
         return result
 
@@ -123,7 +123,7 @@ async def trace_transactions(
     budget = budget or Budget(context.limits)
 
     def work() -> list[bytes]:
-        state = suppose(replay.before, {})
+        state = overlay_with_overrides(replay.before, {})
         results = replay.ledger.advance(budget.each(replay.messages[:first]), replay.context, state)
         log_count, traces = sum(len(result.logs) for result in results), []
         for index, message in enumerate(budget.each(replay.messages[first:]), first):
@@ -144,7 +144,7 @@ async def snapshot_within(context: Context, block: Block, index: int) -> StateSn
     replay = await _prepare_replay(context, block, index)
 
     def work() -> StateReader:
-        state = suppose(replay.before, {})
+        state = overlay_with_overrides(replay.before, {})
         replay.ledger.advance(Budget(context.limits).each(replay.messages), replay.context, state)
         return state
 
@@ -156,7 +156,7 @@ async def trace_read_only_call(context: Context, call: ReadOnlyCall, tracer: Tra
     message = call.message._replace(free=True)
 
     def work() -> bytes:
-        state, budget = suppose(call.state, {}), Budget(context.limits)
+        state, budget = overlay_with_overrides(call.state, {}), Budget(context.limits)
         return tracer(ReplayedTransaction(call.ledger, message, call.context, state, budget))
 
     return await _run_in_trace_thread(context, work)

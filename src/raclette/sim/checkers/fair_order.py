@@ -6,7 +6,7 @@ No protocol here promises this. The checker runs with `liars.front_run` and meas
 from raclette.chain.ledger import BlockContext
 from raclette.chain.presets import sample_key
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm
-from raclette.ledgers.evm.market import HOLDING, TOKENS, purse
+from raclette.ledgers.evm.market import HOLDING, TOKENS, total_token_balance
 from raclette.primitives.amounts import format_amount
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.world import World
@@ -30,7 +30,7 @@ class FairOrder(Base):
         if state is None:
             return
         machine = self._ledger.machine(BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
-        # Each trader starts with `HOLDING` of each token; `purse` sums the balances of all tokens.
-        gain = purse(machine, self._attacker) - len(TOKENS) * HOLDING
+        # Each trader starts with `HOLDING` of each token.
+        gain = total_token_balance(machine, self._attacker) - len(TOKENS) * HOLDING
         if gain > 0:
             self.report(world, -1, f"a proposer earned {format_amount(gain)} tokens by reordering trades")

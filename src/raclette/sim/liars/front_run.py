@@ -16,7 +16,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.ledger import Evm
-from raclette.ledgers.evm.market import EXCHANGE, HOLDING, TOKENS, swap_asked, swap_in
+from raclette.ledgers.evm.market import EXCHANGE, HOLDING, TOKENS, amount_received, token_offered
 from raclette.ledgers.evm.records import read_account
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
@@ -92,15 +92,15 @@ class GreedyLedger(Evm):
         execution = super().execute(context, transactions, state, strict=False)
         state.revert(checkpoint)
         last = execution.receipts[-1] if execution.included[-1:] == [transactions[-1]] else None
-        # `swap_in` reads from the logs what the exchange has paid out.
-        return swap_in(last.logs) if last is not None else 0
+        # `amount_received` reads from the logs what the exchange has paid out.
+        return amount_received(last.logs) if last is not None else 0
 
 
 def let_through(waiting: Sequence[Transaction], token: bytes) -> list[Transaction]:
     """Drop trades that pay with another token, and their senders' later transactions; empty if no trade is left."""
     passed, blocked_senders, trades = [], set(), 0
     for transaction in waiting:
-        offered_token = swap_asked(transaction.detail)  # None if it is no trade
+        offered_token = token_offered(transaction.detail)  # None if it is no trade
         if transaction.sender in blocked_senders or offered_token not in (None, token):
             blocked_senders.add(transaction.sender)
             continue

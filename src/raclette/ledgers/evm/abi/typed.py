@@ -27,7 +27,7 @@ _MODIFIERS = re.compile(r"[\w ]*;?")
 _YES_OR_NO = {"true": True, "yes": True, "false": False, "no": False}
 
 
-def function_of(text: str) -> Entry:
+def parse_signature(text: str) -> Entry:
     """Parse a signature such as `balanceOf(address)(uint256)`, or a Solidity declaration. Raises ConfigError.
 
     The optional second list has the result types. The `Entry` describes the function as a contract's ABI would.
@@ -111,18 +111,18 @@ async def _parse_array_or_tuple(kind: str, raw: Any, resolve_address: Find) -> V
     ]
 
 
-def plain_value(kind: str, value: Value) -> Any:
+def abi_value_to_json(kind: str, value: Value) -> Any:
     """Convert a value for JSON output: checksummed addresses, other bytes as 0x text."""
     if kind == "address":
         return checksum_address(value)
     if kind.endswith("]"):
-        return [plain_value(kind[: kind.rindex("[")], item) for item in value]
+        return [abi_value_to_json(kind[: kind.rindex("[")], item) for item in value]
     if kind.endswith(")"):
-        return [plain_value(part, item) for part, item in zip(split_types(kind[1:-1]), value, strict=True)]
+        return [abi_value_to_json(part, item) for part, item in zip(split_types(kind[1:-1]), value, strict=True)]
     return f"0x{value.hex()}" if isinstance(value, bytes) else value
 
 
-def shown_value(value: Any) -> str:
+def format_abi_value(value: Any) -> str:
     """Format a value for display; a large integer is also shown in units of 10^18, the scale of most tokens."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 10**15:
         return f"{value} ({format_amount(value)} × 10^18)"

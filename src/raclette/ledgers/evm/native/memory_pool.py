@@ -19,7 +19,7 @@ _HASHES_BYTES = 64 * HASHES_KEPT  # each cached block hash takes 32 bytes, and 3
 # Initial sizes. Regions grow on demand; those larger than _KEPT_BYTES_MAX are not reused.
 INDEX_BYTES = 1 << 15
 CHUNK_BYTES = 1 << 20
-LINE_BYTES = 1 << 18
+BUFFER_BYTES = 1 << 18
 _KEPT_BYTES_MAX = 1 << 24
 # Free bytes that `make_room` ensures beyond those requested. STEP_BYTES is what one instruction requires.
 SPARE_BYTES = 4 * STEP_BYTES
@@ -47,10 +47,10 @@ class MachineMemory:
         self._stacks = Region(STACK_BYTES * (DEPTH_MAX + 2))
         self._memory = Region(MEMORY_BYTES_MAX)
         # The buffers are the undo log, the list of touched accounts, the event logs and the latest call's return data.
-        self._buffers = {name: Region(LINE_BYTES) for name in ("journal", "touched", "logs", "returned")}
+        self._buffers = {name: Region(BUFFER_BYTES) for name in ("journal", "touched", "logs", "returned")}
         self._chunks = {name: [Region(CHUNK_BYTES)] for name in ("arena", "codes")}
         self._index = Region(INDEX_BYTES)
-        self._output = Region(LINE_BYTES)  # shared by `store_precompile_output` and `gather`
+        self._output = Region(BUFFER_BYTES)  # shared by `store_precompile_output` and `gather`
         # Bytes used in each chunk of the arena but the last.
         self._arena_bytes_used: list[int] = []
         # Cached initial bytes of the machine's record; empty if they must be rebuilt because a region may have changed.
@@ -89,7 +89,7 @@ class MachineMemory:
         self.set(memory=self._memory.address, memory_end=self._memory.address + self._memory.size)
         for name, buffer in self._buffers.items():
             if buffer.size > _KEPT_BYTES_MAX:
-                buffer = self._buffers[name] = Region(LINE_BYTES)
+                buffer = self._buffers[name] = Region(BUFFER_BYTES)
             self._point_to_buffer(name, buffer, used=0)
         for name, chunks in self._chunks.items():
             del chunks[1:]
