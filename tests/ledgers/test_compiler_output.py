@@ -39,7 +39,7 @@ ONLY_ABI = {
 }
 REFUSED = {
     "": "is empty",
-    "pragma solidity ^0.8.0;\ncontract Vault {}": "is a source: compile it first",
+    "pragma solidity ^0.8.0;\ncontract Vault {}": "is a source file: compile it first",
     "limit: public(uint256)\n@deploy\ndef __init__():\n    self.limit = 7": "is a source",
     '{"errors": [{"severity": "error", "message": "Expected semicolon"}]}': "a build that failed: Expected semicolon",
     '{"status": "0", "message": "NOTOK", "result": "Contract source code not verified"}': "not verified",

@@ -129,7 +129,7 @@ def test_which_fork_a_block_has(said: Any, number: int, timestamp: int, fork: Fo
     [
         ({"shangaiTime": 0}, r'config\.shangaiTime is unknown; did you mean "shanghaiTime"'),
         ({"shanghaiTime": "soon"}, r"config\.shanghaiTime is 'soon'; accepted: an integer"),
-        ({"cancunTime": 5, "pragueTime": 4}, r"config\.pragueTime is 4, but config\.cancunTime 5"),
+        ({"cancunTime": 5, "pragueTime": 4}, r"config\.pragueTime is 4, but config\.cancunTime is 5"),
         ({"londonBlock": 0, "ledger": {"name": "evm", "burnBaseFee": 1}}, r"burnBaseFee is 1; accepted: true, false"),
         ({"ledger": {"name": "evm", "targetGasLimit": 2_000_000_000}}, "targetGasLimit is 2000000000; accepted"),
     ],

@@ -55,7 +55,7 @@ def load_contract(reference: str, folder: Path = _CURRENT_FOLDER) -> Compiled:
         raise ConfigError(f"{file}: {names} has no code: it is an interface, an abstract contract, or a failed build")
     chosen = _select_contract(with_code, name, file)
     if "__" in chosen.code:
-        raise ConfigError(f"{file}: the code lacks the address of a library: link it first, as the compiler can")
+        raise ConfigError(f"{file}: the code lacks the address of a library: link it first (solc --libraries)")
     return _to_compiled(chosen, file)
 
 
@@ -165,4 +165,4 @@ def _parse_code(text: str, file: str) -> bytes:
     try:
         return parse_hex("".join(text.split()))
     except ValueError as error:
-        raise ConfigError(f"{file}: {error}; accepted: what solc, Foundry or Hardhat write, or bare code") from None
+        raise ConfigError(f"{file}: {error}; use the output of solc, Foundry or Hardhat, or bytecode in hex") from None

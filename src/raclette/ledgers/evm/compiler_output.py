@@ -76,7 +76,7 @@ def read_contracts(text: str, name: str) -> list[ParsedContract]:
     """List the contracts and interfaces in a file's text; unnamed ones get `name`. Raises ConfigError."""
     stripped = text.strip()
     if not stripped:
-        raise ConfigError("is empty: an interface has no code, and a failed build leaves none")
+        raise ConfigError("is empty; check that the build succeeded and that the contract is not just an interface")
     if stripped[0] in "[{":
         return _parse_json_text(stripped, name)
     if _SOLC_HEADING.search(stripped):
@@ -84,8 +84,8 @@ def read_contracts(text: str, name: str) -> list[ParsedContract]:
     if _HEX.fullmatch(stripped):
         return [ParsedContract(name, source="", code=stripped, abi=[])]
     if _SOURCE.search(stripped):
-        raise ConfigError("is a source: compile it first, and name the file that the compiler wrote")
-    raise ConfigError("has no contract; accepted: what solc, Vyper, Foundry or Hardhat write, or bare code")
+        raise ConfigError("is a source file: compile it first, and give the file that the compiler wrote")
+    raise ConfigError("has no contract; use the output of solc, Vyper, Foundry or Hardhat, or bytecode in hex")
 
 
 def _parse_json_text(text: str, name: str) -> list[ParsedContract]:
@@ -118,7 +118,7 @@ def _parse_etherscan_response(answer: Mapping[str, Any], name: str) -> list[Pars
     """Parse Etherscan's `getabi` response, whose result is the ABI as text or an error message."""
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
-        raise ConfigError(f"has an explorer's refusal: {_printable(result)}")
+        raise ConfigError(f"contains a block explorer's error message instead of an ABI: {_printable(result)}")
     return [ParsedContract(name, source="", code="", abi=_parse_abi(result))]
 
 
@@ -161,7 +161,7 @@ def _parse_abi(value: Any) -> list[Any]:
     if isinstance(value, str):
         value = parse_json(value or "[]")
     if not isinstance(value, list):
-        raise ConfigError(f"has an ABI that is no list: {type(value).__name__}")
+        raise ConfigError(f"has an ABI of type {type(value).__name__}, but an ABI must be a JSON list")
     return value
 
 

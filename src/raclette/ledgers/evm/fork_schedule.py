@@ -97,7 +97,8 @@ def timetable_of(config: Any) -> ForkSchedule:
         for before, key in pairwise(keys):
             if starts[key] < starts[before]:
                 raise ConfigError(
-                    f"config.{key} is {starts[key]}, but config.{before} {starts[before]}; accepted: forks in order"
+                    f"config.{key} is {starts[key]}, but config.{before} is {starts[before]}; "
+                    "a newer fork must not begin before an older one"
                 )
         activation_points |= {
             _FORK_BY_KEY[key]: (starts[key], 0) if unit == "Block" else (0, starts[key]) for key in keys

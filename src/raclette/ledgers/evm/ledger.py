@@ -162,7 +162,8 @@ class Evm(SimulatedCalls, Bank):
         gas_limit_max = GAS_LIMIT_MAX if oldest >= Fork.SHANGHAI else OLD_GAS_LIMIT_MAX
         if gas_limit > gas_limit_max:
             raise ConfigError(
-                f"gasLimit is {gas_limit}; accepted with contracts of {oldest.name.lower()}: up to {gas_limit_max}"
+                f"gasLimit is {gas_limit}, but a chain that starts with the fork {oldest.name.lower()} "
+                f"allows only up to {gas_limit_max}; lower gasLimit"
             )
         target = unread_parameters.pop("targetGasLimit", gas_limit)
         self._target_gas_limit = quantity(target, "config.ledger.targetGasLimit", low=GAS_LIMIT_MIN, high=gas_limit_max)
@@ -171,7 +172,10 @@ class Evm(SimulatedCalls, Bank):
         highest_gas_limit = max(gas_limit, self._target_gas_limit)
         super().__init__(chain_id, base_fee=lowest_base_fee, gas_limit=highest_gas_limit, parameters=unread_parameters)
         if self.free_gas and self._base_fee_moves:
-            raise ConfigError(f"config.ledger.movingBaseFee raises the fee after full blocks; accepted: no {FREE_GAS}")
+            raise ConfigError(
+                f"config.ledger.movingBaseFee raises the fee after full blocks, so it cannot be used with {FREE_GAS}; "
+                "remove one of the two"
+            )
         lowest_gas_limit = min(gas_limit, self._target_gas_limit)
         # The most gas that a transaction can ask for and still fit into any block of this chain.
         self.transaction_gas_max = min(lowest_gas_limit, prices_of(newest).gas_per_transaction or lowest_gas_limit)
@@ -193,7 +197,7 @@ class Evm(SimulatedCalls, Bank):
             # Enter the account's name and public key into the directory, if the entry has them.
             directory.publish_genesis(owner, entry, f"alloc.{address_text}", state)
         if total > SUPPLY_WEI_MAX:
-            raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei together")
+            raise ConfigError(f"alloc holds more than {SUPPLY_WEI_MAX} wei in total; lower the balances")
         # Add the state entries for the initial validator registry and the initial holders of permissions.
         return self._with_market(state | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc))
 
@@ -272,7 +276,10 @@ class Evm(SimulatedCalls, Bank):
             parse_entry(detail.data, self.chain_id, sender)
             surcharge = GAS_PER_ENTRY
         if surcharge and detail.value:
-            raise Refused("takes-no-money", "directory and roll take no money")
+            raise Refused(
+                "takes-no-money",
+                f"the name directory and the validator registry take no money; send 0 wei, not {detail.value}",
+            )
         return message_of(sender, detail, surcharge)
 
     def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
@@ -504,7 +511,7 @@ def _write_genesis_account(owner: bytes, entry: Any, path: str, state: dict[byte
     # A contract's nonce begins at 1 (EIP-161).
     nonce = quantity(entry.get("nonce", 1 if code else 0), f"{path}.nonce", high=2**64 - 2)
     if any(storage.values()) and not (nonce or code):
-        raise ConfigError(f"{path}: storage needs an account with code or a nonce")
+        raise ConfigError(f"{path}: an account with storage must also have code or a nonce above 0")
     for slot, value in storage.items():
         if value:
             state[slot_key(owner, slot)] = rlp.encode(int_to_bytes(value))

@@ -55,7 +55,7 @@ def decode_word(value: bytes | None) -> int:
     if len(value) == 1:  # RLP encodes a number from 1 to 127 as itself, and zero is never stored
         return value[0]
     if value[0] != _RLP_STRING_PREFIX + len(value) - 1:
-        raise StoreDamaged(f"not a word of storage: {value[:40].hex()}")
+        raise StoreDamaged(f"a contract's storage slot holds a malformed value: {value[:40].hex()}")
     return int.from_bytes(value[1:])
 
 

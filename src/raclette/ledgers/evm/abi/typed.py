@@ -99,11 +99,11 @@ async def _parse_array_or_tuple(kind: str, raw: Any, resolve_address: Find) -> V
     except (ValueError, RecursionError):
         items = None
     if not isinstance(items, list):
-        raise ConfigError(f"{raw!r:.80} is no {kind}; accepted: a list in JSON, like '[1, 2]'")
+        raise ConfigError(f"{raw!r:.80} is not a valid {kind}; write a list in JSON, like '[1, 2]'")
     if kind.endswith(")"):
         item_kinds = list(split_types(kind[1:-1]))
         if len(item_kinds) != len(items):
-            raise ConfigError(f"{kind} has {len(item_kinds)} values, not {len(items)}")
+            raise ConfigError(f"the tuple {kind} needs {len(item_kinds)} values, not {len(items)}")
     else:
         item_kinds = [kind[: kind.rindex("[")]] * len(items)
     return [

@@ -45,7 +45,7 @@ class _Reader:
         self.require(offset, count)
         self._read_budget -= count
         if self._read_budget < 0:
-            raise DecodeError("abi-overlap", "the same bytes stand for too many values")
+            raise DecodeError("abi-overlap", "too many values in the ABI data point to the same bytes")
         return self.data[offset : offset + count]
 
     def number(self, offset: int) -> int:
@@ -53,7 +53,9 @@ class _Reader:
 
     def require(self, offset: int, count: int) -> None:
         if offset + count > len(self.data):
-            raise DecodeError("abi-short", f"{len(self.data)} bytes, expected {count} at offset {offset}")
+            raise DecodeError(
+                "abi-short", f"the data has {len(self.data)} bytes, too few to read {count} bytes at offset {offset}"
+            )
 
 
 class Type(ABC):
@@ -73,7 +75,7 @@ class Type(ABC):
 
     def _type_error(self, value: Value) -> Misuse:
         text = repr(value)
-        return Misuse(f"{text if len(text) < 100 else text[:100] + '…'} is no {self.name}")
+        return Misuse(f"{text if len(text) < 100 else text[:100] + '…'} is not a valid {self.name}")
 
 
 class _Integer(Type):
@@ -90,7 +92,7 @@ class _Integer(Type):
     def decode(self, reader: _Reader, offset: int) -> int:
         value = int.from_bytes(reader.bytes(offset, WORD_BYTES), signed=self._signed)
         if not self._min <= value < self._end:
-            raise DecodeError("abi-range", f"{value} is no {self.name}")
+            raise DecodeError("abi-range", f"{value} is not a valid {self.name}")
         return value
 
 
@@ -105,7 +107,7 @@ class _Bool(Type):
     def decode(self, reader: _Reader, offset: int) -> bool:
         value = reader.number(offset)
         if value > 1:
-            raise DecodeError("abi-range", f"{value} is no bool")
+            raise DecodeError("abi-range", f"{value} is not a valid bool")
         return value == 1
 
 
@@ -126,7 +128,7 @@ class _FixedBytes(Type):
         word = reader.bytes(offset, WORD_BYTES)
         value = word[self._start : self._start + self._count]
         if self.encode(value) != word:  # the padding is not all zeros
-            raise DecodeError("abi-range", f"0x{word.hex()} is no {self.name}")
+            raise DecodeError("abi-range", f"0x{word.hex()} is not a valid {self.name}")
         return value
 
 
@@ -219,7 +221,7 @@ def _decode_group(kinds: Iterable[Type], reader: _Reader, start: int) -> Iterato
 def parse_type(name: str, nesting: int = 0) -> Type:
     """Parse a type name that lies within `nesting` arrays or tuples. Raises Misuse if it is unknown or too deep."""
     if nesting > _NESTING_MAX:
-        raise Misuse(f"a type within more than {_NESTING_MAX} others")
+        raise Misuse(f"an ABI type cannot be nested within more than {_NESTING_MAX} arrays or tuples")
     if array := _ARRAY.fullmatch(name):
         return _Array(parse_type(array[1], nesting + 1), int(array[2]) if array[2] else None)
     if name.startswith("(") and name.endswith(")"):
