@@ -88,7 +88,7 @@ class Protocol:
 
     @property
     def has_fixed_committee(self) -> bool:
-        """Whether genesis lists the first validators: the protocol declares so, or is a user's own built on `kit`."""
+        """Whether genesis lists the first validators: the protocol declares so, or is a custom `kit` protocol."""
         return self.declared.fixed_committee or (self.own is not None and self.is_of_kit)
 
     @property
@@ -117,7 +117,7 @@ class Protocol:
         """Import a module of the protocol's `lab` package, such as "invariants"; return None if it has none.
 
         That package holds what only the simulator and the hunt need, so a node never loads it. A protocol of a user's
-        own can have one, too, if it is a package. Mining rules share that of their kit.
+        own can have one, too, if it is a package. A mining rule without such a module uses the one in `mining.lab`.
         """
         module = extensions.lab_module(self.module, part)
         if module is None and self.has_mining_rule:
@@ -163,13 +163,13 @@ class Protocol:
         return engine
 
 
-def _built_in() -> list[str]:
+def _built_in_names() -> list[str]:
     """Return the names of the protocol packages in this folder, those of `_LISTED_FIRST` first."""
     packages = extensions.packages_beside(__file__, _LISTED_FIRST)
     return [name for name in packages if name not in ("kit", "mining", "terms")]
 
 
-PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in()}
+PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in_names()}
 MINING_RULES: dict[str, Protocol] = {
     name: Protocol(name) for name in ("uniform-tie-breaking", "publish-or-perish", "uncle-rewards")
 }
@@ -186,7 +186,7 @@ def protocol_names() -> list[str]:
 
 def known_protocol(name: str) -> Protocol | None:
     """Return a built-in or custom protocol, or None. Raises ConfigError for an unusable custom one."""
-    return PROTOCOLS.get(name) or MINING_RULES.get(name) or _find_own(name)
+    return PROTOCOLS.get(name) or MINING_RULES.get(name) or _load_custom(name)
 
 
 def unknown_protocol(name: str) -> str:
@@ -204,7 +204,7 @@ def find_protocol(name: str) -> Protocol:
     return protocol
 
 
-def _find_own(name: str) -> Protocol | None:
+def _load_custom(name: str) -> Protocol | None:
     """Load a user's own protocol; return None if there is none of this name. Raises ConfigError if it is unusable."""
     module = extensions.find(extensions.PROTOCOL, name)
     if module is None:

@@ -111,13 +111,13 @@ class DecidingEngine:
         return 0
 
 
-def last_descendant(header: Header, descendants: Sequence[Header], most: int) -> Header:
+def last_descendant(header: Header, descendants: Sequence[Header], limit: int) -> Header:
     """Return the last of a certificate's `descendants`, or `header` if there are none.
 
-    Raises InvalidCertificate if they are more than `most`, or do not form a chain on top of `header`.
+    Raises InvalidCertificate if there are more than `limit`, or if they do not form a chain on top of `header`.
     """
-    if len(descendants) > most:
-        raise InvalidCertificate("certificate-chain", f"more than {most} headers")
+    if len(descendants) > limit:
+        raise InvalidCertificate("certificate-chain", f"more than {limit} headers")
     top = header
     for child in descendants:
         if child.parent_hash != top.hash or child.number != top.number + 1:

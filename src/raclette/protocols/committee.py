@@ -50,7 +50,7 @@ _NUMBER, _SIGNATURE = itemgetter(0), itemgetter(1)
 # Length of the sender's own part of an encoded vote. Votes for the same statement differ only in these last bytes:
 # replica number (one byte below 128), length prefix (two), signature.
 OWN_BYTES = 1 + 2 + SIGNATURE_BYTES
-# By number, a replica's bit in the field of signers.
+# Replica number -> that replica's bit in a certificate's bit field of signers.
 _BITS = [1 << number for number in range(VALIDATORS_MAX)]
 
 
@@ -85,9 +85,10 @@ class Committee(Immutable):
             raise Misuse(f"{len(self.weights)} weights for {self.size} replicas, or one below 1")
         self.equal = all(weight == 1 for weight in self.weights)
         # The leaders' replica numbers for one rotation, which has one turn for each seat.
-        self.turns = _alternating(self.weights) if alternate else _in_a_row(self.weights)
+        self.turns = _interleaved_turns(self.weights) if alternate else _consecutive_turns(self.weights)
         self.seats = len(self.turns)
         self.faults = (self.seats - 1) // (3 if lies else 2)
+        # This is ceil((n+f+1)/2) for Byzantine faults, and floor(n/2) + 1 for crashes.
         self.quorum = (self.seats + (self.faults if lies else 0) + 2) // 2
         if (thresholds := faults_and_quorum(self.seats)) is not None:
             faults, quorum = thresholds
@@ -112,8 +113,8 @@ class Committee(Immutable):
 
     def may_be_offline_besides(self, absent: Container[bytes]) -> int:
         """Return how many replicas may be offline in addition to those with the `absent` node ids."""
-        # In the worst case the heaviest replicas fail. Each proper prefix that is still a quorum allows one more
-        # failure.
+        # In the worst case the heaviest replicas fail. So count how many can be removed from the end of the sorted
+        # weights while the remaining ones still add up to a quorum.
         lightest = sorted(self.weights[number] for node_id, number in self.numbers.items() if node_id not in absent)
         return sum(sum(lightest[:count]) >= self.quorum for count in range(len(lightest)))
 
@@ -174,14 +175,15 @@ class Committee(Immutable):
     @property
     def votes_bytes_max(self) -> int:
         """Largest encoding of a certificate's votes: signatures, bit field, RLP prefixes."""
+        # One byte per replica is an upper bound for the bit field; the 20 bytes are for the prefixes.
         return self.size * (SIGNATURE_BYTES + 1) + 20
 
 
-def _in_a_row(weights: Sequence[int]) -> tuple[int, ...]:
+def _consecutive_turns(weights: Sequence[int]) -> tuple[int, ...]:
     return tuple(number for number, weight in enumerate(weights) for _ in range(weight))
 
 
-def _alternating(weights: Sequence[int]) -> tuple[int, ...]:
+def _interleaved_turns(weights: Sequence[int]) -> tuple[int, ...]:
     """Spread seats by nginx's smooth weighted round robin, so that another leader soon follows a crashed one."""
     points, total, turns = [0] * len(weights), sum(weights), list[int]()
     for _ in range(total):
@@ -245,6 +247,7 @@ class CommitteeParameters(ProtocolParameters):
         description="Leaders take turns evenly; false: each leads for as many turns in a row as it has seats. "
         "A new genesis or term with a weight above 1 gets true.",
     )
+    # A validator that has lost the record of its own votes may sign again in a new term that lists its code here.
     renewal: str = Field(
         "", description="The codes of validators that have lost their voting record; `validators renew` sets it."
     )
@@ -323,6 +326,7 @@ def cautions_of(weights: Sequence[int]) -> Iterator[str]:
 
 def encode_votes(votes: Votes) -> tuple[bytes, bytes]:
     """Return the signers' bit field and their signatures, concatenated in ascending order."""
+    # Set the bit of each vote's replica number.
     signers = sum(map(_BITS.__getitem__, map(_NUMBER, votes)))
     return int_to_bytes(signers), b"".join(map(_SIGNATURE, votes))
 

@@ -69,8 +69,8 @@ class FinalisingCore(EngineCore):
         self.final = setup.chain.finalized
         # Open block requests, oldest first: block hash -> the peer that was asked last.
         self.wanted: dict[bytes, bytes] = {}
-        # Block hash -> the round with whose finality the request expires (`want_until`). A request without an entry
-        # does not expire.
+        # Block hash -> a round; the request is dropped once that round is final (`want_until`). A request without an
+        # entry does not expire.
         self._wanted_until: dict[bytes, int] = {}
         # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
@@ -135,7 +135,7 @@ class FinalisingCore(EngineCore):
         abandoned branch, which peers may no longer have.
         """
         # Work on a copy without the closed requests, since `want` below removes this block's expiry.
-        expiries = {block: last for block, last in self._wanted_until.items() if block in self.wanted}
+        expiries = {block: expiry_round for block, expiry_round in self._wanted_until.items() if block in self.wanted}
         # If `want` opened the request, its caller needs the block whatever the round, so no expiry is added.
         if block_hash in expiries or block_hash not in self.wanted:
             expiries[block_hash] = max(round, expiries.get(block_hash, 0))
@@ -148,7 +148,7 @@ class FinalisingCore(EngineCore):
         `decided` holds the hashes of blocks that a quorum has decided but that this node still lacks. Their requests
         stay open, and no longer expire.
         """
-        for block_hash in [block for block, last in self._wanted_until.items() if last <= final_round]:
+        for block_hash in [block for block, expiry_round in self._wanted_until.items() if expiry_round <= final_round]:
             del self._wanted_until[block_hash]
             if block_hash not in decided:
                 self.wanted.pop(block_hash, None)

@@ -8,11 +8,11 @@ from raclette.primitives.units import HOUR, SECOND
 
 # The patience as a multiple of the median block time. Block times are exponentially distributed, so only one block in
 # 2**30 takes longer than this by chance.
-BLOCK_TIMES = 30
-# Recent blocks that are measured, and how many make their median reliable.
+PATIENCE_IN_BLOCK_TIMES = 30
+# How many recent blocks are measured, and the fewest for which the median is reliable.
 SAMPLES, SAMPLES_MIN = 32, 8
 # The patience where the chain does not show how fast the miners are.
-UNMEASURED = HOUR
+FALLBACK_PATIENCE_NS = HOUR
 
 
 def mining_report(
@@ -24,17 +24,19 @@ def mining_report(
     if it is given. Their median ignores single outages. `mines_empty` says that blocks are mined even without
     transactions. `is_searching` says that this node is mining now, so a block will come in the end.
     """
-    times: list[int] = []
+    block_times: list[int] = []
     header = chain.head
     # Block 1 is not measured: the time since the genesis timestamp says nothing about the miners' speed.
-    while len(times) < SAMPLES and header.number > 1 and (parent := chain.header(header.parent_hash)) is not None:
+    while len(block_times) < SAMPLES and header.number > 1 and (parent := chain.header(header.parent_hash)) is not None:
         elapsed = (header.timestamp - parent.timestamp) * SECOND
-        times.append(elapsed if difficulty is None else elapsed * difficulty // header.difficulty)
+        block_times.append(elapsed if difficulty is None else elapsed * difficulty // header.difficulty)
         header = parent
-    patience = BLOCK_TIMES * sorted(times)[len(times) // 2] if times else 0
+    patience = PATIENCE_IN_BLOCK_TIMES * sorted(block_times)[len(block_times) // 2] if block_times else 0
     if not mines_empty:
-        patience = min(patience, UNMEASURED)  # the times include pauses without transactions
-    if is_searching and len(times) < SAMPLES_MIN:
-        patience = max(patience, UNMEASURED)
+        patience = min(patience, FALLBACK_PATIENCE_NS)  # the times include pauses without transactions
+    if is_searching and len(block_times) < SAMPLES_MIN:
+        patience = max(patience, FALLBACK_PATIENCE_NS)
     # `due_since` 0 means that a block is always due; None, that one is due only when the node asks for it.
-    return HealthReport(due_since=0 if mines_empty else None, patience=max(patience, BLOCK_TIMES * interval))
+    return HealthReport(
+        due_since=0 if mines_empty else None, patience=max(patience, PATIENCE_IN_BLOCK_TIMES * interval)
+    )

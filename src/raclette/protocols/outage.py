@@ -33,14 +33,14 @@ class Tolerance(NamedTuple):
     def warning(self) -> str | None:
         """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
         # The fewest offline nodes that a well-configured chain of this size should tolerate.
-        expected = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
-        if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected:
+        expected_offline = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
+        if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected_offline:
             return None
-        soon = f"within {_format_duration(self.halts_after_s)} on average" if self.halts_after_s else "at once"
+        when = f"within {_format_duration(self.halts_after_s)} on average" if self.halts_after_s else "at once"
         advice = "this protocol needs more nodes" if self.has_own_thresholds else "four equal nodes tolerate one"
-        safe = f"{self.offline} may be offline" if self.offline else advice
-        are = "are" if self.offline else "is"
-        return f"if {self.offline + 1} of {self.nodes} nodes {are} offline, the chain halts {soon}; {safe}"
+        conclusion = f"{self.offline} may be offline" if self.offline else advice
+        verb = "are" if self.offline else "is"
+        return f"if {self.offline + 1} of {self.nodes} nodes {verb} offline, the chain halts {when}; {conclusion}"
 
 
 def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:

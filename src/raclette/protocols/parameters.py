@@ -60,9 +60,10 @@ class ProtocolParameters(BaseModel):
 
     @classmethod
     def faults_and_quorum(cls, seats: int) -> tuple[int, int] | None:
-        """Return the tolerated faults and the quorum among so many seats; None for those of `protocols.committee`.
+        """Return (tolerated faulty seats, quorum) for `seats` seats; None selects the standard thresholds.
 
-        A protocol with a committee may state fewer faults and a larger quorum, up to `seats - faults`.
+        `protocols.committee` defines the standard ones. A protocol with a committee may state fewer faults and a larger
+        quorum, up to `seats - faults`.
         """
         return None
 
@@ -85,6 +86,7 @@ class ProtocolParameters(BaseModel):
                     f"{name} {ms}: the unit is milliseconds, and slow or distant nodes miss such a timeout; for {ms} "
                     f"seconds, write {ms * 1_000}"
                 )
+        # At 1 kB per block, 86,400,000 ms a day give 86,400 / interval megabytes.
         if 0 < self.idle_interval_ms < IDLE_INTERVAL_LEAST_MS:
             yield (
                 f"idle_interval_ms {self.idle_interval_ms}: a chain on which nothing happens grows by "

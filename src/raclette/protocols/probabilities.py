@@ -25,18 +25,20 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
     """Return the probability that a selfish miner gets at least `wanted` of `blocks` consecutive blocks.
 
     The miner withholds its blocks and publishes one to displace each honest block, which is the optimal strategy. Model
-    a random walk: up for an honest block, down for the attacker's. With `kept` blocks withheld at the start, an honest
-    block survives whenever the walk reaches a new maximum above `kept`. The attacker fails if the walk gets `blocks -
-    wanted + 1` above `kept` within `blocks` honest blocks. The ballot theorem counts the first-passage paths; `kept`
-    follows the stationary distribution of an M/M/1 queue.
+    a random walk: up for an honest block, down for the attacker's. The attacker starts with `stock` withheld blocks.
+    An honest block survives whenever the walk reaches a new maximum above `stock`. So the attacker fails if the walk
+    gets `blocks - wanted + 1` above `stock` within `blocks` honest blocks.
+
+    By the ballot theorem, the fraction level / steps of all paths that end at a level reach it first in their last
+    step. `stock` follows the stationary distribution of an M/M/1 queue.
     """
     attacker, total = share.numerator, share.denominator
     honest = total - attacker
     if attacker >= honest:
         return Fraction(1)
     ratio, failure = Fraction(attacker, honest), Fraction(0)
-    for kept in range(wanted):
-        level = blocks - wanted + 1 + kept
+    for stock in range(wanted):
+        level = blocks - wanted + 1 + stock
         # The probability that the walk first reaches `level` with its `up`-th honest block, summed over `up`. The terms
         # are integers over the common denominator that is applied below.
         reached = sum(
@@ -44,18 +46,19 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
             * honest**up * attacker ** (up - level) * total ** (2 * (blocks - up))
             for up in range(level, blocks + 1)
         )  # fmt: skip
-        # The probability that the attacker starts with `kept` withheld blocks.
-        kept_chance = 1 - ratio**2 if kept == 0 else (1 - ratio) * ratio ** (kept + 1)
-        failure += kept_chance * Fraction(reached, total ** (2 * blocks - level))
+        # The probability that the attacker starts with `stock` withheld blocks.
+        stock_chance = 1 - ratio**2 if stock == 0 else (1 - ratio) * ratio ** (stock + 1)
+        failure += stock_chance * Fraction(reached, total ** (2 * blocks - level))
     return 1 - failure
 
 
 def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
     """Return the probability that a withholding miner replaces a given run of `blocks` honest blocks.
 
-    The attacker may lead at the first block, mines during the other `blocks` - 1, and may catch up later. Each step of
-    a lead, before or after, has the ratio of the two hash rates as its probability. A tie counts as a win, since a node
-    may see the attacker's branch first.
+    The attacker may lead at the first block, mines during the other `blocks` - 1, and may catch up later. With `ratio`
+    as its hash rate divided by the honest one, it starts at least k blocks ahead with probability ratio**k, and later
+    makes up k blocks with the same probability. A tie counts as a win, since a node may see the attacker's branch
+    first.
     """
     ratio = share / (1 - share)
     if ratio >= 1:
@@ -65,7 +68,7 @@ def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
         # The initial lead and the later catching up total `ahead` blocks, which can be split in ahead + 1 ways.
         lead = (1 - ratio) ** 2 * (ahead + 1) * ratio**ahead
         # The attack fails if these and the blocks mined meanwhile (negative binomial) are fewer than `blocks`.
-        meanwhile = sum(_ways(mined, blocks - 1) * share**mined for mined in range(blocks - ahead))
+        meanwhile = sum(_count_orderings(mined, blocks - 1) * share**mined for mined in range(blocks - ahead))
         failure += lead * (1 - share) ** (blocks - 1) * meanwhile
     return 1 - failure
 
@@ -105,15 +108,15 @@ def _race(share: float, works: list[float], lead: list[float], own: int, replace
     total_work = [0.0, *accumulate(works)]
     finds_next = [share / (share + (1 - share) * work) for work in works]
     chances, won = lead + [0.0] * (len(works) - len(lead)), 0.0
-    for honest in range(1, len(works)):
+    for honest_length in range(1, len(works)):
         # Before the next honest block, the attacker may find several: `arriving` is the probability carried over from
         # the previous length. A branch that outgrows the lists counts as a win.
         arriving = 0.0
         for length, waiting in enumerate(chances):
-            here = arriving + waiting
-            if length >= own and total_work[length] >= max(honest, replaced):
-                won, here = won + here, 0.0
-            arriving, chances[length] = here * finds_next[length], here * (1 - finds_next[length])
+            at_length = arriving + waiting
+            if length >= own and total_work[length] >= max(honest_length, replaced):
+                won, at_length = won + at_length, 0.0
+            arriving, chances[length] = at_length * finds_next[length], at_length * (1 - finds_next[length])
         won += arriving
     # From here on the attacker catches up with blocks of the usual work.
     for chance, total in zip(chances, total_work, strict=False):
@@ -128,10 +131,11 @@ def poisson(mean: float, count: int) -> list[float]:
 
 def poisson_tail(mean: float, count: int) -> float:
     """Return the probability of at least `count` blocks where `mean` are expected."""
+    # A small tail is summed directly, up to a point beyond which it is negligible: 1 - sum would round it away.
     return 1 - sum(poisson(mean, count)) if mean >= count else sum(poisson(mean, 3 * count + 30)[count:])
 
 
-def _ways(mined: int, honest: int) -> int:
+def _count_orderings(mined: int, honest: int) -> int:
     """Count the orderings of `mined` attacker blocks and `honest` honest blocks that end with an honest one."""
     return comb(mined + honest - 1, mined) if honest else int(not mined)
 

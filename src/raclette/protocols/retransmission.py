@@ -62,7 +62,7 @@ class Helping(ABC, Generic[StatusT]):
         self.period = period
         self.core = core
         # Replica number -> the time (ns) at which its status was last answered.
-        self._helped: dict[int, int] = {}
+        self._answered_at: dict[int, int] = {}
 
     @abstractmethod
     def answers(self, status: StatusT, me: int) -> Sequence[Message]:
@@ -75,9 +75,9 @@ class Helping(ABC, Generic[StatusT]):
         if core.me is None or sender is None or sender == core.me:
             return
         # The default lets a replica's first status pass, even at time 0.
-        if core.now - self._helped.get(sender, -self.period) < self.period // 2:
+        if core.now - self._answered_at.get(sender, -self.period) < self.period // 2:
             return
-        self._helped[sender] = core.now
+        self._answered_at[sender] = core.now
         for message in self.answers(status, core.me):
             core.emit(Send(peer, message))
 

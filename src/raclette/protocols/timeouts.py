@@ -44,14 +44,14 @@ class Patience:
         self._base_ms = base_ms
         self._committee = committee
         # Leaders that have lost a turn whose timeout was at the ceiling.
-        self._lost: set[int] = set()
+        self._lost_at_ceiling: set[int] = set()
         # Leaders that are alive and have lost any turn since blocks were last final with time to spare.
-        self._late: set[int] = set()
+        self._late_leaders: set[int] = set()
         # Turns that failed at the ceiling since the last final block.
-        self._stalled = 0
-        # `_used` is the highest percentage of its timeout that a turn took since the last final block. `_slow` counts
-        # the consecutive final blocks for which that was above USED_MAX.
-        self._slow = self._used = 0
+        self._failures_at_ceiling = 0
+        # `_used_percent` is the highest percentage of its timeout that a turn took since the last final block.
+        # `_slow_blocks` counts the consecutive final blocks for which that was above USED_MAX.
+        self._slow_blocks = self._used_percent = 0
 
     @property
     def ms(self) -> int:
@@ -68,8 +68,8 @@ class Patience:
         `doublings` does not grow at the ceiling, so a long outage leaves no surplus doublings to undo afterwards.
         """
         if self.ms == self.ceiling_ms:
-            self._stalled += 1
-            if self._stalled >= STALLED_MAX * (self._committee.faults + 1):
+            self._failures_at_ceiling += 1
+            if self._failures_at_ceiling >= STALLED_MAX * (self._committee.faults + 1):
                 self._raise_ceiling()
         if self.ms < self.ceiling_ms:
             self.doublings += 1
@@ -79,35 +79,35 @@ class Patience:
         """Record that `turn` failed although its leader is alive. Only turns at the ceiling count."""
         if turn < self.since or self.ms < self.ceiling_ms:
             return
-        self._lost.add(leader)
+        self._lost_at_ceiling.add(leader)
         # `weigh` sums the leaders' voting weights, and `faults` is f.
-        if self._committee.weigh(self._lost) > self._committee.faults:
+        if self._committee.weigh(self._lost_at_ceiling) > self._committee.faults:
             self._raise_ceiling()
 
     def confirms_delay(self, leader: int) -> bool:
-        """Record that `leader` lost a turn; return whether f+1 leaders have since the last fast final block."""
-        self._late.add(leader)
-        return self._committee.weigh(self._late) > self._committee.faults
+        """Record that `leader` lost a turn; return whether f+1 leaders have lost one since the last fast block."""
+        self._late_leaders.add(leader)
+        return self._committee.weigh(self._late_leaders) > self._committee.faults
 
     def _raise_ceiling(self) -> None:
-        self._lost.clear()
-        self._stalled = 0
+        self._lost_at_ceiling.clear()
+        self._failures_at_ceiling = 0
         self.ceiling_ms = max(self.ceiling_ms, min(2 * self.ceiling_ms, LONGEST_MS))
 
     def on_turn(self, took: int, allowed: int) -> None:
         """Record that a leader used `took` of the `allowed` time (any unit)."""
-        self._used = max(self._used, 100 * took // allowed)
+        self._used_percent = max(self._used_percent, 100 * took // allowed)
 
     def on_final(self) -> None:
         """Undo one doubling if recent turns were short enough; restore the configured cap once back below it."""
-        self._slow = self._slow + 1 if self._used > USED_MAX else 0
-        self._used = self._stalled = 0
-        if not self._slow:
-            self._late.clear()
-        # This holds after a fast block (`_slow` is 0), and after every SLOW_MAX slow ones.
-        if self._slow % SLOW_MAX == 0:
+        self._slow_blocks = self._slow_blocks + 1 if self._used_percent > USED_MAX else 0
+        self._used_percent = self._failures_at_ceiling = 0
+        if not self._slow_blocks:
+            self._late_leaders.clear()
+        # This holds after a fast block (`_slow_blocks` is 0), and after every SLOW_MAX slow ones.
+        if self._slow_blocks % SLOW_MAX == 0:
             self.doublings = max(0, self.doublings - 1)
-            self._lost.clear()
+            self._lost_at_ceiling.clear()
         if self._base_ms << self.doublings <= self._cap_ms:
             self.ceiling_ms = self._cap_ms
 

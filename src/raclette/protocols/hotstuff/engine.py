@@ -40,20 +40,20 @@ class HotStuffEngine(Replica):
 
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
-        # HS-10: certificates by view, from that of the last final block on.
+        # HS-10: view -> its vote certificate. Views before that of the last final block are dropped.
         self.certificates: dict[int, Quorum[Vote]] = {}
         # The timeout certificate of the highest view.
         self.timeouts: Quorum[Timeout] | None = None
-        # `_relayed` and `_objected` are the last views in which `_relay_certificate` and `_object` acted. `_decided` is
-        # the view of the first of the two certificates that made the last block final.
-        self._relayed = self._objected = self._decided = 0
+        # The first two let `_relay_certificate` and `_explain_refusal` act only once per view.
+        # `_decided_view` is the view of the first of the two certificates that made the last block final.
+        self._relayed_view = self._explained_view = self._decided_view = 0
         # The view whose leader was last sent our STANDPOINT, and our lock at that time.
         self._reported = (0, 0)
         # An adaptive timeout: it doubles when views fail on a slow network, and halves after fast final blocks.
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
         self.on_standpoint(self.kept(Standpoint) or Standpoint(high=None, timeouts=None))
         # HS-12: a crash may have come after a block became final and before our STANDPOINT was stored, so also read
-        # that block's certificates. The starting block, number `start`, has none of this committee.
+        # that block's certificates. The starting block, number `start`, was not certified by this committee.
         certificate = self.chain.certificate(self.final.hash)
         if certificate and self.final.number > self.start:
             self.on_final(self.codec.finality.decode(self.final, certificate).proof)
@@ -74,13 +74,13 @@ class HotStuffEngine(Replica):
     def lock(self) -> int:
         """HS-21: the view of the certificate that we last voted on, or of a final block's if that is later."""
         voted = self.said(Vote)
-        return max(0 if voted is None else voted.below, self._decided, self.round_of(self.final))
+        return max(0 if voted is None else voted.below, self._decided_view, self.round_of(self.final))
 
     @property
     def round(self) -> int:
         """HS-11: the view after the last that ended, with a certificate or without."""
-        failed = 0 if self.timeouts is None else self.timeouts.word.round
-        return 1 + max(self.round_of(self.final), failed, *self.certificates, 0)
+        timed_out_view = 0 if self.timeouts is None else self.timeouts.word.round
+        return 1 + max(self.round_of(self.final), timed_out_view, *self.certificates, 0)
 
     @property
     def failures(self) -> int:
@@ -126,15 +126,15 @@ class HotStuffEngine(Replica):
         """Record the certificate that a repeated proposal carries."""
         self.on_quorum(again.below)
 
-    def on_standpoint(self, told: Standpoint) -> None:
+    def on_standpoint(self, standpoint: Standpoint) -> None:
         """Record a peer's highest certificates (HS-8)."""
-        for quorum in (told.high, told.timeouts):
+        for quorum in (standpoint.high, standpoint.timeouts):
             if quorum is not None:
                 self.on_quorum(quorum)
 
     def on_final(self, proof: Decision) -> None:
         """Record the proof's certificates and drop those below the final block."""
-        self._decided = proof.first.word.round
+        self._decided_view = proof.first.word.round
         self.on_quorum(proof.first)
         self.on_quorum(proof.second)
         self.certificates = {
@@ -151,21 +151,22 @@ class HotStuffEngine(Replica):
         """Finalise, propose, vote or time out, as far as the state allows."""
         self._decide()
         # HS-12: persist the highest certificate before sending a message that depends on it.
-        self.keep(self.shows()[0])
+        self.keep(self.shows()[0])  # `shows()[0]` is our current STANDPOINT
         view = self.round
-        if self.timeouts is not None and self.timeouts.word.round == view - 1 and not self._is_led(view):
-            self._report(view)
-        self._judge_proposals(view)
-        self._object(view)
+        # If the previous view timed out, the new leader needs our highest certificate before it proposes.
+        if self.timeouts is not None and self.timeouts.word.round == view - 1 and not self._has_proposal(view):
+            self._report_to_leader(view)
+        self._vote_if_safe(view)
+        self._explain_refusal(view)
         tip = self.tip()
         if tip is None:
             return
         if self.leads(view):
-            self._lead(view, tip, self.high)
+            self._propose(view, tip, self.high)
         self._relay_certificate(view, tip)
         self._time_out(view, tip)
 
-    def _judge_proposals(self, view: int) -> None:
+    def _vote_if_safe(self, view: int) -> None:
         """Vote for the leader's proposal if it is valid and safe (HS-21)."""
         for proposal in self.heard(Proposal, view).values():
             certified_hash = self.final.hash if proposal.below is None else proposal.below.word.block_hash
@@ -192,18 +193,18 @@ class HotStuffEngine(Replica):
         proposal = self.heard(Proposal, round).get(leader) or self.heard(Again, round).get(leader)
         return proposal is not None and any(rank(proposal.below) < known < round for known in self.certificates)
 
-    def _object(self, view: int) -> None:
+    def _explain_refusal(self, view: int) -> None:
         """Broadcast the certificate that prevents our vote, once per view (HS-24).
 
         The others then know why the view fails, and do not lengthen Delta.
         """
-        if view > self._objected and self.excuses(view):
-            self._objected = view
+        if view > self._explained_view and self.excuses(view):
+            self._explained_view = view
             voted = self.said(Vote)
             if voted is None or voted.round < view:
                 self.tell(self.shows()[0])
 
-    def _report(self, view: int) -> None:
+    def _report_to_leader(self, view: int) -> None:
         """Send the highest certificate to the view's leader, and again if a late vote has raised the lock (HS-20)."""
         if self._reported < (view, self.lock):
             self._reported = view, self.lock
@@ -217,13 +218,17 @@ class HotStuffEngine(Replica):
         certificate = self.certificates.get(view - 1)
         if certificate is None or not self.leads(view - 1):
             return
-        if view > self._relayed and self.has_work(tip) and self.over("next leader", view, self.parameters.delta_ms):
-            self._relayed = view
+        if (
+            view > self._relayed_view
+            and self.has_work(tip)
+            and self.over("next leader", view, self.parameters.delta_ms)
+        ):
+            self._relayed_view = view
             self.tell(self.shows()[0])
 
-    def _lead(self, view: int, tip: Header, high: Quorum[Vote] | None) -> None:
+    def _propose(self, view: int, tip: Header, high: Quorum[Vote] | None) -> None:
         """Propose at once after a certificate, or one Delta after a failed view (HS-20)."""
-        if self._is_led(view):
+        if self._has_proposal(view):
             return
         if self.failures and not self.over("standpoints", view, self.delta_ms):
             return
@@ -234,7 +239,7 @@ class HotStuffEngine(Replica):
         elif high is not None and self.owes(tip):
             self.say(Again(view, high))
 
-    def _is_led(self, view: int) -> bool:
+    def _has_proposal(self, view: int) -> bool:
         """Return whether the view's leader has proposed."""
         leader = self.leader(view)
         return leader in self.heard(Proposal, view) or leader in self.heard(Again, view)
@@ -256,21 +261,28 @@ class HotStuffEngine(Replica):
             last_timeout = self.said(Timeout)
             if last_timeout is None or last_timeout.round < view:
                 self.say(Timeout(view))
-                self._report(view + 1)
+                self._report_to_leader(view + 1)
 
     # --- finality -------------------------------------------------------------------------------------------------
 
     def _decide(self) -> None:
-        """Finalise a block certified in one view if the next view certifies it or its child on that basis (HS-40)."""
+        """Apply the commit rule (HS-40).
+
+        A block that is certified in view v is final if view v+1 certifies the same block or its child, and the votes of
+        view v+1 were cast on the certificate of view v.
+        """
         for view in sorted(self.certificates, reverse=True):
             first, second = self.certificates.get(view - 1), self.certificates[view]
             if first is None or second.word.below != view - 1:
                 continue
-            block, top = (self.chain.header(votes.word.block_hash) for votes in (first, second))
-            if block is None or top is None or block.number <= self.final.number:
+            first_block, second_block = (self.chain.header(votes.word.block_hash) for votes in (first, second))
+            if first_block is None or second_block is None or first_block.number <= self.final.number:
                 continue
-            if top.hash == block.hash or top.parent_hash == block.hash:
-                self.finalize(block.hash, Decision(first, second, None if top.hash == block.hash else top))
+            if second_block.hash == first_block.hash or second_block.parent_hash == first_block.hash:
+                self.finalize(
+                    first_block.hash,
+                    Decision(first, second, None if second_block.hash == first_block.hash else second_block),
+                )
                 return
 
     def announces(self, top: Header, proof: Decision) -> bool:

@@ -52,8 +52,8 @@ class Codec(Immutable):
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
         # Message class -> kind byte, and kind byte -> reader.
-        self._numbers = {kind: number for number, kind in enumerate(messages, 1)}
-        self._kinds = {number: self._reader(kind) for kind, number in self._numbers.items()}
+        self._kind_bytes = {kind: number for number, kind in enumerate(messages, 1)}
+        self._readers = {number: self._make_reader(kind) for kind, number in self._kind_bytes.items()}
 
     # --- words ----------------------------------------------------------------------------------------------------
 
@@ -71,7 +71,7 @@ class Codec(Immutable):
 
     def encode(self, message: Message) -> bytes:
         """Encode a message without its block body. Raises Misuse for a message of another protocol."""
-        number = self._number_of(message)
+        number = self._kind_byte_of(message)
         if isinstance(message, Decided):
             return frame(number, [message.header.encoded, message.certificate])
         fields = self.forms.fields(type(message)).write(message)
@@ -83,17 +83,17 @@ class Codec(Immutable):
 
     def decode(self, payload: bytes) -> Message:
         """Decode a message. Raises DecodeError."""
-        return read(self._name, self._kinds, payload)
+        return read(self._name, self._readers, payload)
 
     def encode_record(self, note: Note) -> bytes:
         """Encode a note for disk, like a message but without the item limit. Raises Misuse."""
-        return frame(self._number_of(note), [self._record_forms.fields(type(note)).write(note)])
+        return frame(self._kind_byte_of(note), [self._record_forms.fields(type(note)).write(note)])
 
     def decode_record(self, record: bytes) -> Message:
         """Invert `encode_record`. Raises DecodeError."""
         kinds = {
-            number: (form.size_max, partial(_note, form))
-            for kind, number in self._numbers.items()
+            number: (form.size_max, partial(_decode_note, form))
+            for kind, number in self._kind_bytes.items()
             if issubclass(kind, Note) and (form := self._record_forms.fields(kind))
         }
         return read(self._name, kinds, record)
@@ -106,8 +106,8 @@ class Codec(Immutable):
             return False
         return True
 
-    def _number_of(self, message: Message) -> int:
-        number = self._numbers.get(type(message))
+    def _kind_byte_of(self, message: Message) -> int:
+        number = self._kind_bytes.get(type(message))
         if number is None:
             raise Misuse(f"not a message of {self._name}: {type(message).__name__}; accepted are those in `messages`")
         return number
@@ -116,20 +116,20 @@ class Codec(Immutable):
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.finality.claims(header, certificate)
 
-    def _reader(self, kind: type[Any]) -> Reader:
+    def _make_reader(self, kind: type[Any]) -> Reader:
         """Return the size limit and the decoder of a message class."""
         if issubclass(kind, Decided):
-            return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decided, kind)
+            return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decode_decided, kind)
         form = self.forms.fields(kind)
         if issubclass(kind, Word):
             return form.size_max + AUTHOR_BYTES, self.forms.signed(kind).read
-        return form.size_max, partial(_note, form)
+        return form.size_max, partial(_decode_note, form)
 
-    def _decided(self, kind: type[Any], items: list[Item]) -> Message:
+    def _decode_decided(self, kind: type[Any], items: list[Item]) -> Message:
         decided: Message = kind(*read_decided(items, self.finality_claims))
         return decided
 
 
-def _note(form: Form, items: list[Item]) -> Message:
+def _decode_note(form: Form, items: list[Item]) -> Message:
     """Decode a note, whose payload has exactly one item: the list of its fields."""
     return form.read(*expect(items, 1))  # type: ignore[no-any-return]

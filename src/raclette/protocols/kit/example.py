@@ -31,6 +31,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of a round, a `Note` is unsigned, and a `Quorum` is one word with a quorum's signatures.
+# From `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
+# persists a note. `over` runs a timer and says whether it has expired. `lose_turn` may lengthen the timeout.
+
 
 class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
@@ -148,12 +152,14 @@ class Example(Replica):
         if parent is None:
             return
         if self.leads(round) and not self.heard(Proposal, round):
+            # If earlier blocks still need finality (`owes`) after a third of the timeout, even an empty block will do.
             block = self.draft(parent, round, fill=self.owes(parent) and self.over("fill", round, patience // 3))
             if block is not None:
                 self.say(Proposal(round, block.header, block=block))
         for proposal in self.heard(Proposal, round).values():
             if proposal.header.parent_hash == parent.hash and self.accepts(proposal):
                 self.say(Vote(round, proposal.header.hash))
+        # If more than f replicas have timed out, one of them is honest, so our timer runs even without work.
         others = self.committee.weigh(self.heard(GiveUp, round)) > self.committee.faults
         if (self.has_work(parent) or others) and self.over("patience", round, patience):
             self.say(GiveUp(round))

@@ -30,7 +30,7 @@ ITEMS_MAX = 128
 # A kit header, whose extra data has 40 bytes, encodes to about 630 bytes. The rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
 # Maximum RLP prefix of an item.
-PREFIX = 5
+PREFIX_BYTES = 5
 # Replica number, signature and their RLP prefixes.
 AUTHOR_BYTES = SIGNATURE_BYTES + 10
 
@@ -58,57 +58,57 @@ class Forms:
         self._items_max = items_max
         self._committee = committee
         self._digest = digest
-        self._messages: dict[type, Form] = {}
+        self._message_forms: dict[type, Form] = {}
         # The message classes whose forms are being built, to detect one that contains itself.
         self._enclosing: list[type] = []
-        self._known: dict[Any, Form] = {
-            int: Form(_u64_bytes, u64, size_max=8 + PREFIX),
-            bool: Form(lambda value: int_to_bytes(int(value)), _bool, size_max=1),
-            bytes: Form(_bounded_bytes, _bounded, BYTES_MAX + PREFIX),
-            Header: Form(_header_bytes, _header, HEADER_BYTES_MAX + PREFIX),
+        self._type_forms: dict[Any, Form] = {
+            int: Form(_encode_u64, u64, size_max=8 + PREFIX_BYTES),
+            bool: Form(lambda value: int_to_bytes(int(value)), _decode_bool, size_max=1),
+            bytes: Form(_encode_bytes, _decode_bytes, BYTES_MAX + PREFIX_BYTES),
+            Header: Form(_encode_header, _decode_header, HEADER_BYTES_MAX + PREFIX_BYTES),
         }
 
     def of(self, kind: Any) -> Form:
         """Return the form of a type. Raises Misuse if it is not a supported field type."""
-        form = self._known.get(kind)
+        form = self._type_forms.get(kind)
         if form is None:
-            form = self._known[kind] = self._make(kind)
+            form = self._type_forms[kind] = self._make(kind)
         return form
 
     def _make(self, kind: Any) -> Form:
-        origin, inner = get_origin(kind), get_args(kind)
-        if origin is Annotated and inner[0] is bytes:
-            size = inner[1]
-            return Form(partial(_exactly, size), lambda item: as_bytes(item, size), size + PREFIX)
-        if origin is Annotated and get_origin(inner[0]) is tuple:
-            return _tuple(self.of(get_args(inner[0])[0]), inner[1])
+        origin, type_args = get_origin(kind), get_args(kind)
+        if origin is Annotated and type_args[0] is bytes:  # Annotated[bytes, size]
+            size = type_args[1]
+            return Form(partial(_encode_fixed_bytes, size), lambda item: as_bytes(item, size), size + PREFIX_BYTES)
+        if origin is Annotated and get_origin(type_args[0]) is tuple:  # Annotated[tuple[X, ...], maximum items]
+            return _tuple_form(self.of(get_args(type_args[0])[0]), type_args[1])
         if origin is Quorum:
-            return self._quorum(inner[0])
-        if origin is tuple and inner[1:] == (...,):
-            has_words = isinstance(inner[0], type) and issubclass(inner[0], Word)
-            return _tuple(self.of(inner[0]), self._committee.size if has_words else self._items_max)
-        if origin in (Union, UnionType) and len(inner) == 2 and NoneType in inner:
-            return _optional(self.of(next(option for option in inner if option is not NoneType)))
+            return self._quorum_form(type_args[0])
+        if origin is tuple and type_args[1:] == (...,):
+            has_words = isinstance(type_args[0], type) and issubclass(type_args[0], Word)
+            return _tuple_form(self.of(type_args[0]), self._committee.size if has_words else self._items_max)
+        if origin in (Union, UnionType) and len(type_args) == 2 and NoneType in type_args:
+            return _optional_form(self.of(next(option for option in type_args if option is not NoneType)))
         if isinstance(kind, type) and issubclass(kind, IntEnum):
-            return Form(int_to_bytes, lambda item: _member(kind, item), 8 + PREFIX)
+            return Form(int_to_bytes, lambda item: _decode_enum(kind, item), 8 + PREFIX_BYTES)
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
         # A `BlockWord` cannot be a field: it carries a block, whose body travels outside the encoding.
         if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
-            return _within_size(self.signed(kind))
+            return _with_size_check(self.signed(kind))
         # The error quotes the list of types from this module's docstring.
-        may_be = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
-        raise Misuse(f"{_named(kind)} cannot be encoded; accepted are {may_be}")
+        supported = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
+        raise Misuse(f"{_describe_type(kind)} cannot be encoded; accepted are {supported}")
 
     def fields(self, kind: type) -> Form:
         """Return the form of a message's fields, without signature and block body."""
-        form = self._messages.get(kind)
+        form = self._message_forms.get(kind)
         if form is None:
             if kind in self._enclosing:
                 raise Misuse(f"{kind.__name__} contains itself, so its size has no limit; name it by a Hash instead")
             self._enclosing.append(kind)
             try:
-                form = self._messages[kind] = self._fields(kind)
+                form = self._message_forms[kind] = self._fields_form(kind)
             finally:
                 self._enclosing.pop()
         return form
@@ -131,9 +131,9 @@ class Forms:
             # A claim is a signature that has not been verified yet. The node verifies it after decoding.
             return replace(word, claim=Claim(author, self._digest(word), as_bytes(signature, SIGNATURE_BYTES)))
 
-        return Form(write, read, unsigned.size_max + AUTHOR_BYTES + PREFIX, unsigned.depth + 1)
+        return Form(write, read, unsigned.size_max + AUTHOR_BYTES + PREFIX_BYTES, unsigned.depth + 1)
 
-    def _fields(self, kind: type) -> Form:
+    def _fields_form(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:
             raise Misuse(f"{kind.__name__} is not a message class; accepted is a class with @message above it")
         hints = field_types(kind)
@@ -151,16 +151,16 @@ class Forms:
             except Misuse:
                 raise
             except (ArithmeticError, AttributeError, TypeError, ValueError):
-                raise Misuse(_unfit(value, {name: hints[name] for name in names}, forms)) from None
+                raise Misuse(_describe_bad_field(value, {name: hints[name] for name in names}, forms)) from None
 
         def read(item: Item) -> Any:
             items = expect(as_list(item), len(forms))
             return kind(*(form.read(part) for form, part in zip(forms, items, strict=True)))
 
         depth = max((form.depth for form in forms), default=0) + 1
-        return Form(write, read, PREFIX + sum(form.size_max for form in forms), depth)
+        return Form(write, read, PREFIX_BYTES + sum(form.size_max for form in forms), depth)
 
-    def _quorum(self, kind: type[Word]) -> Form:
+    def _quorum_form(self, kind: type[Word]) -> Form:
         """Return the form of a quorum: the word, the signers' bit field and their signatures."""
         unsigned, committee = self.fields(kind), self._committee
 
@@ -174,7 +174,7 @@ class Forms:
             word = unsigned.read(fields)
             return Quorum(word, committee.claims(self._digest(word), decode_votes(committee, signers, signatures)))
 
-        return Form(write, read, unsigned.size_max + committee.votes_bytes_max + PREFIX, unsigned.depth + 1)
+        return Form(write, read, unsigned.size_max + committee.votes_bytes_max + PREFIX_BYTES, unsigned.depth + 1)
 
 
 @cache
@@ -183,37 +183,37 @@ def field_types(kind: type) -> dict[str, Any]:
     return get_type_hints(kind, include_extras=True)
 
 
-def _named(kind: Any) -> str:
+def _describe_type(kind: Any) -> str:
     """Describe a type for error messages."""
     if kind in _DESCRIPTIONS:
         return _DESCRIPTIONS[kind]
     return kind.__name__ if isinstance(kind, type) else str(kind)
 
 
-def _unfit(message: Any, types: Mapping[str, Any], forms: Sequence[Form]) -> str:
+def _describe_bad_field(message: Any, types: Mapping[str, Any], forms: Sequence[Form]) -> str:
     """Describe the first field whose value does not fit its type."""
     for (name, kind), form in zip(types.items(), forms, strict=True):
         value = getattr(message, name)
         try:
             form.write(value)
         except (ArithmeticError, AttributeError, TypeError, ValueError):
-            return f"{type(message).__name__}.{name} is {value!r:.80}; accepted is {_named(kind)}"
+            return f"{type(message).__name__}.{name} is {value!r:.80}; accepted is {_describe_type(kind)}"
     return f"{type(message).__name__} cannot be written"
 
 
-def _exactly(size: int, value: bytes) -> bytes:
+def _encode_fixed_bytes(size: int, value: bytes) -> bytes:
     if len(value) != size:
         raise ValueError(f"{len(value)} bytes")
     return bytes(value)
 
 
-def _u64_bytes(value: int) -> bytes:
+def _encode_u64(value: int) -> bytes:
     if value >> 64:
         raise ValueError("not an int from 0 to 2**64 - 1")
     return int_to_bytes(value)
 
 
-def _bounded_bytes(value: bytes) -> bytes:
+def _encode_bytes(value: bytes) -> bytes:
     if len(value) > BYTES_MAX:
         raise ValueError(f"{len(value)} bytes, at most {BYTES_MAX}")
     return bytes(value)
@@ -224,36 +224,36 @@ def hashes_of(kind: type) -> tuple[str, ...]:
     return tuple(name for name in told(kind) if field_types(kind)[name] == Hash)
 
 
-def _bool(item: Item) -> bool:
+def _decode_bool(item: Item) -> bool:
     value = bytes_to_int(item, size_max=1)
     if value > 1:
         raise DecodeError("field-bool", str(value))
     return bool(value)
 
 
-def _bounded(item: Item) -> bytes:
+def _decode_bytes(item: Item) -> bytes:
     value = as_bytes(item)
     if len(value) > BYTES_MAX:
         raise DecodeError("field-size", f"{len(value)} bytes, at most {BYTES_MAX}")
     return value
 
 
-def _header_bytes(header: Header) -> bytes:
+def _encode_header(header: Header) -> bytes:
     return header.encoded
 
 
-def _header(item: Item) -> Header:
+def _decode_header(item: Item) -> Header:
     return Header.decode(as_bytes(item))
 
 
-def _member(kind: type[IntEnum], item: Item) -> IntEnum:
+def _decode_enum(kind: type[IntEnum], item: Item) -> IntEnum:
     try:
         return kind(u64(item))
     except ValueError as error:
         raise DecodeError("field-enum", str(error)) from None
 
 
-def _tuple(form: Form, items_max: int) -> Form:
+def _tuple_form(form: Form, items_max: int) -> Form:
     def write(values: tuple[Any, ...]) -> Encodable:
         if len(values) > items_max:
             raise Misuse(f"{len(values)} items in a tuple; accepted are at most {items_max}")
@@ -265,10 +265,10 @@ def _tuple(form: Form, items_max: int) -> Form:
             raise DecodeError("field-items", f"{len(items)}, at most {items_max}")
         return tuple(map(form.read, items))
 
-    return Form(write, read, items_max * form.size_max + PREFIX, form.depth + 1)
+    return Form(write, read, items_max * form.size_max + PREFIX_BYTES, form.depth + 1)
 
 
-def _within_size(form: Form) -> Form:
+def _with_size_check(form: Form) -> Form:
     """Return `form` with a size check on decoding, for a word inside another message.
 
     The outer message's limit bounds only the total size, so one word in it could be too large, for example through a
@@ -284,7 +284,7 @@ def _within_size(form: Form) -> Form:
     return form._replace(read=read)
 
 
-def _optional(form: Form) -> Form:
+def _optional_form(form: Form) -> Form:
     """Return the form of `X | None` from that of X: a list with one item, or an empty list for None."""
 
     def read(item: Item) -> Any:
@@ -292,5 +292,5 @@ def _optional(form: Form) -> Form:
         return form.read(*expect(items, 1)) if items else None
 
     return Form(
-        lambda value: [] if value is None else [form.write(value)], read, form.size_max + PREFIX, form.depth + 1
+        lambda value: [] if value is None else [form.write(value)], read, form.size_max + PREFIX_BYTES, form.depth + 1
     )

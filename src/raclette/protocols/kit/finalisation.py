@@ -70,6 +70,7 @@ class Learner(Speaker):
         """Finalise a block and its ancestors, fetching them first if necessary."""
         header = self.header_of(block_hash, proof)
         if header is None:
+            # `header_of` has requested the block. `finalize_found` tries again after each event.
             self._missing = {**self._missing, block_hash: proof}
         else:
             # The proof is for this very block, so no headers are needed to link the two.

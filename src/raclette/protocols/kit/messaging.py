@@ -34,7 +34,7 @@ SAID, KEPT = b"said/", b"kept/"
 # Received words are kept only if their round is at most this far from the current round.
 WINDOW = 64
 # Maximum distinct words per replica, kind and round, for kinds with `once` False.
-OFTEN = 128
+WORDS_PER_ROUND_LIMIT = 128
 
 
 class Speaker(CommitteeCore):
@@ -58,7 +58,7 @@ class Speaker(CommitteeCore):
         self._heard: dict[int, dict[type, dict[int, Word]]] = {}
         # (kind, replica) -> its word of the latest round.
         self._latest: dict[tuple[type, int], Word] = {}
-        # (kind, round) -> digest -> replica -> signature: equal words.
+        # The votes counted towards quorums: (kind, round) -> digest of the word -> replica -> signature.
         self._tallies: dict[tuple[type, int], dict[bytes, dict[int, bytes]]] = {}
         # Kind -> the last word that this replica signed.
         self._last: dict[str, Word] = {}
@@ -149,8 +149,9 @@ class Speaker(CommitteeCore):
 
     def kept_notes(self, kind: type[NoteT]) -> list[NoteT]:
         """Return all kept notes of this kind: the one without a round first, then by round."""
-        places = sorted((key for key in self._kept if key[0] is kind), key=lambda key: key[1] or 0)
-        return [cast(NoteT, self._kept[key]) for key in places]
+        # Each key is (note class, round or None).
+        keys = sorted((key for key in self._kept if key[0] is kind), key=lambda key: key[1] or 0)
+        return [cast(NoteT, self._kept[key]) for key in keys]
 
     def restore(self, key: bytes, value: bytes) -> bool:
         """Restore a protocol-specific record during construction. Returns False for an unknown key."""
@@ -218,8 +219,8 @@ class Speaker(CommitteeCore):
         if not isinstance(message, Decided) or message.header.number <= self.final.number:
             return False
         proof = self.codec.finality.decode(message.header, message.certificate).proof
-        unsaid = (quorum for quorum in quorums_in(proof) if self._is_unsaid(quorum.word))
-        return any(vote.author == node_id for quorum in unsaid for vote in quorum.votes)
+        unrecorded = (quorum for quorum in quorums_in(proof) if self._is_unsaid(quorum.word))
+        return any(vote.author == node_id for quorum in unrecorded for vote in quorum.votes)
 
     def _is_unsaid(self, word: Word) -> bool:
         """Return whether the word is of a `once` kind, and of a later round than any that this replica has signed."""
@@ -227,7 +228,11 @@ class Speaker(CommitteeCore):
         return word.once and (last is None or last.round < word.round)
 
     def _judge(self, number: int, word: Word) -> None:
-        """Check a word against its author's words of the same round and its latest of the same kind."""
+        """Accuse the word's author, replica `number`, if the word contradicts another one that it has signed.
+
+        The word is compared with the author's first word of each kind in the same round, and with the author's word of
+        the same kind that has the highest round.
+        """
         pairs = [(by_replica[number], word) for by_replica in self._heard[word.round].values() if number in by_replica]
         last = self._latest.get((type(word), number), word)
         self._latest[type(word), number] = word if last.round < word.round else last
@@ -241,7 +246,7 @@ class Speaker(CommitteeCore):
         """Count the word of replica `number`. Return a quorum only if this word is the one that completes it."""
         tallies = self._tallies.setdefault((type(word), word.round), {})
         # Bound the memory that one replica can fill with different words.
-        if not word.once and sum(number in votes for votes in tallies.values()) >= OFTEN:
+        if not word.once and sum(number in votes for votes in tallies.values()) >= WORDS_PER_ROUND_LIMIT:
             return None
         votes = tallies.setdefault(word.claim.digest, {})
         seats_before = self.committee.weigh(votes)
@@ -256,6 +261,7 @@ class Speaker(CommitteeCore):
     def forget_words(self) -> None:
         """Drop the words and notes of finished rounds."""
         final_round = self.round_of(self.final)
+        # In the keys of both `_kept` and `_tallies`, `key[1]` is the round.
         for key in [key for key in self._kept if key[1] is not None and key[1] <= final_round]:
             self.forget(_key_of(cast(Note, self._kept.pop(key)), key[1]))
         self._heard = {round: words for round, words in self._heard.items() if self.is_current(round)}

@@ -24,7 +24,7 @@ quorums, reports equivocation with evidence, announces final blocks and retransm
 
 from abc import abstractmethod
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic import Field
 
@@ -64,6 +64,15 @@ PAUSE_MS_MAX = 2_000
 TIMEOUT_CAP_MS = 30_000
 
 
+class _TurnTimer(NamedTuple):
+    """The timer that measures a leader's turn. `round` is the round in which it started."""
+
+    name: str
+    started_ns: int
+    duration_ms: int
+    round: int
+
+
 class Parameters(CommitteeParameters):
     """Parameters common to all kit protocols."""
 
@@ -99,7 +108,7 @@ class Replica(Learner, DecidingEngine):
         super().__init__(setup, parameters, (Settled, Standing), self.proves)
         DecidingEngine.__init__(self, self.codec)
         self.parameters = parameters
-        self._helper = _Helper(self)
+        self._helper = _StandingResponder(self)
         # The protocol's optional handlers by message class: `on_new_view` handles `NewView`.
         self._handlers: dict[type, Callable[[Any], None]] = {}
         for kind in self.messages:
@@ -108,25 +117,28 @@ class Replica(Learner, DecidingEngine):
                 self._handlers[kind] = handler
         # Digest -> round of invalid proposals.
         self._refused: dict[bytes, int] = {}
-        # Timers by name, with the `since` key given to `over`: those that the last `advance` asked for (with their
-        # milliseconds), those that run, and those that have expired.
+        # The timers that the last `advance` asked for by calling `over`: name -> (since, duration in ms). `since` is a
+        # key, usually the round; the timer restarts when it changes.
         self._awaited: dict[str, tuple[Hashable, int]] = {}
+        # Name -> `since`, for the timers that are running and for those that have expired (`_over`).
         self._running: dict[str, Hashable] = {}
         self._over: dict[str, Hashable] = {}
         # (final height, round) at the previous tick, and the ticks since the last retransmission.
         self._at_tick: tuple[int, int] = (0, 0)
         self._idle_ticks = 0
-        # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
+        # The adaptive timeouts that `adapt` has created.
         self._adapting: list[Patience] = []
+        # An ordered set of the lost rounds from whose leaders no word has arrived yet.
         self._silent: dict[int, None] = {}
-        # The rounds that were lost since the last final block, up to as many as make `_is_stalled` true.
+        # The rounds that were lost since the last final block. The set stops growing once `_is_stalled` is true.
         self._lost_since_final: set[int] = set()
-        # The round of another leader in which the longest timer has run out, until that round ends.
+        # The round in which `_turn` expired while another replica was the leader. It is cleared when that round ends.
         self._expired: int | None = None
-        # The longest running timer, which measures the leader's turn: (name, start in ns, duration in ms, round).
-        self._turn: tuple[str, int, int, int] | None = None
-        # Ticks without progress, and the most ticks between retransmissions: a power of two.
+        # The longest running timer, which measures the leader's turn.
+        self._turn: _TurnTimer | None = None
+        # The number of consecutive ticks in which neither the final height nor the round has changed.
         self._still = 0
+        # The longest pause of the retransmission backoff: `PAUSE_MS_MAX` in ticks, rounded down to a power of two.
         self._pause_max = 1 << (
             max(1, PAUSE_MS_MAX * MILLISECOND // repeat_interval(parameters.repeat_ms)).bit_length() - 1
         )
@@ -256,7 +268,7 @@ class Replica(Learner, DecidingEngine):
         if round is None:
             round = (quorum.word if isinstance(quorum, Quorum) else quorum[0]).round
         # Stop measuring a turn that began in the lost round or earlier.
-        if self._turn is not None and self._turn[3] <= round:
+        if self._turn is not None and self._turn.round <= round:
             self._turn = None
         self._on_lost(round, {claim.author for claim in votes})
 
@@ -288,7 +300,10 @@ class Replica(Learner, DecidingEngine):
         return len(self._lost_since_final) >= self.committee.seats
 
     def _learn(self, round: int, following: int) -> None:
-        """Lengthen timeouts from round `following` on, if `round` and others failed under f+1 live leaders."""
+        """Record that `round` was lost although its leader is alive.
+
+        If f+1 leaders have now lost a round, or the chain is stalled, the timeouts grow from round `following` on.
+        """
         leader = self.leader(round)
         for patience in self._adapting:
             # A round that began before the timeout last grew says nothing about its present length.
@@ -319,17 +334,17 @@ class Replica(Learner, DecidingEngine):
 
     def _begin_timer(self, name: str, ms: int) -> None:
         """Start a timer. The longest one measures the leader's turn."""
-        self._running[name] = self._awaited[name][0]
+        self._running[name] = self._awaited[name][0]  # the timer's `since` key
         self.emit(SetTimer(name, ms * MILLISECOND))
-        if self._turn is None or self._turn[0] == name or ms > self._turn[2]:
-            if self._turn is not None and self._turn[0] == name:
+        if self._turn is None or self._turn.name == name or ms > self._turn.duration_ms:
+            if self._turn is not None and self._turn.name == name:
                 self._measure_turn()
-            self._turn = name, self.now, ms, self.round
+            self._turn = _TurnTimer(name, self.now, ms, self.round)
 
     def _end_timer(self, name: str) -> None:
         del self._running[name]
         self.emit(CancelTimer(name))
-        if self._turn is not None and self._turn[0] == name:
+        if self._turn is not None and self._turn.name == name:
             self._measure_turn()
             self._turn = None
 
@@ -423,7 +438,7 @@ class Replica(Learner, DecidingEngine):
         if name not in self._running:
             return
         since = self._running.pop(name)
-        if self._turn is not None and self._turn[0] == name:
+        if self._turn is not None and self._turn.name == name:
             self._turn = None
             if self._adapting and not self.leads(self.round):
                 self._expired = self.round
@@ -447,8 +462,8 @@ class Replica(Learner, DecidingEngine):
 
     def _is_due_again(self) -> bool:
         """Return whether to retransmit: after 1, 2, 4, ... stalled ticks, then every `_pause_max`."""
-        doubled = 1 << max(0, self._still.bit_length() - 1)
-        return self._still > 0 and self._still % min(doubled, self._pause_max) == 0
+        pause_ticks = 1 << max(0, self._still.bit_length() - 1)
+        return self._still > 0 and self._still % min(pause_ticks, self._pause_max) == 0
 
     def _repeat(self) -> None:
         """Retransmit the last signed messages, the protocol's notes and the status."""
@@ -500,9 +515,9 @@ class Replica(Learner, DecidingEngine):
         Raises InvalidHeader, or NotYet if it is valid but ahead of the clock.
         """
         check_follows(header, parent)
-        round, before = self.round_of(header), self.round_of(parent)
-        if round <= before:
-            raise InvalidHeader("header-round", f"{round} after {before}")
+        round, parent_round = self.round_of(header), self.round_of(parent)
+        if round <= parent_round:
+            raise InvalidHeader("header-round", f"{round} after {parent_round}")
         if header.extra_data != extra_data(self.committee.ids[self.leader(round)], round):
             raise InvalidHeader("header-proposer", "extra data does not name the leader of its round")
         self.frame.check(header, parent, now)
@@ -552,7 +567,7 @@ class Replica(Learner, DecidingEngine):
         }
 
 
-class _Helper(Helping[Standing]):
+class _StandingResponder(Helping[Standing]):
     """Responder to the status of lagging replicas."""
 
     core: Replica

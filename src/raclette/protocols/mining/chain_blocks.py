@@ -26,7 +26,8 @@ class Source(NamedTuple):
 
     lookup: Lookup  # finds a header by hash
     lowest: int  # the height at which `parent` becomes None
-    # By the hash of the sealed form. None forbids reading arrivals, in calls on whose result all nodes must agree.
+    # Hash of a sealed form -> its arrival. Arrivals differ between nodes, so this is None, and reading one raises, in
+    # calls whose result must be the same on all nodes.
     arrivals: Mapping[bytes, Arrival] | None
 
 

@@ -37,16 +37,16 @@ class RuleTree(BlockTree):
         self._rule = rule
         self._chain = chain
         self._signer = setup.signer
-        # By the hash of the sealed form, in order of arrival.
+        # Hash of a sealed form -> its arrival, oldest first.
         self._arrivals: dict[bytes, Arrival] = {}
         # Height -> (event time in ms at which its first block arrived, sealed forms in order of arrival).
         self._heights: dict[int, tuple[int, list[Header]]] = {}
         # The last blocks of the other branches that tied with the head's.
-        self._tied: set[bytes] = set()
+        self._tied_tips: set[bytes] = set()
 
     def add(self, header: Header) -> bool:
         if header.hash not in self:
-            self._record(sealed_form(header))
+            self._record_arrival(sealed_form(header))
         return super().add(header)
 
     def block(self, header: Header) -> ChainBlock:
@@ -67,29 +67,32 @@ class RuleTree(BlockTree):
         while ancestor is not None and ancestor.hash not in self and len(withheld) <= RACE_MAX:
             withheld.append(ancestor)
             ancestor = self._lookup(ancestor.parent_hash)
-        arrivals = ChainMap(self._arrivals, {sealed_form(header).hash: self._arrival(header) for header in withheld})
+        arrivals = ChainMap(
+            self._arrivals, {sealed_form(header).hash: self._arrival_now(header) for header in withheld}
+        )
         branches = self._branches(self.head, tip.hash, arrivals)
         if branches is None:
             # The rule cannot compare these branches, so estimate by height.
             return tip.number > self._head.number
         return decisions.switch_probability(self._rule, *branches) == 1
 
-    def _arrival(self, header: Header) -> Arrival:
+    def _arrival_now(self, header: Header) -> Arrival:
         """Return the arrival of a block that is received now, without recording it."""
         now_ms, head_height = self.now // MILLISECOND, self._head.number
         clock_ms = time_of_day(self._chain, self.now) // MILLISECOND
         if header.number in self._heights:
-            return Arrival(clock_ms, head_height, now_ms - self._heights[header.number][0])
+            first_ms, _ = self._heights[header.number]
+            return Arrival(clock_ms, head_height, delay_ms=now_ms - first_ms)
         # No arrival is recorded at this height. If the chain has a block there, it counts as received at its timestamp.
         first = self._chain.canonical(header.number) if header.number <= head_height else None  # MIN-3
         return Arrival(clock_ms, head_height, 0 if first is None else max(clock_ms - 1_000 * first.timestamp, 0))
 
-    def _record(self, sealed: Header) -> None:
+    def _record_arrival(self, sealed: Header) -> None:
         if sealed.hash in self._arrivals:
             return
-        arrival = self._arrivals[sealed.hash] = self._arrival(sealed)
+        arrival = self._arrivals[sealed.hash] = self._arrival_now(sealed)
         first_ms = self.now // MILLISECOND - arrival.delay_ms
-        rivals = self._heights.setdefault(sealed.number, (first_ms, []))[1]
+        _, rivals = self._heights.setdefault(sealed.number, (first_ms, []))
         if len(rivals) < RACE_MAX:
             rivals.append(sealed)
         for table in (self._arrivals, self._heights):
@@ -99,6 +102,7 @@ class RuleTree(BlockTree):
     def _best_after(self, entry: Entry) -> Entry:
         """Return the head after `entry` was attached (MIN-11 to MIN-13)."""
         head = self._head
+        # `branches` is (the head's blocks, the new entry's blocks) above their fork, each oldest first.
         # `lead` is positive to keep the head, and negative to switch. A block that extends the head always wins. If the
         # branches are too long or evicted, work decides instead of the rule.
         branches = ([], []) if entry.parent is head else self._branches(head.hash, entry.hash, self._arrivals)
@@ -107,20 +111,20 @@ class RuleTree(BlockTree):
         else:
             lead = decisions.compare(self._rule, *branches) if branches[0] else -1
         if lead < 0:
-            self._tied.clear()
+            self._tied_tips.clear()
             return entry
         if lead > 0 or branches is None:
             return head
-        # A tie. The rule needs the number of tied branches: those in `_tied`, plus the two that are compared here. If
-        # the new block extends a branch in `_tied`, remove that tip, so that the branch is not counted twice.
-        self._tied.discard(branches[1][-1].header.parent_hash)
-        chance = decisions.tie(self._rule, *branches, len(self._tied) + 2)
+        # A tie. The rule needs the number of tied branches: those in `_tied_tips`, plus the two compared here.
+        # If the new block's parent is in `_tied_tips`, remove it, so that the branch is not counted twice.
+        self._tied_tips.discard(branches[1][-1].header.parent_hash)
+        chance = decisions.tie(self._rule, *branches, len(self._tied_tips) + 2)
         # random / 2**64 < chance, in integers.
-        switches = self._draw(head, entry) * chance.denominator < chance.numerator << 64
-        self._tied.add((head if switches else entry).hash)
+        switches = self._tie_break_bits(head, entry) * chance.denominator < chance.numerator << 64
+        self._tied_tips.add((head if switches else entry).hash)
         return entry if switches else head
 
-    def _draw(self, head: Entry, entry: Entry) -> int:
+    def _tie_break_bits(self, head: Entry, entry: Entry) -> int:
         """Return 64 random bits that only this node can predict, from a signature that it never sends (MIN-12)."""
         return int.from_bytes(sha256(self._signer.sign(digest_of("raclette mining tie", head.hash, entry.hash)))[:8])
 
@@ -131,12 +135,13 @@ class RuleTree(BlockTree):
         branches: tuple[list[ChainBlock], list[ChainBlock]] = ([], [])
         tips = [self._lookup(ours), self._lookup(theirs)]
         while True:
-            first, second = tips
-            if first is None or second is None or max(map(len, branches)) > RACE_MAX:
+            our_tip, their_tip = tips
+            if our_tip is None or their_tip is None or max(map(len, branches)) > RACE_MAX:
                 return None
-            if first.hash == second.hash:
+            if our_tip.hash == their_tip.hash:
                 return branches[0][::-1], branches[1][::-1]
-            side, header = (0, first) if first.number >= second.number else (1, second)
+            # Step down on the higher side (0 is ours, 1 is theirs), until both sides meet.
+            side, header = (0, our_tip) if our_tip.number >= their_tip.number else (1, their_tip)
             branches[side].append(block_of(header, self._lookup, arrivals))
             tips[side] = self._lookup(header.parent_hash)
 

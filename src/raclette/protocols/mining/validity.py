@@ -80,8 +80,8 @@ class RuleHeaders(HeaderRules):
     def _has_work(self, tip: ChainBlock, stale: ChainBlock, lookup: Lookup) -> bool:
         """Return whether a stale block has an acceptable difficulty and a valid proof of work (MIN-8).
 
-        If its parent is not on the chain of `tip`, the exact difficulty is unknown. It then needs at least half of that
-        of the chain's block at its height.
+        If its parent is not on the chain of `tip`, the exact difficulty is unknown. The stale block then needs at least
+        half the difficulty of the chain's block at the same height.
         """
         # `work` is a block's difficulty. `_rule`, from the base class, is the `RuleDifficulty`.
         if (parent := stale.parent) is not None:
@@ -93,7 +93,9 @@ class RuleHeaders(HeaderRules):
             difficulty_ok = tip.work <= 2 * stale.work and stale.work <= DIFFICULTY_MAX
         try:
             super()._check_fields(replace(stale.header, extra_data=b""))
-        except InvalidHeader:  # The seal does not cover `mix_hash`: if it were free, one proof would count many times.
+        except InvalidHeader:
+            # The base class requires a fixed `mix_hash`. The seal does not cover that field, so a miner could otherwise
+            # vary it to turn one proof of work into many stale blocks.
             return False
         return difficulty_ok and self._plain_seal.holds(stale.header, target_of(stale.work))
 

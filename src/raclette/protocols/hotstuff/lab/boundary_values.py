@@ -32,7 +32,7 @@ _STREAM = 126
 _NODES = 4
 
 
-class _Others:
+class _ScriptedPeers:
     """Scripted peers of the engine under test, which can sign for replicas 1 to 3."""
 
     def __init__(self, case: Case) -> None:
@@ -40,7 +40,7 @@ class _Others:
         self._engine, self._chain = case.engine(0)
         feed(self._engine, self._chain, Started(EPOCH_S * SECOND))
 
-    def show(self, sender: int, message: Message) -> bool:
+    def deliver(self, sender: int, message: Message) -> bool:
         """Deliver a message; return whether the engine sends a vote."""
         effects = feed(self._engine, self._chain, Received(EPOCH_S * SECOND, self._ids[sender], message))
         return any(isinstance(effect, Send) and isinstance(effect.message, Vote) for effect in effects)
@@ -54,7 +54,7 @@ class _Others:
         self._builder.submit(b"border %d" % view)  # any transaction, so that the block is not empty
         block = self._builder.build(parent, Draft(EPOCH_S, extra_data=extra_data(self._ids[view], view)))
         self._builder.check(block)  # stores the block, so that later ones can extend it
-        return block, self.show(view, self._signed(Proposal(view, block.header, below, block=block), view))
+        return block, self.deliver(view, self._signed(Proposal(view, block.header, below, block=block), view))
 
     def _signed(self, word: Word, sender: int) -> Any:
         return self._engine.codec.sign(word, SIGNATURES.signer(self._ids[sender]))
@@ -63,18 +63,18 @@ class _Others:
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
     committees.ask(case)
-    _ask_lock(_Others(replace(case, nodes=_NODES, parameters={})), Random(case.seed, _STREAM))
+    _check_lock(_ScriptedPeers(replace(case, nodes=_NODES, parameters={})), Random(case.seed, _STREAM))
 
 
-def _ask_lock(others: _Others, random: Random) -> None:
+def _check_lock(peers: _ScriptedPeers, random: Random) -> None:
     """Check that a replica is locked by a certificate that it has voted on, not by one that it has seen (HS-21)."""
-    first, _ = others.propose(1, GENESIS, below=None)
-    certificate = others.certificate(Vote(1, first.hash, below=0))
+    first, _ = peers.propose(1, GENESIS, below=None)
+    certificate = peers.certificate(Vote(1, first.hash, below=0))
     is_locked, extends = random.chance(1, 2), random.chance(1, 3)
     if is_locked:
-        others.propose(2, first.header, certificate)
+        peers.propose(2, first.header, certificate)
     # Replica 1 shows the certificate of view 1, and the TIMEOUTs of view 2, which take the engine into view 3.
-    others.show(1, Standpoint(certificate, others.certificate(Timeout(2))))
-    _, votes = others.propose(3, first.header, certificate) if extends else others.propose(3, GENESIS, None)
+    peers.deliver(1, Standpoint(certificate, peers.certificate(Timeout(2))))
+    _, did_vote = peers.propose(3, first.header, certificate) if extends else peers.propose(3, GENESIS, None)
     what = f"a vote {'on' if extends else 'below'} a certificate that was {'voted on' if is_locked else 'only seen'}"
-    expect(what, votes, extends or not is_locked)
+    expect(what, did_vote, extends or not is_locked)

@@ -66,7 +66,7 @@ def _on_quorum_and_lose_lock(self: HotStuffEngine, quorum: Quorum[Any]) -> None:
         del self.certificates[max(self.certificates)]
 
 
-def _any_number(committee: Committee, signers: Item, signatures: Item) -> Votes:
+def _decode_without_quorum_check(committee: Committee, signers: Item, signatures: Item) -> Votes:
     """Decode a bit field of signers and their joined signatures, without requiring a quorum."""
     bits = bytes_to_int(signers, size_max=(committee.size + 7) // 8)
     numbers = [number for number in range(committee.size) if bits >> number & 1]
@@ -84,7 +84,7 @@ def _on_second_proposal(self: HotStuffEngine, proposal: Proposal) -> None:
     self._heard[proposal.round][Proposal][self.leader(proposal.round)] = proposal
 
 
-def _vote_again(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
+def _vote_for_each_block(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
     """Vote once for each proposed block, instead of once per view."""
     blocks = vars(self).setdefault("voted", {}).setdefault(view, set())
     if block_hash not in blocks:
@@ -116,7 +116,7 @@ _LOCK_ON_SIGHT = Swap(HotStuffEngine, "lock", property(lambda self: rank(self.hi
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "H1",  # breaks HS-21
+        "H1",  # breaks HS-21: never vote on a certificate below the lock (the check that HotStuff calls safeNode)
         "hotstuff",
         "safeNode does not check the lock",
         source="Bano et al., arXiv:2004.10617; nandatown #191",
@@ -124,7 +124,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "is_safe", lambda self, below: True),),
     ),
     mutant(
-        "H2",  # breaks HS-40
+        "H2",  # breaks HS-40: finality needs the certificates of two consecutive views
         "hotstuff",
         "two certificates of non-consecutive views make a block final",
         source="relab/hotstuff #249 (found by Twins)",
@@ -135,7 +135,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H3",  # breaks HS-20 and HS-30
+        "H3",  # breaks HS-20 and HS-30: after a failed view, the next leader must learn the highest certificate
         "hotstuff",
         "a replica that times out does not send its highest certificate",
         source="Bano et al., arXiv:2004.10617; relab/hotstuff #55",
@@ -143,7 +143,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "on_standpoint", _on_standpoint_without_lock),),
     ),
     mutant(
-        "H4",  # breaks HS-8 and HS-20
+        "H4",  # breaks HS-8 and HS-20: a replica reports, and proposes on, the highest certificate that it knows
         "hotstuff",
         "the highest certificate is lost in the second of two consecutive failed views",
         source="sei-protocol/sei-chain #3029",
@@ -151,26 +151,29 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "on_quorum", _on_quorum_and_lose_lock),),
     ),
     mutant(
-        "H5",  # breaks HS-1
+        "H5",  # breaks HS-1: a certificate needs the signatures of a quorum
         "hotstuff",
         "a certificate is accepted with any number of signers",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
         invariants=SAFETY,
-        swaps=(Swap(field_encodings, "decode_votes", _any_number), Swap(Speaker, "_check_quorums", lambda *_: None)),
+        swaps=(
+            Swap(field_encodings, "decode_votes", _decode_without_quorum_check),
+            Swap(Speaker, "_check_quorums", lambda *_: None),
+        ),
     ),
     mutant(
-        "H6",  # breaks HS-13
+        "H6",  # breaks HS-13: a replica votes at most once in a view
         "hotstuff",
         "a replica votes again in a view in which it has voted (>= instead of >)",
         source="EspressoSystems/HotShot #3971",
         invariants=SAFETY,
         swaps=(
-            Swap(HotStuffEngine, "_vote", _vote_again),
+            Swap(HotStuffEngine, "_vote", _vote_for_each_block),
             Swap(HotStuffEngine, "on_proposal", _on_second_proposal),
         ),
     ),
     mutant(
-        "H7",  # breaks HS-33
+        "H7",  # breaks HS-33: a lengthened Delta shrinks step by step, as blocks become final
         "hotstuff",
         "Delta is reset by the first certificate, so two consecutive views never succeed on a slow network",
         source="Yin et al., PODC 2019, 4.4 (liveness); timeouts that shrink step by step: onflow/flow-go #2564",
@@ -182,7 +185,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H8",  # breaks HS-43
+        "H8",  # breaks HS-43: a replica stores a block before it votes for it
         "hotstuff",
         "a replica votes for a block that is not on its disk",
         source="Yin et al., PODC 2019, 4.4: a replica fetches a certificate's block from its signers",
@@ -190,7 +193,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "_vote_again", _vote_unrecorded),),
     ),
     mutant(
-        "H9",  # breaks HS-50
+        "H9",  # breaks HS-50: two conflicting votes are evidence that convicts their author
         "hotstuff",
         "two conflicting votes only add to their author's penalty and do not convict it",
         source="Sheng et al., BFT Protocol Forensics, CCS 2021: evidence is there to exclude its author",
@@ -198,7 +201,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(peer_penalties, "convicts", lambda engine, peer, evidence: False),),
     ),
     mutant(
-        "R31",
+        "R31",  # breaks HS-33: Delta grows only after f+1 leaders have lost a view
         "hotstuff",
         "every lost view of a live leader doubles Delta, so withheld certificates keep it at its cap",
         source="raclette docs hotstuff, HS-33",
@@ -211,7 +214,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "R55",
+        "R55",  # breaks HS-24: a view whose proposal is outranked by a known certificate does not lengthen Delta
         "hotstuff",
         "a view that is lost to a withheld certificate counts as a sign of a slow network",
         source="raclette docs hotstuff, HS-24",
@@ -219,7 +222,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(_LOCK_ON_SIGHT, Swap(HotStuffEngine, "excuses", lambda self, view: False)),
     ),
     mutant(
-        "R56",
+        "R56",  # breaks HS-21: a replica still votes in a view after it has sent its TIMEOUT
         "hotstuff",
         "a replica does not vote after its TIMEOUT, so one that restarts with a short Delta never votes in time",
         source="raclette docs hotstuff, HS-21",
@@ -227,7 +230,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(HotStuffEngine, "_vote", _vote_unless_timed_out),),
     ),
     mutant(
-        "R57",
+        "R57",  # breaks HS-21: merely seeing a certificate does not lock a replica; `boundary_values.py` tests this
         "hotstuff",
         "a replica locks on every certificate that it sees, so one liar wastes each view with that of the view before",
         source="raclette docs hotstuff, HS-21",

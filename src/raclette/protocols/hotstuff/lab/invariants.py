@@ -38,47 +38,51 @@ class Locks(Checker):
 
     def __init__(self) -> None:
         # Replica number -> its last vote, which binds it across crashes.
-        self._voted: dict[int, Vote] = {}
+        self._last_votes: dict[int, Vote] = {}
         # (replica number, count of its starts) -> highest view of a certificate in a received `Standpoint`. A replica
         # may forget those in a crash.
-        self._shown: dict[tuple[int, int], int] = {}
+        self._highest_received: dict[tuple[int, int], int] = {}
         # (replica number, kind, view) of checked proposals. A retransmission may show an outdated certificate.
-        self._proposed: set[tuple[int, str, int]] = set()
+        self._checked_proposals: set[tuple[int, str, int]] = set()
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, Standpoint):
             certificate = message.high
         elif isinstance(message, Proposal | Again):
             key = replica.number, message.kind, message.round
-            if key in self._proposed:
+            if key in self._checked_proposals:
                 return
-            self._proposed.add(key)
+            self._checked_proposals.add(key)
             certificate = message.below
         else:
             return
         view = 0 if certificate is None else certificate.word.round
-        known = self._shown.get((replica.number, replica.boots), 0)
+        known = self._highest_received.get((replica.number, replica.boots), 0)
         if replica.honest and view < known:
             detail = f"{replica.name} sends a {message.kind} with the certificate of view {view}, and knows {known}"
             raise Violation("view-base", detail, replica.number)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if replica.honest:
-            self._judge(replica, replica.engine.said(Vote))  # the last vote that the engine signed
+            self._check_vote(replica, replica.engine.said(Vote))  # the last vote that the engine signed
             message = event.message if isinstance(event, Received) else None
             if isinstance(message, Standpoint) and message.high is not None:
                 key = replica.number, replica.boots
-                self._shown[key] = max(message.high.word.round, self._shown.get(key, 0))
+                self._highest_received[key] = max(message.high.word.round, self._highest_received.get(key, 0))
 
-    def _judge(self, replica: Replica, vote: Vote | None) -> None:
-        """Check the replica's last vote, read from its engine: a leader of consecutive views does not send it."""
-        last = self._voted.get(replica.number)
+    def _check_vote(self, replica: Replica, vote: Vote | None) -> None:
+        """Check that the vote builds on a certificate at least as high as the replica's previous vote did.
+
+        The caller reads the vote from the engine, not from the network. Votes go to this view's leader and the next, so
+        a replica that leads both views never sends its own.
+        """
+        last = self._last_votes.get(replica.number)
         if vote is None or (last is not None and vote.round <= last.round):
             return
         if last is not None and vote.below < last.below:
             detail = f"{replica.name} votes on the certificate of view {vote.below}, after that of {last.below}"
             raise Violation("view-base", detail, replica.number)
-        self._voted[replica.number] = vote
+        self._last_votes[replica.number] = vote
 
 
 class Recorded(Checker):

@@ -31,6 +31,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of a round, a `Note` is unsigned, and a `Quorum` is one word with a quorum's signatures.
+# From `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
+# persists a note. `over` runs a timer and says whether it has expired. `lose_turn` may lengthen the timeout.
+
 
 class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
@@ -109,6 +113,7 @@ class FastHotstuff(Replica):
         if not self.has_timed_out(round):
             for proposal in self.heard(Proposal, round).values():
                 self.vote(proposal)
+        # If more than f replicas have timed out, one of them is honest, so our timer runs even without work.
         others = self.committee.weigh(self.heard(Timeout, round)) > self.committee.faults
         if (parent is None or self.has_work(parent) or others) and self.over("patience", round, self.patience.ms):
             self.say(Timeout(round, high))
@@ -121,7 +126,7 @@ class FastHotstuff(Replica):
             self.say(Vote(round, header.hash, header.parent_hash, round_in(parent)))
 
     def is_justified(self, round: int, parent: Quorum[Vote] | None, timeouts: tuple[Timeout, ...]) -> bool:
-        """Return whether `parent` is of the last round, or as high as any that its quorum of timeouts knew."""
+        """Return whether `parent` is from the previous round, or as high as any in a quorum of its timeouts."""
         if round_in(parent) + 1 == round:
             return True
         if not self.ends(round - 1, timeouts):

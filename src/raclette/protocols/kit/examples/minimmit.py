@@ -34,6 +34,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of a round, a `Note` is unsigned, and a *seat* is a unit of voting weight. From
+# `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
+# persists a note, and `tell` sends it. `over` runs a timer and says whether it has expired.
+
 # Rounds whose certificates a lagging replica gets in one answer.
 HELP_ROUNDS = 64
 
@@ -122,6 +126,7 @@ class Minimmit(Replica):
             if self.is_undecided(round) and proposal.header.parent_hash in parents and self.accepts(proposal):
                 self.vote(round, proposal.header.hash)
         active = self.committee.weigh({*self.heard(Vote, round), *self.heard(Nullify, round)})
+        # The timer runs while the parent is missing, work waits, or more than f seats have acted in this round.
         is_open = parent is None or self.has_work(parent) or active > self.committee.faults
         is_late = is_open and self.over("patience", round, self.patience.ms)
         if (is_late and self.is_undecided(round)) or self.dissent(round) >= self.small_quorum:

@@ -31,6 +31,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of a round, a `Note` is unsigned, and a `Quorum` is one word with a quorum's signatures.
+# From `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
+# persists a note. `over` runs a timer and says whether it has expired. `lose_turn` may lengthen the timeout.
+
 NO_BLOCK = bytes(32)
 
 

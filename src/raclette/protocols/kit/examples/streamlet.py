@@ -30,6 +30,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of an epoch (`round`), a `Note` is unsigned, and a `Quorum` is one word with a quorum's
+# signatures. From `Replica`: `say` signs and sends a word, and `heard` returns those of all replicas. `keep` persists a
+# note. `clock` is the time in nanoseconds, and `start` the height of the starting block.
+
 FINAL_STREAK = 3
 
 
@@ -94,6 +98,7 @@ class Streamlet(Replica):
         for proposal in self.heard(Proposal, epoch).values():
             self.vote(proposal)
         if parent is None or self.has_work(parent):
+            # Start a timer, so that `advance` is called again when the next epoch begins.
             self.over("epoch", epoch, epoch_ms - self.clock // 1_000_000 % epoch_ms)
 
     def propose(self, epoch: int, parent: Header) -> None:

@@ -29,6 +29,10 @@ from raclette.protocols.kit import (
     parse_parameters,
 )
 
+# A `Word` is a signed message of a round, a `Note` is unsigned, and a `Quorum` is one word with a quorum's signatures.
+# From `Replica`: `say` signs and sends a word, `said` returns our last one, and `heard` those of all replicas. `keep`
+# persists a note. `over` runs a timer and says whether it has expired. `lose_turn` may lengthen the timeout.
+
 
 class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
@@ -141,6 +145,7 @@ class Tendermint(Replica):
         self.prevote(round)
         if polka is not None and polka.word.round == round:
             self.precommit(polka)
+        # If more than f replicas have timed out, one of them is honest, so our timer runs even without work.
         others = self.committee.weigh(self.heard(GiveUp, round)) > self.committee.faults
         if (self.has_work(self.final) or polka or others) and self.over("patience", round, self.patience.ms):
             self.say(GiveUp(round))

@@ -15,7 +15,8 @@ from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation
 
-# Length of the idle period in multiples of `unit_ms`, and the rounds already under way that may still end in it.
+# The livelock check leaves the world without transactions for `IDLE_UNITS` times `unit_ms`. Up to `IDLE_ROUNDS` rounds
+# may pass in that time, since some were already under way.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8
 
 
@@ -36,30 +37,31 @@ class Kit(Plain):
 
     def finish(self, world: EngineWorld) -> None:
         """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""
-        lying = any(replica.up and not replica.honest for replica in world.instances)
-        if lying:
+        has_running_liar = any(replica.up and not replica.honest for replica in world.instances)
+        if has_running_liar:
             # `excuse` records for the hunt's report why a check is skipped.
             world.excuse("livelock: rounds without payments are not counted beside liars")
-        if lying or world.parameters.get("idle_interval_ms"):
+        if has_running_liar or world.parameters.get("idle_interval_ms"):
             return
-        signed = SignedRounds(self.round_of)  # the keys of its `first` are the rounds signed in from now on
+        # From now on, `signed.first` gets a key for each round in which a replica signs a message.
+        signed = SignedRounds(self.round_of)
         world.checkers.append(signed)
         slots = slots_of(self.protocol)  # None unless the protocol is clocked
         if slots is not None:
             _check_idle_slots(world, slots, signed)
             return
-        before = _round_of(world)
+        start_round = _highest_round(world)
         world.run_for(IDLE_UNITS * self.unit_ms(world.parameters))
-        passed = _round_of(world) - before
-        if passed > IDLE_ROUNDS and max(signed.first, default=before) > before:
-            raise Violation("livelock", f"{passed} rounds pass though all transactions are final and none waits")
+        rounds_passed = _highest_round(world) - start_round
+        if rounds_passed > IDLE_ROUNDS and max(signed.first, default=start_round) > start_round:
+            raise Violation("livelock", f"{rounds_passed} rounds pass though all transactions are final and none waits")
 
 
 def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) -> None:
     """Compare an idle clocked protocol with its run without faults: it becomes quiet, or it keeps finalising blocks."""
-    ms, height = CLOCKED_IDLE_UNITS * slots.unit_ms, _height_of(world)
+    ms, height = CLOCKED_IDLE_UNITS * slots.unit_ms, _highest_final_height(world)
     if slots.finalizes_idle:
-        if not world.run_until(lambda: _height_of(world) > height, ms):
+        if not world.run_until(lambda: _highest_final_height(world) > height, ms):
             detail = f"no block becomes final in {ms:,} idle ms; without faults the protocol finalises empty blocks"
             raise Violation("livelock", detail)
     elif slots.signs_idle:
@@ -71,11 +73,11 @@ def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) ->
             raise Violation("livelock", f"{detail}; without faults they become quiet")
 
 
-def _height_of(world: EngineWorld) -> int:
+def _highest_final_height(world: EngineWorld) -> int:
     return max(replica.height for replica in world.alive)
 
 
-def _round_of(world: EngineWorld) -> int:
+def _highest_round(world: EngineWorld) -> int:
     return max(int(replica.engine.round) for replica in world.alive)
 
 

@@ -32,7 +32,7 @@ from raclette.sim.harness.adversary import FAR, Adversary, Position
 class KitAdversary(Adversary[None]):
     """Adversary that records the certificates that it sees and reuses them in its lies."""
 
-    # Names of the lies; the empty tuple lets each replace any kind of message that belongs to a round.
+    # Name of a lie -> the kinds of messages that it may replace. An empty tuple allows any message of a round.
     LIES = dict.fromkeys((*Adversary.LIES, "both", "outdated", "alone", "omit", "add"), ())
     # Forgeries that fail the receiver's checks of format and signatures; those in `ACCEPTED` reach its engine.
     REFUSED = ("too-few", "self-signed-certificate", "relabelled-certificate", "word-in-anothers-name")
@@ -45,7 +45,7 @@ class KitAdversary(Adversary[None]):
         kinds = self.replica.engine.messages
         self._words = [kind for kind in kinds if issubclass(kind, Word) and not issubclass(kind, BlockWord)]
         self.votes = tuple(kind.kind for kind in self._words)
-        # By message class and round.
+        # The certificates seen so far: class of the certified word -> round -> certificate.
         self._quorums: dict[type, dict[int, Quorum[Any]]] = {}
         # Unsigned messages that carry certificates.
         self._notes: deque[Note] = deque(maxlen=self.capacity)
@@ -113,13 +113,13 @@ class KitAdversary(Adversary[None]):
         chain, random = self.replica.chain, self.random
         hashes = [header.hash for height in range(chain.head.number + 1) if (header := chain.canonical(height))]
 
-        def own(quorum: Quorum[Any]) -> Quorum[Any]:
+        def signed_only_by_us(quorum: Quorum[Any]) -> Quorum[Any]:
             word = quorum.word
             if _block_of(quorum) and random.chance(1, 2):
                 word = replace(word, **{hashes_of(type(word))[0]: random.choice(hashes)})
             return Quorum(word, (self.signed(word).claim,))
 
-        return _with_quorums(message, own)
+        return _with_quorums(message, signed_only_by_us)
 
     def _omit(self, message: Any) -> Any:
         """Leave one item out of each list."""
@@ -133,7 +133,7 @@ class KitAdversary(Adversary[None]):
         """Add an invented record to each list of records. It goes in front, where sorted lists have older items."""
         for name, items in _fields(message).items():
             if isinstance(items, tuple) and items and isinstance(items[0], Note):
-                message = replace(message, **{name: (_strange(items[0], self.random), *items)})
+                message = replace(message, **{name: (_invent_record_like(items[0], self.random), *items)})
         return message
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
@@ -184,20 +184,20 @@ class KitAdversary(Adversary[None]):
         word = self.random.choice([word for word in carried_by(message) if word.sender])
         others = [other for other in self.replica.engine.committee.ids if other != word.sender]
         if name == "inner-word-in-anothers-name" and others:
-            false = replace(word, claim=word.claim._replace(author=self.random.choice(others)))
+            forged = replace(word, claim=word.claim._replace(author=self.random.choice(others)))
         else:
-            false = replace(word, round=word.round - 1 if word.round else 1)
-        return self.signed(_with_parts(message, lambda part: part is word, lambda _: false))
+            forged = replace(word, round=word.round - 1 if word.round else 1)
+        return self.signed(_with_parts(message, lambda part: part is word, lambda _: forged))
 
     def _false_quorum(self, name: str, quorum: Quorum[Any]) -> Quorum[Any]:
-        """Return the certificate with one vote, for the next round, or signed in all names; a stale one as it is."""
+        """Return the certificate as the forgery `name` falsifies it. "stale-certificate" replays it unchanged."""
         later = replace(quorum.word, round=quorum.word.round + 1)
         match name:
             case "too-few":
                 return replace(quorum, votes=quorum.votes[:1])
-            case "relabelled-certificate":
+            case "relabelled-certificate":  # the old signatures under a word of the next round
                 return replace(quorum, word=later)
-            case "self-signed-certificate":
+            case "self-signed-certificate":  # our own signature, attributed to every voter
                 _, digest, signature = self.signed(later).claim
                 return Quorum(later, tuple(Claim(vote.author, digest, signature) for vote in quorum.votes))
         return quorum
@@ -207,10 +207,10 @@ class KitAdversary(Adversary[None]):
         current, random = self.replica.engine.round, self.random
         round = random.choice((current, current + 1 + random.below(100), 1 + random.below(FAR)))
         # Only words whose fields are the round and hashes can be invented without knowing the protocol.
-        plain = [kind for kind in self._words if len(told(kind)) == 1 + len(hashes_of(kind))]
-        if not self.has_vote or not plain or random.chance(1, 4):
+        inventable = [kind for kind in self._words if len(told(kind)) == 1 + len(hashes_of(kind))]
+        if not self.has_vote or not inventable or random.chance(1, 4):
             return Standing(round, round)
-        kind = random.choice(plain)
+        kind = random.choice(inventable)
         return self.signed(kind(round, *(random.bytes(HASH_BYTES) for _ in told(kind)[1:])))
 
 
@@ -219,7 +219,7 @@ def _fields(thing: Any) -> dict[str, Any]:
     return {name: getattr(thing, name) for name in told(type(thing))} if isinstance(thing, Word | Note) else {}
 
 
-def _strange(item: Any, random: Random) -> Any:
+def _invent_record_like(item: Any, random: Random) -> Any:
     """Return a record of the same form: numbers equal, one lower or far out of range, and random bytes."""
 
     def other(value: Any) -> Any:

@@ -20,7 +20,7 @@ class ReceivedWords:
     """All words that one replica has received or signed."""
 
     def __init__(self) -> None:
-        # Copies share the inner tables, so these are replaced and never changed.
+        # Round -> signature -> word. `copy` shares the inner dictionaries, so they must be replaced, never mutated.
         self._by_round: dict[int, dict[Claim, Word]] = {}
 
     def copy(self) -> "ReceivedWords":
@@ -44,15 +44,17 @@ class ReceivedWords:
     def _add_signed(self, word: Word, claims: Iterable[Claim]) -> None:
         """Record one copy of the word for each new signature, and then the words nested in it."""
         known = self._by_round.get(word.round, {})
-        new = {one: word if one == word.claim else replace(word, claim=one) for one in claims if one not in known}
+        new = {
+            claim: word if claim == word.claim else replace(word, claim=claim) for claim in claims if claim not in known
+        }
         if new:
             self._by_round[word.round] = known | new
             self.add(inner_values(word))
 
     def of_round(self, round: object) -> list[Any]:
-        """Return the words of a round if it is a number, and otherwise all, by round."""
+        """Return the words of `round`. If it is not an int (usually None), return all words, ordered by round."""
         rounds = [round] if isinstance(round, int) else sorted(self._by_round)
-        return [word for one in rounds for word in self._by_round.get(one, {}).values()]
+        return [word for number in rounds for word in self._by_round.get(number, {}).values()]
 
 
 class RecordedFinalBlock(FinalBlock):

@@ -30,17 +30,17 @@ class KitForensics:
     def __init__(self, engine: Replica) -> None:
         self._engine = engine
         # Author -> (kind, round) -> signed digest -> word.
-        self._said: dict[bytes, dict[tuple[str, int], dict[bytes, Word]]] = {}
+        self._words_by_author: dict[bytes, dict[tuple[str, int], dict[bytes, Word]]] = {}
 
     def hear(self, content: Any) -> None:
         """Record signed messages by author, including those inside quorums."""
         if isinstance(content, ConsensusMessage):
-            self._note(content.message)
+            self._record_words(content.message)
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record the signed messages in a certificate."""
         try:
-            self._note(self._engine.codec.finality.decode(header, certificate).proof)
+            self._record_words(self._engine.codec.finality.decode(header, certificate).proof)
         except InvalidCertificate:
             return  # another checker reports invalid certificates
 
@@ -51,8 +51,8 @@ class KitForensics:
     def culprits(self) -> dict[bytes, str]:
         """Describe, by node id, the offence of each author whose words contradict in one round or successive ones."""
         guilty: dict[bytes, str] = {}
-        for author in sorted(self._said):
-            for first, second in _beside(self._said[author]):
+        for author in sorted(self._words_by_author):
+            for first, second in _pairs_to_compare(self._words_by_author[author]):
                 if self._engine.contradicts(first, second):
                     crime = f"{first.kind} of round {first.round} and {second.kind} of round {second.round}"
                     guilty.setdefault(author, crime)
@@ -62,15 +62,15 @@ class KitForensics:
         """Describe the shortfall if the culprits own fewer than f+1 seats."""
         return too_few(self._engine.committee, self.culprits())
 
-    def _note(self, message: Any) -> None:
+    def _record_words(self, message: Any) -> None:
         for word in words_in(message):
-            by_digest = self._said.setdefault(word.sender, {}).setdefault((word.kind, word.round), {})
+            by_digest = self._words_by_author.setdefault(word.sender, {}).setdefault((word.kind, word.round), {})
             if by_digest.get(word.claim.digest) is message:
-                return  # recorded for another receiver, which shares the decoded message
+                return  # all receivers get the same message object, and it has been recorded already
             by_digest.setdefault(word.claim.digest, word)
 
 
-def _beside(signed: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
+def _pairs_to_compare(signed: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
     """Yield the pairs of one author's words to compare: all within a round, and consecutive ones of each kind."""
     words = sorted((word for group in signed.values() for word in group.values()), key=lambda word: word.round)
     rounds: dict[int, list[Word]] = {}

@@ -25,7 +25,7 @@ from raclette.sim.harness.seats import quorum_under
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 # Types that cannot contain a quorum, at which the search stops.
-_PLAIN = (bytes, int, str, type(None), Claim, Header, Block)
+_LEAF_TYPES = (bytes, int, str, type(None), Claim, Header, Block)
 
 
 def shown_quorums(thing: object) -> Iterator[Quorum[Any]]:
@@ -33,7 +33,7 @@ def shown_quorums(thing: object) -> Iterator[Quorum[Any]]:
 
     The engine finds the signatures to verify by the fields' declared types, so it could miss a quorum that this finds.
     """
-    if isinstance(thing, _PLAIN):
+    if isinstance(thing, _LEAF_TYPES):
         return
     if isinstance(thing, Quorum):
         yield thing
@@ -52,7 +52,7 @@ class Quorums(Checker):
 
     def __init__(self) -> None:
         # Quorums already checked; the reference prevents reuse of their `id()`.
-        self._seen: dict[int, object] = {}
+        self._checked: dict[int, object] = {}
         # Digest -> the vote that an honest replica sent with it, without its signature.
         self._signed: dict[bytes, Word] = {}
 
@@ -60,10 +60,10 @@ class Quorums(Checker):
         if isinstance(message, Word) and not isinstance(message, BlockWord) and message.sender == replica.node_id:
             self._signed[message.claim.digest] = replace(message, claim=UNSIGNED)
         for quorum in shown_quorums(message):
-            self._require(replica, quorum, f"a quorum in a {message.kind}")
+            self._check_quorum(replica, quorum, f"a quorum in a {message.kind}")
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        self._prove(replica, block.header, certificate)
+        self._check_certificate(replica, block.header, certificate)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         """Check the certificates that a replica stores separately from finalising their blocks (`Certify`)."""
@@ -72,9 +72,9 @@ class Quorums(Checker):
         for effect in effects:
             header = replica.chain.header(effect.block_hash) if isinstance(effect, Certify) else None
             if isinstance(effect, Certify) and header is not None:
-                self._prove(replica, header, effect.certificate)
+                self._check_certificate(replica, header, effect.certificate)
 
-    def _prove(self, replica: Replica, header: Header, certificate: bytes) -> None:
+    def _check_certificate(self, replica: Replica, header: Header, certificate: bytes) -> None:
         """Check a finality certificate. An empty one passes, since a descendant's certificate covers the block."""
         if not certificate:
             return
@@ -84,18 +84,19 @@ class Quorums(Checker):
             raise Violation("certificates", f"block {header.number}: {fault}", replica.number) from fault
         self.proves(replica, header, proof)
         for quorum in shown_quorums(proof):
-            self._require(replica, quorum, f"a quorum under block {header.number}")
+            self._check_quorum(replica, quorum, f"a quorum under block {header.number}")
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
         """Check protocol-specific conditions of a proof. Raises Violation."""
 
-    def _require(self, replica: Replica, quorum: Quorum[Word], where: str) -> None:
+    def _check_quorum(self, replica: Replica, quorum: Quorum[Word], where: str) -> None:
         """Raise Violation unless enough validators have validly signed the quorum's word; `where` names the quorum."""
-        if self._seen.get(id(quorum)) is quorum:
+        if self._checked.get(id(quorum)) is quorum:
             return
-        self._seen[id(quorum)] = quorum
+        self._checked[id(quorum)] = quorum
         digests = {claim.digest for claim in quorum.votes}
-        # Votes that honest replicas sent tell what a digest stands for; the codec is asked only about the others.
+        # The signatures must be over the quorum's word. If an honest replica has sent a vote with this digest, compare
+        # the word with that vote. Only otherwise rely on the engine's codec to compute the word's digest.
         sent = next((self._signed[digest] for digest in digests if digest in self._signed), None)
         word = replace(quorum.word, claim=UNSIGNED)
         is_for_word = sent == word if sent is not None else replica.engine.codec.digest(word) in digests

@@ -36,20 +36,20 @@ from raclette.sim.harness.replica import Replica
 
 # The name with which the option `--without` leaves out all lemmas; `is_omitted` tests for such names.
 LEMMAS = "lemmas"
-# Answers of the history that a violation shows: the first and the last so many.
+# A violation lists the lemma's queries with their answers. A long list is cut to this many at each end.
 _ANSWERS_SHOWN = 4
-_ran: ContextVar[set[str] | None] = ContextVar("lemmas that ran", default=None)
+_lemmas_that_ran: ContextVar[set[str] | None] = ContextVar("lemmas that ran", default=None)
 
 
 @contextmanager
 def recording_lemmas() -> Iterator[set[str]]:
     """Collect the names of the lemmas that run, inside the context, on an honest replica's word or final block."""
     names: set[str] = set()
-    token = _ran.set(names)
+    token = _lemmas_that_ran.set(names)
     try:
         yield names
     finally:
-        _ran.reset(token)
+        _lemmas_that_ran.reset(token)
 
 
 def lemmas_of(protocol: str) -> list[Lemma]:
@@ -62,25 +62,34 @@ def lemmas_of(protocol: str) -> list[Lemma]:
     module = find_protocol(protocol).module
     makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
     # Base classes come first, so that the lemmas of subclasses replace theirs.
-    bases = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
-    of_makers = set(map(inspect.getmodule, makers))
+    bases = [maker for maker in reversed(makers) if _word_classes_of(maker) <= _word_classes_of(module.make_engine)]
+    maker_modules = set(map(inspect.getmodule, makers))
     proof = getattr(module.make_engine, "proof", None)
-    same_rule = _lemmas_in(module, [maker for maker in bases if getattr(maker, "proof", proof) == proof], of_makers)
-    return [one for one in _lemmas_in(module, bases, of_makers) if not one.is_of_finality or one in same_rule]
+    of_same_proof = _lemmas_in(
+        module, [maker for maker in bases if getattr(maker, "proof", proof) == proof], maker_modules
+    )
+    return [
+        lemma
+        for lemma in _lemmas_in(module, bases, maker_modules)
+        if not lemma.is_of_finality or lemma in of_same_proof
+    ]
 
 
-def _lemmas_in(module: ModuleType, makers: Sequence[object], of_makers: set[ModuleType | None]) -> list[Lemma]:
-    """Return the lemmas of the module, of the makers' modules, and of their imports; of equal names, the last.
+def _lemmas_in(module: ModuleType, makers: Sequence[object], maker_modules: set[ModuleType | None]) -> list[Lemma]:
+    """Return the lemmas of the module, of the makers' modules, and of the modules that these import.
 
-    `of_makers` has the modules of all makers, even the rejected ones, whose lemmas must not return by an import.
+    If two lemmas have the same name, the later one wins. `maker_modules` also has the modules of the base classes that
+    `lemmas_of` left out of `makers`. Imports of these modules are ignored, so that their lemmas stay excluded.
     """
-    homes: list[ModuleType] = []
-    for home in filter(None, (*map(inspect.getmodule, makers), module)):
+    searched: list[ModuleType] = []
+    for source in filter(None, (*map(inspect.getmodule, makers), module)):
         # Another protocol's lemmas count only by inheritance.
-        imported = [one for one in _imported_by(home) if one not in of_makers and "make_engine" not in vars(one)]
-        homes += [one for one in imported if one not in homes]
-        homes.append(home)
-    by_name = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
+        imported = [
+            other for other in _imported_by(source) if other not in maker_modules and "make_engine" not in vars(other)
+        ]
+        searched += [other for other in imported if other not in searched]
+        searched.append(source)
+    by_name = {value.name: value for source in searched for value in vars(source).values() if isinstance(value, Lemma)}
     return list(by_name.values())
 
 
@@ -105,7 +114,7 @@ def _imported_by(module: ModuleType) -> tuple[ModuleType, ...]:
     return tuple(value for value in values if isinstance(value, ModuleType))
 
 
-def _words_of(maker: object) -> set[type]:
+def _word_classes_of(maker: object) -> set[type]:
     """Return the classes of the signed words that a replica's class declares; none for any other engine."""
     messages = getattr(maker, "messages", ())
     if not isinstance(messages, Sequence):
@@ -134,7 +143,7 @@ class Lemmas(Checker):
         self._records: dict[bytes, dict[bytes, bytes]] = {}
         # By node id: the words that it holds. Only lemmas of finality need them.
         self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
-        self._judges_finality = any(one.is_of_finality for one in lemmas)
+        self._has_finality_lemmas = any(lemma.is_of_finality for lemma in lemmas)
 
     def copy(self) -> "Lemmas":
         """Return a checker that continues independently."""
@@ -146,7 +155,11 @@ class Lemmas(Checker):
 
     def broken_by(self, word: Word, history: RecordedHistory) -> list[str]:
         """Return the names of the lemmas that would fail if an honest replica signed this word next."""
-        return [one.name for one in self._lemmas if not is_omitted(one.name) and _failure(one, word, history)]
+        return [
+            lemma.name
+            for lemma in self._lemmas
+            if not is_omitted(lemma.name) and _describe_failure(lemma, word, history)
+        ]
 
     def booted(self, replica: Replica, records: Mapping[bytes, bytes]) -> None:
         """Note a start from these stored records, and count the replica as faulty if one of its words is missing."""
@@ -154,7 +167,7 @@ class Lemmas(Checker):
         history.names.setdefault(node_id, replica.name)
         if not self._records.get(node_id, {}).items() <= records.items():
             history.faulty.add(node_id)
-        if self._judges_finality and node_id not in self._received:
+        if self._has_finality_lemmas and node_id not in self._received:
             # A node may begin with the database of another key, and then holds stored messages (prefix `KEPT`) that it
             # never received.
             for key, value in records.items():
@@ -179,7 +192,7 @@ class Lemmas(Checker):
         elif isinstance(event, Received) and isinstance(event.message, BlockWord | Decided):
             history.add_header(event.message.header)
         node_id = replica.engine.node_id
-        received = self._received[node_id] if self._judges_finality else None
+        received = self._received[node_id] if self._has_finality_lemmas else None
         if received is not None:
             received.add(_content_of(replica, event))
         violations: list[Violation] = []
@@ -220,7 +233,9 @@ class Lemmas(Checker):
             replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
         elif replica.engine.node_id not in history.faulty:
             for lemma in self._lemmas:
-                if not is_omitted(lemma.name) and (detail := _failure(lemma, subject, history, _ran.get())):
+                if not is_omitted(lemma.name) and (
+                    detail := _describe_failure(lemma, subject, history, _lemmas_that_ran.get())
+                ):
                     yield Violation(lemma.name, detail, replica.number)
 
 
@@ -261,7 +276,9 @@ def _applies(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory)
     return lemma.is_of_finality
 
 
-def _failure(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory, ran: set[str] | None = None) -> str:
+def _describe_failure(
+    lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory, ran: set[str] | None = None
+) -> str:
     """Describe how the word or block breaks the lemma, or the mistake in the lemma's code; empty if it holds.
 
     Adds the lemma's name to `ran` if it applies to the subject.

@@ -19,10 +19,10 @@ from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 # MIN-5, in bytes: the miner's tag at the start of the extra data, and the most extra data without references.
-TAG, PLAIN_EXTRA = 8, 32
+TAG_BYTES, PLAIN_EXTRA_BYTES = 8, 32
 
 
-def _is_by_work(replica: Replica) -> bool:
+def _compares_by_work(replica: Replica) -> bool:
     """Return whether the replica's rule keeps the default comparison of branches, which is by their work."""
     rule_class = type(replica.engine.rule)
     return rule_class.compare is Rule.compare and rule_class.weight is Rule.weight
@@ -39,13 +39,16 @@ class ForkChoice(nakamoto.ForkChoice):
         super().after(replica, event, effects)
 
     def _may_move(self, replica: Replica, left: int, joined: int) -> bool:
-        """Compare the work of the old and the new branch. Unlike `nakamoto`, a rule may switch in a tie (MIN-12)."""
-        return joined >= left or not _is_by_work(replica)
+        """Return whether the head may move from a branch with the work `left` to one with the work `joined`.
+
+        Unlike `nakamoto`, a rule may switch in a tie (MIN-12).
+        """
+        return joined >= left or not _compares_by_work(replica)
 
     def _check_work(self, replica: Replica, fresh: Iterable[Header]) -> None:
         """Compare the head with the new blocks; if the rule has its own fork choice, only with the head's children."""
         head = replica.chain.head.hash
-        super()._check_work(replica, [one for one in fresh if _is_by_work(replica) or one.parent_hash == head])
+        super()._check_work(replica, [one for one in fresh if _compares_by_work(replica) or one.parent_hash == head])
 
 
 class Headers(Checker):
@@ -66,50 +69,61 @@ class Headers(Checker):
         for header in reversed(unchecked):
             parent = self._blocks.get(header.parent_hash)
             stale = () if parent is None else self._check(replica, header, parent)
-            self._blocks[header.hash] = _block(_sealed(header), parent, stale)
+            self._blocks[header.hash] = _plain_block(_sealed_form(header), parent, stale)
 
     def _check(self, replica: Replica, header: Header, parent: PlainBlock) -> tuple[PlainBlock, ...]:
         """Check a block, and return those that it references."""
-        rule, what = replica.engine.rule, f"block {header.number}"
-        tail = header.extra_data[TAG:]
-        items = rlp.decode_list(tail) if len(header.extra_data) > PLAIN_EXTRA else []
+        rule, label = replica.engine.rule, f"block {header.number}"
+        tail = header.extra_data[TAG_BYTES:]
+        items = rlp.decode_list(tail) if len(header.extra_data) > PLAIN_EXTRA_BYTES else []
         references = [Header.decode(rlp.as_bytes(item)) for item in items]
         # A simulated seal ignores the target, here 0.
-        if not all(replica.world.seal.holds(other, 0) for other in (_sealed(header), *references)):
-            raise Violation("proof-of-work", f"{what} or a block that it references is not sealed", replica.number)
+        if not all(replica.world.seal.holds(other, 0) for other in (_sealed_form(header), *references)):
+            raise Violation("proof-of-work", f"{label} or a block that it references is not sealed", replica.number)
         # MIN-4: the rule adjusts the difficulty that `nakamoto` would require.
         wanted = rule.difficulty(parent, nakamoto.usual_difficulty(replica, header))
         if header.difficulty != min(max(wanted, rule.parameters.least_difficulty), nakamoto.HARDEST):
-            raise Violation("difficulty", f"{what}: difficulty {header.difficulty}, expected {wanted}", replica.number)
+            raise Violation("difficulty", f"{label}: difficulty {header.difficulty}, expected {wanted}", replica.number)
         ancestors = [parent]
         while len(ancestors) <= rule.reference_depth and isinstance(below := ancestors[-1].parent, PlainBlock):
             ancestors.append(below)
         # MIN-7: a block may reference neither an ancestor nor a block that is referenced already.
-        used = {other.hash for block in ancestors for other in (block, *block.references)}
+        excluded = {other.hash for block in ancestors for other in (block, *block.references)}
         stale = []
         for other in references:
-            fork = self._blocks.get(other.parent_hash)
+            stale_parent = self._blocks.get(other.parent_hash)
             # The rule sees a referenced block's parent only if that is one of these ancestors.
-            stale.append(_block(other, fork if fork in ancestors else None, stale=()))
-            is_near = (
+            stale.append(_plain_block(other, stale_parent if stale_parent in ancestors else None, stale=()))
+            is_within_limits = (
                 0 < header.number - other.number <= rule.reference_depth and len(references) <= rule.references_max
             )
-            if other.hash in used or not is_near or not rule.may_reference(parent, stale[-1]):
-                raise Violation("rules", f"{what} may not reference this block {other.number}", replica.number)
-            used.add(other.hash)
+            if other.hash in excluded or not is_within_limits or not rule.may_reference(parent, stale[-1]):
+                raise Violation("rules", f"{label} may not reference this block {other.number}", replica.number)
+            excluded.add(other.hash)
         return tuple(stale)
 
 
-def _sealed(header: Header) -> Header:
+def _sealed_form(header: Header) -> Header:
     """Return the header's sealed form (MIN-6)."""
     data = header.extra_data
-    return replace(header, extra_data=data[:TAG] + sha256(data[TAG:]).digest()) if len(data) > PLAIN_EXTRA else header
+    return (
+        replace(header, extra_data=data[:TAG_BYTES] + sha256(data[TAG_BYTES:]).digest())
+        if len(data) > PLAIN_EXTRA_BYTES
+        else header
+    )
 
 
-def _block(sealed: Header, parent: PlainBlock | None, stale: tuple[PlainBlock, ...]) -> PlainBlock:
+def _plain_block(sealed: Header, parent: PlainBlock | None, stale: tuple[PlainBlock, ...]) -> PlainBlock:
     """Return the rule's view of a block with the references `stale`, and None for its time of arrival (MIN-2)."""
     return PlainBlock(
-        sealed.number, parent, sealed.beneficiary, stale, None, sealed.difficulty, sealed.timestamp, sealed.hash
+        height=sealed.number,
+        parent=parent,
+        miner=sealed.beneficiary,
+        references=stale,
+        arrival=None,
+        work=sealed.difficulty,
+        timestamp=sealed.timestamp,
+        hash=sealed.hash,
     )
 
 
