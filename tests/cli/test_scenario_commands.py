@@ -69,14 +69,14 @@ def test_sim_needs_beyond_for_more_faulty_nodes_than_tolerated(shell: Shell, tmp
     path = tmp_path / "liars.toml"
     path.write_text(LIARS)
     said = shell.refusal(2, "sim", str(path))
-    assert f"{path}:1: liars: 2 of 4 replicas lie; accepted are at most f = 1" in said
+    assert f"{path}:1: liars: 2 of 4 replicas are Byzantine; at most f = 1 may be" in said
     outcome = shell("sim", str(path), "--beyond", "--json")
     assert outcome.code == 1
     assert outcome.json["beyond"] is True
     (failure,) = outcome.json["failures"]
     assert failure["replay"] == f"raclette sim {path} --seed 1 --beyond"
     text = shell("sim", str(path), "--beyond").out
-    assert "beyond: 2 of 4 replicas lie" in text
+    assert "beyond: 2 of 4 replicas are Byzantine" in text
     assert "1 run broke a property, the file expects 'holds'" in text
 
 

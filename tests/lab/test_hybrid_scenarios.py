@@ -79,4 +79,6 @@ def test_fruits_tolerate_more_liars_than_blocks_and_genesis_has_its_own_bound() 
     blocks, fruits = ({"committee_size": 128, "fruits": fruits} for fruits in (0, 4))
     assert too_many("hybrid", range(5), 27, (), blocks)
     assert not too_many("hybrid", range(5), 27, (), fruits)
-    assert "2 of 4 replicas lie" in too_many("hybrid", range(2), 40, (), {"committee_size": 128, "validators": 4})
+    assert "2 of 4 replicas are Byzantine" in too_many(
+        "hybrid", range(2), 40, (), {"committee_size": 128, "validators": 4}
+    )

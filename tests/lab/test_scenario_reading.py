@@ -428,7 +428,7 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ('[[liars]]\nkind = "delay"\ndelay_ms = 0', "liars[0].delay_ms: 0; accepted are integers from 1"),
         ('[[liars]]\nkind = "silent"\nvolume = 3', "liars[0].volume: unknown for 'silent'"),
         ('[[liars]]\nkind = "silent"\npower = 0.3', "liars[0].power: does not apply to 'pbft'"),
-        (PBFT_LIARS, "mine.toml:1: liars: 2 of 4 replicas lie; accepted are at most f = 1"),
+        (PBFT_LIARS, "mine.toml:1: liars: 2 of 4 replicas are Byzantine; at most f = 1 may be"),
         ('[hash-power]\nkind = "zipf"', "hash-power: does not apply to 'pbft'"),
         (
             'checkers = ["harmony"]',

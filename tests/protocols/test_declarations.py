@@ -62,7 +62,9 @@ def test_tools_read_the_declaration_of_a_users_protocol(tmp_path: Path, monkeypa
     assert [exam_run.parameters for exam_run in exam_runs("declaring")] == [{"delta_ms": 70}]
     assert timeout_of("declaring", {"delta_ms": 10}) == (50, "5 x delta_ms")
     assert too_many("declaring", [0], 5, ()) == ""
-    assert too_many("declaring", [0], 4, ()).startswith("1 of 4 members lie; accepted is at most a fifth of the votes")
+    assert too_many("declaring", [0], 4, ()).startswith(
+        "1 of 4 members are Byzantine; the protocol tolerates at most a fifth of the votes"
+    )
 
 
 def test_unknown_protocol_has_the_default_declaration() -> None:

@@ -93,7 +93,7 @@ def test_outage_of_risky_parameters_is_told_with_the_time_until_it() -> None:
     old = tolerance_of(new_genesis("senate", 4, seats=301, seat_draw="multinomial"), 4)
     assert old == Tolerance(4, 0, 730)
     assert old.warning == (
-        "if 1 of 4 nodes is offline, the chain halts within 12 minutes on average; four equal nodes tolerate one"
+        "if 1 of 4 nodes is offline, the chain halts within 12 minutes on average; use at least 4 nodes of equal weight"
     )
     heavy = tolerance_of(new_genesis("pbft", 4, weights=[3, 1, 1, 1]), 4)
     assert heavy == Tolerance(4, 0, 0)

@@ -82,7 +82,7 @@ class Committee(Immutable):
         self.size = len(self.ids)
         self.weights = tuple(weights) or (1,) * self.size
         if len(self.weights) != self.size or min(self.weights, default=1) < 1:
-            raise Misuse(f"{len(self.weights)} weights for {self.size} replicas, or one below 1")
+            raise Misuse(f"got the weights {self.weights} for {self.size} replicas; each needs one weight of 1 or more")
         self.equal = all(weight == 1 for weight in self.weights)
         # The leaders' replica numbers for one rotation, which has one turn for each seat.
         self.turns = _interleaved_turns(self.weights) if alternate else _consecutive_turns(self.weights)
@@ -258,9 +258,9 @@ class CommitteeParameters(ProtocolParameters):
         """Check that there is one weight for each validator, or none, and at most `SEATS_MAX` seats in all."""
         validators = info.data.get("validators", weights)
         if weights and len(weights) != len(validators):
-            raise ValueError(f"{len(weights)} weights for {len(validators)} validators; accepted: one each, or none")
+            raise ValueError(f"{len(weights)} weights for {len(validators)} validators; give one weight per validator")
         if sum(weights) > SEATS_MAX:
-            raise ValueError(f"{sum(weights)} seats; accepted: at most {SEATS_MAX}")
+            raise ValueError(f"the weights add up to {sum(weights)} seats; accepted: at most {SEATS_MAX}")
         return weights
 
     @classmethod
@@ -306,9 +306,9 @@ class CommitteeParameters(ProtocolParameters):
         elif self.bears_liars:  # the protocol tolerates Byzantine faults, not only crashes
             yield from cautions_of(weights)
         elif 2 * max(weights) >= sum(weights):
-            yield f"validators {len(weights)}: one crash may stop the chain; three with one seat each tolerate one"
+            yield f"validators {len(weights)}: one crash may stop the chain; use at least 3 validators of equal weight"
         if not self.alternate and len(weights) > 1 and max(weights) > 2:
-            yield f"alternate false: a validator that is down costs {max(weights)} timeouts in a row; true is safe"
+            yield f"alternate false: an offline validator can cause {max(weights)} timeouts in a row; set it to true"
 
 
 def cautions_of(weights: Sequence[int]) -> Iterator[str]:
@@ -316,7 +316,7 @@ def cautions_of(weights: Sequence[int]) -> Iterator[str]:
     seats, largest = sum(weights), max(weights)
     faults = (seats - 1) // 3
     if len(weights) < BFT_MIN:
-        yield f"validators {len(weights)}: one faulty validator can split or stop the chain; {BFT_MIN} tolerate one"
+        yield f"validators {len(weights)}: one faulty validator can split or stop the chain; use at least {BFT_MIN}"
     elif largest > faults:
         yield f"weights {largest}: one validator can split or stop the chain; up to {faults} of {seats} seats are safe"
 

@@ -152,7 +152,7 @@ def check_third(liars: Collection[int], voters: int, power: Sequence[int], param
     voters = validators if isinstance(validators, int) else voters
     faults = (voters - 1) // 3
     faulty = sum(1 for node in liars if node < voters)
-    return f"{faulty} of {voters} replicas lie; accepted are at most f = {faults}" if faulty > faults else ""
+    return f"{faulty} of {voters} replicas are Byzantine; at most f = {faults} may be" if faulty > faults else ""
 
 
 def less_than_a_third(source: str) -> FaultTolerance:
@@ -173,7 +173,7 @@ def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultT
         if parts * sum(faulty) <= sum(amounts):
             return ""
         held = f", with {100 * sum(faulty) / sum(amounts):.4g}% of the votes" if len(set(amounts)) > 1 else ""
-        return f"{len(faulty)} of {voters} {nodes} lie{held}; accepted is at most {bound}"
+        return f"{len(faulty)} of {voters} {nodes} are Byzantine{held}; the protocol tolerates at most {bound}"
 
     return FaultTolerance(f"{bound}, {condition}", check)
 

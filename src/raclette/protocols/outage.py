@@ -37,7 +37,7 @@ class Tolerance(NamedTuple):
         if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected_offline:
             return None
         when = f"within {_format_duration(self.halts_after_s)} on average" if self.halts_after_s else "at once"
-        advice = "this protocol needs more nodes" if self.has_own_thresholds else "four equal nodes tolerate one"
+        advice = "this protocol needs more nodes" if self.has_own_thresholds else "use at least 4 nodes of equal weight"
         conclusion = f"{self.offline} may be offline" if self.offline else advice
         verb = "are" if self.offline else "is"
         return f"if {self.offline + 1} of {self.nodes} nodes {verb} offline, the chain halts {when}; {conclusion}"

@@ -89,8 +89,8 @@ class ProtocolParameters(BaseModel):
         # At 1 kB per block, 86,400,000 ms a day give 86,400 / interval megabytes.
         if 0 < self.idle_interval_ms < IDLE_INTERVAL_LEAST_MS:
             yield (
-                f"idle_interval_ms {self.idle_interval_ms}: a chain on which nothing happens grows by "
-                f"{86_400 // self.idle_interval_ms:,} MB a day; {IDLE_INTERVAL_LEAST_MS} and more are safe"
+                f"idle_interval_ms {self.idle_interval_ms}: even without transactions, the chain grows by "
+                f"{86_400 // self.idle_interval_ms:,} MB a day; use {IDLE_INTERVAL_LEAST_MS} or more"
             )
 
     @classmethod

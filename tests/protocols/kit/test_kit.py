@@ -153,8 +153,8 @@ def test_kit_names_a_missing_round(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_kit_names_invalid_field_value_before_signing() -> None:
     for word, said in (
-        (Vote(-1, BLOCK), "Vote.round is -1; accepted is an int from 0"),
-        (Vote(1, BLOCK[:20]), "Vote.block_hash is .*; accepted is a Hash: 32 bytes"),
+        (Vote(-1, BLOCK), "Vote.round is -1; expected an int from 0"),
+        (Vote(1, BLOCK[:20]), "Vote.block_hash is .*; expected a Hash: 32 bytes"),
     ):
         with pytest.raises(Misuse, match=said):
             replica().say(word)

@@ -109,7 +109,7 @@ class Codec(Immutable):
     def _kind_byte_of(self, message: Message) -> int:
         number = self._kind_bytes.get(type(message))
         if number is None:
-            raise Misuse(f"not a message of {self._name}: {type(message).__name__}; accepted are those in `messages`")
+            raise Misuse(f"not a message of {self._name}: {type(message).__name__}; add the class to `messages`")
         return number
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:

@@ -98,7 +98,7 @@ class Forms:
             return _with_size_check(self.signed(kind))
         # The error quotes the list of types from this module's docstring.
         supported = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
-        raise Misuse(f"{_describe_type(kind)} cannot be encoded; accepted are {supported}")
+        raise Misuse(f"{_describe_type(kind)} cannot be encoded; a field may be {supported}")
 
     def fields(self, kind: type) -> Form:
         """Return the form of a message's fields, without signature and block body."""
@@ -121,7 +121,7 @@ class Forms:
             if type(word) is not kind:
                 raise TypeError(type(word).__name__)
             if word.sender not in committee.numbers:
-                raise Misuse(f"no replica has signed this {kind.__name__}; accepted is a word from `heard` or `said`")
+                raise Misuse(f"no replica has signed this {kind.__name__}; use one that `heard` or `said` returned")
             return [unsigned.write(word), int_to_bytes(committee.numbers[word.sender]), word.claim.signature]
 
         def read(item: Item) -> Word:
@@ -135,7 +135,7 @@ class Forms:
 
     def _fields_form(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:
-            raise Misuse(f"{kind.__name__} is not a message class; accepted is a class with @message above it")
+            raise Misuse(f"{kind.__name__} is not a message class; decorate it with @message")
         hints = field_types(kind)
         names = told(kind)  # the encoded fields, in order
         forms = []
@@ -197,8 +197,8 @@ def _describe_bad_field(message: Any, types: Mapping[str, Any], forms: Sequence[
         try:
             form.write(value)
         except (ArithmeticError, AttributeError, TypeError, ValueError):
-            return f"{type(message).__name__}.{name} is {value!r:.80}; accepted is {_describe_type(kind)}"
-    return f"{type(message).__name__} cannot be written"
+            return f"{type(message).__name__}.{name} is {value!r:.80}; expected {_describe_type(kind)}"
+    return f"{type(message).__name__} cannot be encoded; check that each field has a value of its declared type"
 
 
 def _encode_fixed_bytes(size: int, value: bytes) -> bytes:

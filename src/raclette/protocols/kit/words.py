@@ -37,7 +37,7 @@ def message(kind: type[T]) -> type[T]:
     Raises Misuse if a field name clashes with an inherited attribute.
     """
     if not issubclass(kind, Word | Note):
-        raise Misuse(f"{kind.__name__}: accepted as a message is a class made from Word, BlockWord or Note")
+        raise Misuse(f"{kind.__name__}: a class with @message must inherit from Word, BlockWord or Note")
     for name, annotation in get_annotations(kind).items():
         redeclares_round = name == "round" and annotation in (int, "int")
         if hasattr(kind.__base__, name) and not redeclares_round and "ClassVar" not in str(annotation):

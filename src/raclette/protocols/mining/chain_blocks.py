@@ -97,7 +97,9 @@ class ChainBlock:
 
     def _recorded_arrival(self) -> Arrival | None:
         if self._source.arrivals is None:
-            raise Misuse("nodes differ in `arrival`, so only weight, compare, tie and references may read it")
+            raise Misuse(
+                "nodes differ in `arrival`, so only the methods weight, compare, tie and references may read it"
+            )
         return self._source.arrivals.get(self._key)
 
 

@@ -22,7 +22,9 @@ from raclette.protocols.mining import Block, Branch, Race
 class Parameters(mining.Parameters):
     """The parameters of `nakamoto`, and the paper's k and tau."""
 
-    k: int = Field(3, ge=1, le=64, description="A branch that is longer by so many blocks wins at any weight.")
+    k: int = Field(
+        3, ge=1, le=64, description="A branch that is longer by this many blocks wins regardless of its weight."
+    )
     propagation_ms: int = Field(
         1_000, ge=0, le=3_600_000, description="The longest time that a block takes to reach all miners (tau)."
     )

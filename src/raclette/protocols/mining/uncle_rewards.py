@@ -26,7 +26,7 @@ class Parameters(mining.Parameters):
 
     uncles_max: int = Field(2, ge=0, le=5, description="The most uncles that one block references.")
     uncle_eighths: int = Field(
-        0, ge=0, le=8, description="An uncle's reward in eighths of a block reward; 0: 8 less its distance."
+        0, ge=0, le=8, description="An uncle's reward in eighths of a block reward; 0: 8 minus its distance in blocks."
     )
 
 
