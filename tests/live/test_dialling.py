@@ -113,7 +113,7 @@ def test_dialler_begins_few_handshakes_at_once(monkeypatch: pytest.MonkeyPatch) 
         return True
 
     monkeypatch.setattr(Dialer, "_connect", connect)
-    monkeypatch.setattr("raclette.live.transport.dialer.TURN_SECONDS", 3_600)
+    monkeypatch.setattr("raclette.live.transport.dialer.SLOT_SECONDS", 3_600)
     peers = [PeerAddress(bytes([number]) * 32, *NOWHERE) for number in range(2 * DIALS_AT_ONCE + 1)]
     linked: set[bytes] = set()
 

@@ -18,7 +18,7 @@ from raclette.live.addresses import network_of
 from raclette.live.config import NodeConfigFile
 from raclette.live.faucet import Faucet, FaucetLimits, GrantBook, load_account_key
 from raclette.live.faucet import grants as book
-from raclette.live.faucet.grants import DAY, REMEMBERED, Grant
+from raclette.live.faucet.grants import DAY, RETENTION, Grant
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
@@ -203,7 +203,7 @@ def test_every_limit_holds_after_a_restart_and_passes_with_time() -> None:
     town.time += DAY + 1
     run(town.opened(**limits).give(NEWCOMERS[5], 5, client="1.1.1.1"))
     assert refusal(town.opened(**limits), NEWCOMERS[0], 9, request="more") == "faucet-address-limit"
-    town.time += REMEMBERED + 1
+    town.time += RETENTION + 1
     run(town.opened(**limits).give(NEWCOMERS[0], 9, request="more"))
     assert len(GrantBook(town.store)) == 1, "what is older than a month is forgotten"
 
@@ -303,7 +303,7 @@ def test_faucet_book_counts_as_if_it_looked_at_every_grant(monkeypatch: pytest.M
         assert grants.given_to(NEWCOMERS[0]) == sum(one.amount for one in kept if one.address == NEWCOMERS[0])
         assert grants.given_since(since) == sum(grant.amount for grant in day)
         assert grants.given_since(since, "a") == sum(grant.amount for grant in day if grant.network == "a")
-        assert grants.asked_since(since, "b") == sum(grant.network == "b" for grant in day)
+        assert grants.count_since(since, "b") == sum(grant.network == "b" for grant in day)
 
 
 def test_keys_are_read_from_private_files_only(tmp_path: Path) -> None:

@@ -49,7 +49,7 @@ def supported(lanes: int, cache: Path) -> Kernel:
 def by_instructions(cache: Path) -> Kernel:
     if not llvm.get_host_cpu_features().get("sha"):
         pytest.skip("this processor has no instructions for SHA-256")
-    return kernel.by_instructions(cache)
+    return kernel.make_sha_kernel(cache)
 
 
 @pytest.fixture(params=["vectors", "instructions"])
@@ -80,9 +80,14 @@ def test_every_way_finds_the_same_nonces_as_hashlib(way: int | str, cache: Path)
 
 
 def test_the_processor_and_a_short_trial_decide_how_to_search() -> None:
-    assert kernel.ways({"avx2": True}) == kernel.ways({}) == kernel.ways({"avx512f": True}) == ("vectors",)
-    assert kernel.ways({"sha": True, "avx2": True}) == ("instructions",)
-    assert kernel.ways({"sha": True, "avx512f": True}) == ("instructions", "vectors")
+    assert (
+        kernel.candidate_kinds({"avx2": True})
+        == kernel.candidate_kinds({})
+        == kernel.candidate_kinds({"avx512f": True})
+        == ("vectors",)
+    )
+    assert kernel.candidate_kinds({"sha": True, "avx2": True}) == ("instructions",)
+    assert kernel.candidate_kinds({"sha": True, "avx512f": True}) == ("instructions", "vectors")
 
     now = 0
 

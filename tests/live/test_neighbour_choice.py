@@ -234,7 +234,7 @@ def test_neighbours_are_not_replaced_after_the_process_stood_still() -> None:
     neighbours.choose(addresses(b"\0", 40))
     before = set(transport.dialled)
     now[0] = 10 * UNREACHABLE_SECONDS
-    neighbours.excuse()
+    neighbours.reset_timeouts()
     neighbours.review(lambda: addresses(b"\0", 40))
     assert set(transport.dialled) == before
 

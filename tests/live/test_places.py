@@ -11,7 +11,7 @@ from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger
 
 from raclette.exams.transport import Listener
 from raclette.live.transport.controls import encode_hello, encode_ping
-from raclette.live.transport.inbound_slots import EXCHANGE_SECONDS, InboundSlot, gives_way
+from raclette.live.transport.inbound_slots import ROTATION_SECONDS, InboundSlot, choose_eviction
 from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.listener import RESERVED_HANDSHAKES
 from raclette.node.host import Lane
@@ -28,23 +28,23 @@ NEWCOMER = place("new", "n", 100.0)
 
 def test_network_with_most_links_loses_its_youngest() -> None:
     places = [place("a1", "a", 1), place("b1", "b", 2), place("a2", "a", 3), place("b2", "b", 4), place("a3", "a", 2)]
-    assert gives_way(places, NEWCOMER, 99.0) == places[2]
-    assert gives_way(places, place("a4", "a", 100.0), 99.0) is None, "its own network has most"
+    assert choose_eviction(places, NEWCOMER, 99.0) == places[2]
+    assert choose_eviction(places, place("a4", "a", 100.0), 99.0) is None, "its own network has most"
 
 
 def test_validators_and_useful_peers_keep_their_places() -> None:
     places = [place("v", "a", is_validator=True), place("u", "a", useful=9), place("a1", "a", 1), place("a2", "a", 2)]
-    assert gives_way(places, NEWCOMER, 99.0) == places[3]
+    assert choose_eviction(places, NEWCOMER, 99.0) == places[3]
     everybody = [place(str(number), "a", is_validator=True) for number in range(4)]
-    assert gives_way(everybody, NEWCOMER, 0.0) is None
+    assert choose_eviction(everybody, NEWCOMER, 0.0) is None
 
 
 def test_peers_of_different_networks_are_exchanged_seldom_unless_the_newcomer_is_known() -> None:
     places = [place(str(number), f"net{number}", number) for number in range(8)]
-    assert gives_way(places, NEWCOMER, 100.0 - EXCHANGE_SECONDS / 2) is None
-    assert gives_way(places, NEWCOMER, 100.0 - EXCHANGE_SECONDS) == places[0]
-    assert gives_way(places, NEWCOMER._replace(useful=1), 100.0) == places[7]
-    assert gives_way(places, NEWCOMER._replace(is_validator=True), 100.0) == places[7]
+    assert choose_eviction(places, NEWCOMER, 100.0 - ROTATION_SECONDS / 2) is None
+    assert choose_eviction(places, NEWCOMER, 100.0 - ROTATION_SECONDS) == places[0]
+    assert choose_eviction(places, NEWCOMER._replace(useful=1), 100.0) == places[7]
+    assert choose_eviction(places, NEWCOMER._replace(is_validator=True), 100.0) == places[7]
 
 
 class Host(Listener):
@@ -174,10 +174,10 @@ def test_network_with_the_largest_send_queue_loses_links_first() -> None:
 
 def test_peers_of_one_network_share_a_rate_of_bytes_and_validators_are_exempt() -> None:
     bob: Any = transport_for(2, limits=TransportLimits(network_bytes_per_second=MEBIBYTE))
-    bob._values = Host()
+    bob._peer_ranking = Host()
 
     def wait(name: bytes, network: str, heard: float) -> float:
-        return bob.network_wait(SimpleNamespace(node_id=name, network=network, heard=heard), MEBIBYTE)  # type: ignore[no-any-return]
+        return bob.network_wait(SimpleNamespace(node_id=name, network=network, received_at=heard), MEBIBYTE)  # type: ignore[no-any-return]
 
     assert wait(b"1", "a", 0) == 0
     assert wait(b"2", "a", 0) == 1

@@ -3,7 +3,7 @@
 import pytest
 
 from raclette.live.transport.contract import ChainIdentity
-from raclette.live.transport.refusals import RefusalMemory, compare, read, turned
+from raclette.live.transport.refusals import RefusalMemory, check_compatible, from_our_side, swap_sides
 from raclette.primitives.errors import PeerFault
 
 OURS = ChainIdentity(1, bytes.fromhex("16b6" * 16))
@@ -29,20 +29,20 @@ def test_both_sides_see_the_mismatch_from_their_own_viewpoint(
     version: int, theirs: ChainIdentity, reason: str, here: str, there: str
 ) -> None:
     with pytest.raises(PeerFault) as refused:
-        compare(version, theirs, OURS)
+        check_compatible(version, theirs, OURS)
     said = refused.value
     assert (said.reason, said.detail) == (reason, here)
-    sent = turned(reason, said.detail)
+    sent = swap_sides(reason, said.detail)
     assert sent.startswith(there)
     if version == 1:  # a peer with another version runs different code
-        assert read(reason, sent, theirs) == sent  # from a current node
-        assert read(reason, said.detail, theirs) == sent  # from a node that sends its own viewpoint
+        assert from_our_side(reason, sent, theirs) == sent  # from a current node
+        assert from_our_side(reason, said.detail, theirs) == sent  # from a node that sends its own viewpoint
 
 
 def test_other_refusal_details_are_passed_unchanged() -> None:
     for reason, detail in [("wrong-genesis", "yours differs"), ("full", "128 inbound links"), ("banned", "")]:
-        assert read(reason, detail, OURS) == turned(reason, detail) == detail
-    compare(1, OURS, OURS)
+        assert from_our_side(reason, detail, OURS) == swap_sides(reason, detail) == detail
+    check_compatible(1, OURS, OURS)
 
 
 def test_refusal_is_reported_once_and_a_mismatch_outranks_a_timeout() -> None:

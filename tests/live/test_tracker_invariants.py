@@ -148,7 +148,7 @@ def test_client_ends_its_reading_at_an_empty_page_that_promises_more(monkeypatch
         ann, machine = await world.join(), world.tracker.machine
 
         def lie(peer, said):
-            machine._say(peer, listed=wire.Listed(question=said.question, more=True))
+            machine._send(peer, listed=wire.Listed(question=said.question, more=True))
 
         monkeypatch.setattr(machine, "_list", lie)
         assert await ann.client.refresh() == 0

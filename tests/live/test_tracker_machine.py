@@ -342,7 +342,7 @@ def test_full_tracker_evicts_only_absent_peers() -> None:
     assert meeting.join(carol).refused == "tracker-full"
     meeting.leave(alice)
     assert meeting.join(carol).refused == ""
-    assert meeting.machine.book.page(alice.id) is None
+    assert meeting.machine.book.entry(alice.id) is None
 
 
 def test_requests_are_rationed() -> None:
@@ -533,7 +533,7 @@ def test_member_that_changes_all_the_time_is_announced_within_the_budget_of_its_
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     # Two announcements at once, then one each ten seconds.
-    monkeypatch.setattr("raclette.live.tracker.machine.ANNOUNCING", 0.25)
+    monkeypatch.setattr("raclette.live.tracker.machine.ANNOUNCE_CPU_SECONDS", 0.25)
     monkeypatch.setattr("raclette.live.tracker.machine.BUDGET", BudgetLimits(0, 0.9, 0.075, 99.0, 1.0))
     meeting = Meeting()
     alice, bob, mallory = map(Person, ("alice", "bob", "mallory"))
@@ -565,8 +565,8 @@ def test_news_that_wait_are_bounded_and_those_of_the_busy_network_go_first(monke
         meeting.hear(person, join=wire.Join(record=person.record.to_wire()))
         meeting.leave(person)
         meeting.do(LinkDown(meeting.now, person.id))
-    assert len(meeting.machine._untold) == 5
-    assert Person("alice2").id in meeting.machine._untold
+    assert len(meeting.machine._deferred) == 5
+    assert Person("alice2").id in meeting.machine._deferred
 
 
 def test_absent_members_keep_their_names_while_the_tracker_is_off() -> None:

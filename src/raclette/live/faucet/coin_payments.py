@@ -24,7 +24,7 @@ class CoinPayer:
 
     # The reasons for a refusal which mean that another transaction has spent the payment's coin. A conflict with a
     # transaction that is only pending is not among them, since that one may still lose on another node.
-    overtaken = frozenset({"unknown-output"})
+    already_spent_reasons = frozenset({"unknown-output"})
 
     def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
         """Pay from the account of `key`. `paid` are the encoded payments of earlier runs, perhaps still pending."""

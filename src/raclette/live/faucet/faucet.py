@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
-from raclette.live.faucet.grants import DAY, REMEMBERED, Grant, GrantBook, request_id
+from raclette.live.faucet.grants import DAY, RETENTION, Grant, GrantBook, request_id
 from raclette.live.faucet.payments import make_payer
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
@@ -24,7 +24,7 @@ from raclette.primitives.spelling import id_key
 from raclette.primitives.units import ETHER, SECOND
 from raclette.store.unique_signer import UniqueSigner
 
-# Longest name of a request: a UUID has 36.
+# The most characters in a request's idempotency key. A UUID has 36.
 REQUEST_LENGTH_MAX = 64
 # A client's IP address is cut to this many characters.
 NETWORK_LENGTH_MAX = 64
@@ -32,7 +32,7 @@ NETWORK_LENGTH_MAX = 64
 NETWORK_REQUESTS = 5
 # The node refuses with these reasons while it stops, perhaps after it has accepted the transaction. So the grant is
 # kept, and a repeated request resends the same transaction.
-_UNDECIDED = frozenset({"node-failed", "node-stopping"})
+_OUTCOME_UNKNOWN = frozenset({"node-failed", "node-stopping"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class FaucetLimits:
 
     # What one request may ask for.
     request_max: int = 100 * ETHER
-    # The most that one account may receive in a month (`grants.REMEMBERED`).
+    # The most that one account may receive in a month (`grants.RETENTION`).
     address_max: int = 100 * ETHER
     # The most that all accounts together may receive in a day, which bounds the cost of a flood of new accounts.
     day_max: int = 10_000 * ETHER
@@ -78,8 +78,7 @@ class Faucet:
         self._host = host
         self._key = key
         self._book = book
-        # Clamp the times of grants that lie in the future, from a clock that was ahead.
-        book.bound(host.now())
+        book.clamp_future_times(host.now())
         self._one_at_a_time = asyncio.Lock()
 
     @property
@@ -113,7 +112,7 @@ class Faucet:
         if len(request) > REQUEST_LENGTH_MAX:
             raise Refused("faucet-request", f"a request's name has at most {REQUEST_LENGTH_MAX} characters")
         async with self._one_at_a_time:
-            self._book.forget_before(self._host.now() - REMEMBERED)
+            self._book.forget_before(self._host.now() - RETENTION)
             # Try the key as typed, which releases up to 0.22 stored, and then the form that `id_key` normalises.
             grant_id = request_id(address, request)
             if self._book.get(grant_id) is None:
@@ -148,7 +147,7 @@ class Faucet:
             maximum = format_amount(limits.address_max)
             text = f"this address has had {format_amount(received)} of at most {maximum} a month (faucet.address_max)"
             raise Refused("faucet-address-limit", text)
-        if book.asked_since(day_ago, network) >= limits.network_day_max:
+        if book.count_since(day_ago, network) >= limits.network_day_max:
             text = f"{network} has asked {limits.network_day_max} times today (faucet.network_day_max)"
             raise Refused("faucet-client-limit", text)
         granted, share = book.given_since(day_ago), limits.network_max or NETWORK_REQUESTS * limits.request_max
@@ -176,7 +175,7 @@ class Faucet:
         try:
             return await self._host.submit(raw)
         except Refused as refusal:
-            if refusal.reason in _UNDECIDED:
+            if refusal.reason in _OUTCOME_UNKNOWN:
                 raise
             self._book.forget(grant_id)
             raise _client_refusal(refusal) from None
@@ -196,7 +195,7 @@ class Faucet:
         try:
             return await self._host.submit(grant.raw)
         except Refused as refusal:
-            if refusal.reason not in self._payer.overtaken:  # the reasons that mean a spent nonce or coin
+            if refusal.reason not in self._payer.already_spent_reasons:
                 raise
             if view.locate(transaction_hash) is not None:  # a block has come meanwhile, and has it
                 return transaction_hash

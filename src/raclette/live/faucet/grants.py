@@ -20,12 +20,12 @@ from raclette.store.contract import Batch, Store, Table
 
 DAY = 24 * HOUR
 # How long a grant is remembered. After that it no longer counts towards limits, and its request can be paid again.
-REMEMBERED = 30 * DAY
+RETENTION = 30 * DAY
 # The most grants remembered, at 300 bytes each. A full book evicts its smallest grants, so a flood of tiny ones cannot
 # block the faucet.
 GRANTS_MAX = 20_000
-# A full book evicts about 1 / LEAVING_PART of its grants at once, since finding the smallest takes milliseconds.
-LEAVING_PART = 200
+# A full book evicts about 1 / EVICTION_DIVISOR of its grants at once, since finding the smallest takes milliseconds.
+EVICTION_DIVISOR = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ class _Recent:
 
 
 class GrantBook:
-    """The grants of the last 30 days (`REMEMBERED`) by `request_id`, in memory and in the node's database."""
+    """The grants of the last 30 days (`RETENTION`) by `request_id`, in memory and in the node's database."""
 
     def __init__(self, store: Store) -> None:
         """Load the stored grants. Raises StoreDamaged."""
@@ -119,7 +119,7 @@ class GrantBook:
         self._remove(request)
         if len(self._grants) >= GRANTS_MAX:
             by_amount = sorted(self._grants, key=lambda key: (self._grants[key].amount, self._grants[key].at, key))
-            for evicted in by_amount[: 1 + GRANTS_MAX // LEAVING_PART]:
+            for evicted in by_amount[: 1 + GRANTS_MAX // EVICTION_DIVISOR]:
                 self._remove(evicted)
                 batch.delete(Table.META, GRANTS + evicted)
         self._grants[request] = grant
@@ -134,7 +134,7 @@ class GrantBook:
         batch.delete(Table.META, GRANTS + request)
         self._store.write(batch)
 
-    def bound(self, now: int) -> None:
+    def clamp_future_times(self, now: int) -> None:
         """Reset grant times in the future, from a clock that was ahead, to `now`."""
         for request, grant in [(key, grant) for key, grant in self._grants.items() if grant.at > now]:
             self.keep(request, replace(grant, at=now))
@@ -158,14 +158,14 @@ class GrantBook:
 
     def given_since(self, time: int, network: str | None = None) -> int:
         """Return the wei granted since `time` (rounded up to a minute), in total or to one network."""
-        recent = self._since(time)
+        recent = self._totals_since(time)
         return recent.amount if network is None else recent.amounts[network]
 
-    def asked_since(self, time: int, network: str) -> int:
+    def count_since(self, time: int, network: str) -> int:
         """Count the grants to a network since `time` (rounded up to a minute)."""
-        return self._since(time).requests[network]
+        return self._totals_since(time).requests[network]
 
-    def _since(self, time: int) -> _Recent:
+    def _totals_since(self, time: int) -> _Recent:
         """Return the totals since `time`, rounded up to a minute so that calls within a minute share one recount."""
         since = -(-time // MINUTE) * MINUTE
         if self._recent.since != since:

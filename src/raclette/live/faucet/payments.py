@@ -19,7 +19,7 @@ class Payer(Protocol):
     """Signer of one account's payments."""
 
     # The values of `Refused.reason` which mean that a submitted payment's nonce or coin is already spent.
-    overtaken: frozenset[str]
+    already_spent_reasons: frozenset[str]
 
     def fee(self) -> int:
         """Return the fee of a payment, in wei."""
@@ -34,7 +34,7 @@ class AccountPayer:
     It offers `lasting_fee` per gas: the base fee as it would be after several more full blocks.
     """
 
-    overtaken = frozenset({"nonce-too-low"})
+    already_spent_reasons = frozenset({"nonce-too-low"})
 
     def __init__(self, view: NodeView, key: AccountKey) -> None:
         self._view, self._key = view, key

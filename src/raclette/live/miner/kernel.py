@@ -27,9 +27,9 @@ LOW_BITS = 32
 LOW_SPAN = 1 << LOW_BITS
 NONCE_SPAN = 1 << 64
 # Lanes of the kernel that uses SHA-256 instructions. More would compete for registers.
-ABREAST = 2
+SHA_INSTRUCTION_LANES = 2
 # Nonces in one benchmark run of `fastest`: a millisecond or two.
-TRIED = 1 << 14
+BENCHMARK_NONCES = 1 << 14
 
 
 class Kernel(Protocol):
@@ -126,16 +126,16 @@ def native_lanes() -> int:
     return 8 if features.get("avx2") else 4
 
 
-def by_instructions(cache: Path | None) -> VectorKernel:
+def make_sha_kernel(cache: Path | None) -> VectorKernel:
     """Return the kernel for SHA-256 instructions (most of AMD's, Intel's since 2019). Raises KernelUnavailable."""
     if not load_llvm().get_host_cpu_features().get("sha"):
         raise KernelUnavailable("this processor has no instructions for SHA-256")
     from raclette.live.miner import sha_instructions_ir
 
-    return VectorKernel(ABREAST, cache, sha_instructions_ir.search_module, "llvm-sha")
+    return VectorKernel(SHA_INSTRUCTION_LANES, cache, sha_instructions_ir.search_module, "llvm-sha")
 
 
-def ways(features: Mapping[str, bool]) -> Sequence[str]:
+def candidate_kinds(features: Mapping[str, bool]) -> Sequence[str]:
     """Return the candidate kernels for these processor features. SHA instructions beat all vectors but AVX-512."""
     if not features.get("sha"):
         return ("vectors",)
@@ -147,7 +147,7 @@ def fastest(kernels: Sequence[Kernel], clock: Callable[[], float] = time.thread_
 
     def seconds(kernel: Kernel) -> float:
         began = clock()
-        kernel.search(bytes(PREHASH_BYTES), target=0, start_nonce=0, count=TRIED)  # no hash meets this target
+        kernel.search(bytes(PREHASH_BYTES), target=0, start_nonce=0, count=BENCHMARK_NONCES)  # never finds one
         return clock() - began
 
     return kernels[0] if len(kernels) == 1 else min(kernels, key=lambda kernel: min(seconds(kernel) for _ in range(3)))
@@ -166,8 +166,8 @@ def make_kernel(lanes: int | None = None, cache: Path | None = None, *, compiled
             return VectorKernel(lanes, cache)
         return fastest(
             [
-                by_instructions(cache) if way == "instructions" else VectorKernel(native_lanes(), cache)
-                for way in ways(load_llvm().get_host_cpu_features())
+                make_sha_kernel(cache) if kind == "instructions" else VectorKernel(native_lanes(), cache)
+                for kind in candidate_kinds(load_llvm().get_host_cpu_features())
             ]
         )
     except KernelUnavailable:

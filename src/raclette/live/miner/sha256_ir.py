@@ -45,7 +45,7 @@ def _root(value: int, degree: int) -> int:
     return low
 
 
-# First 32 bits of the fractional parts of the cube roots of the first 64 primes, and of the square roots of 8.
+# The first 32 fractional bits of the cube roots of the first 64 primes, and of the square roots of the first 8 primes.
 ROUND_CONSTANTS = [_root(prime << 96, 3) & _MASK for prime in _primes(64)]
 INITIAL_STATE = [_root(prime << 64, 2) & _MASK for prime in _primes(8)]
 
@@ -100,7 +100,7 @@ class Emitter:
         """Emit a bitwise exclusive or."""
         return self._combine(a, b, lambda x, y: x ^ y, "xor")
 
-    def both(self, a: Value, b: Value) -> Value:
+    def and_(self, a: Value, b: Value) -> Value:
         """Emit a bitwise and."""
         return self._combine(a, b, lambda x, y: x & y, "and_")
 
@@ -175,10 +175,10 @@ def compress(emit: Emitter, message: Sequence[Value], rounds: int = 64) -> list[
         if index >= 16:
             words.append(_schedule(emit, words, index))
         big_sigma1 = _sigma(emit, e, (6, 11), emit.rotate(e, 25))
-        choose = emit.xor(g, emit.both(e, emit.xor(f, g)))
+        choose = emit.xor(g, emit.and_(e, emit.xor(f, g)))
         t1 = emit.add(h, big_sigma1, choose, constant(ROUND_CONSTANTS[index]), words[index])
         big_sigma0 = _sigma(emit, a, (2, 13), emit.rotate(a, 22))
-        majority = emit.xor(emit.both(a, b), emit.both(c, emit.xor(a, b)))
+        majority = emit.xor(emit.and_(a, b), emit.and_(c, emit.xor(a, b)))
         a, b, c, d, e, f, g, h = emit.add(t1, big_sigma0, majority), a, b, c, emit.add(d, t1), e, f, g
     return [emit.add(old, new) for old, new in zip(initial, (a, b, c, d, e, f, g, h), strict=True)]
 

@@ -1,6 +1,6 @@
 """The persistent registry of peers (the *book*), in the store's PEERS table.
 
-The tracker (the peer discovery server) keeps one, and each of its clients a local copy. A *page* is one peer's
+The tracker (the peer discovery server) keeps one, and each of its clients a local copy. Each peer has a
 `PeerEntry`, with its signed *record* of name and address. A peer is either present (*listed*) or *away*; it holds its
 name in both states. A *namesake* is a peer that appended its id to a taken name (`namesakes.py`). Methods change the
 memory at once and add their writes to a `batch`, which the caller must apply.
@@ -22,7 +22,7 @@ from raclette.primitives.errors import PeerFault, StoreDamaged
 from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.store.contract import Batch, Reader, Table
 
-# Prefixes of store keys, each followed by a node id: for its page, and for the flag that it is a newcomer.
+# Prefixes of store keys, each followed by a node id: for its entry, and for the flag that it is a newcomer.
 PAGE_PREFIX = b"tracker/"
 NEWCOMER_PREFIX = b"newcomer/"
 # Answered pings after which a peer counts as established: an hour, at one every 30 seconds.
@@ -31,11 +31,11 @@ ANSWERS_MIN = 120
 
 @dataclass(slots=True)
 class PeerEntry:
-    """One peer's page. Only `record`, `listed` and `seen` are stored."""
+    """One peer's entry. Only `record`, `listed` and `seen` are stored."""
 
     record: PeerRecord
     listed: bool
-    # The time of the last contact (ns). On disk it is updated only when the page is written.
+    # The time of the last contact (ns). On disk it is updated only when the entry is written.
     seen: int
     # Pings since the last contact.
     asked: int = 0
@@ -52,7 +52,7 @@ class PeerEntry:
 
     @classmethod
     def decode(cls, data: bytes, chain_id: int) -> "PeerEntry":
-        """Decode a stored page. Raises PeerFault."""
+        """Decode a stored entry. Raises PeerFault."""
         record, listed, seen = rlp.decode_list(data, 3)
         message = wire.PeerRecord()
         message.ParseFromString(as_bytes(record))
@@ -60,11 +60,11 @@ class PeerEntry:
 
 
 class PeerBook:
-    """All pages, by node id and by name."""
+    """All entries, by node id and by name."""
 
     def __init__(self, reader: Reader, chain_id: int, records_max: int) -> None:
-        """Load the stored pages. Raises StoreDamaged."""
-        self._pages: dict[bytes, PeerEntry] = {}
+        """Load the stored entries. Raises StoreDamaged."""
+        self._entries: dict[bytes, PeerEntry] = {}
         # Normalised name (`name_key`) -> the node id of its holder.
         self._names: dict[str, bytes] = {}
         # The normalised name that namesakes wanted -> their node ids.
@@ -81,33 +81,33 @@ class PeerBook:
         self._records_max = records_max
         for key, value in reader.scan(Table.PEERS, PAGE_PREFIX, PAGE_PREFIX + b"\xff" * 33):
             try:
-                page = PeerEntry.decode(value, chain_id)
+                entry = PeerEntry.decode(value, chain_id)
             except (PeerFault, ProtobufError) as error:
                 raise StoreDamaged(f"table peers, key {key.hex()}: {error}") from error
-            if page.record.node_id in newcomers:
-                page.answers = 0
-            self._index(page)
+            if entry.record.node_id in newcomers:
+                entry.answers = 0
+            self._index(entry)
 
     def __len__(self) -> int:
-        return len(self._pages)
+        return len(self._entries)
 
     @property
     def listed_count(self) -> int:
         """Peers that are present."""
         return len(self._listed)
 
-    def page(self, node_id: bytes) -> PeerEntry | None:
-        """Return the peer's page, if any."""
-        return self._pages.get(node_id)
+    def entry(self, node_id: bytes) -> PeerEntry | None:
+        """Return the peer's entry, if any."""
+        return self._entries.get(node_id)
 
     def record(self, node_id: bytes) -> PeerRecord:
         """Return the record of a peer that is in the book."""
-        return self._pages[node_id].record
+        return self._entries[node_id].record
 
     def by_name(self, name: str) -> PeerRecord | None:
         """Return the record with this name, present or away."""
         node_id = self._names.get(name_key(name))
-        return self._pages[node_id].record if node_id is not None else None
+        return self._entries[node_id].record if node_id is not None else None
 
     def namesakes(self, name: str) -> list[PeerRecord]:
         """Return a record for each account whose peer was renamed because this name was taken, present or away.
@@ -130,117 +130,117 @@ class PeerBook:
         at = bisect_right(self._listed, node_id)
         return self._listed[at : at + count]
 
-    def ask_all(self, questions_max: int, batch: Batch) -> list[PeerEntry]:
-        """Count a round of pings to the present peers; return those that have left `questions_max` unanswered.
+    def count_ping_round(self, pings_max: int, batch: Batch) -> list[PeerEntry]:
+        """Count a round of pings to the present peers; return those that have left `pings_max` unanswered.
 
         A newcomer that was heard from since the previous round is credited with one answer.
         """
         silent = []
-        for page in map(self._pages.__getitem__, self._listed):
-            if page.asked >= questions_max:
-                silent.append(page)
-            elif page.asked == 0 and page.answers < ANSWERS_MIN:
-                page.answers += 1
-                if page.answers == ANSWERS_MIN:
-                    batch.delete(Table.PEERS, NEWCOMER_PREFIX + page.record.node_id)
-            page.asked += 1
+        for entry in map(self._entries.__getitem__, self._listed):
+            if entry.asked >= pings_max:
+                silent.append(entry)
+            elif entry.asked == 0 and entry.answers < ANSWERS_MIN:
+                entry.answers += 1
+                if entry.answers == ANSWERS_MIN:
+                    batch.delete(Table.PEERS, NEWCOMER_PREFIX + entry.record.node_id)
+            entry.asked += 1
         return silent
 
-    def objection(self, record: PeerRecord, *, insists: bool = False) -> PeerFault | None:
+    def refusal_for(self, record: PeerRecord, *, allow_stale: bool = False) -> PeerFault | None:
         """Return why the record must be refused ("stale", "name-taken" or "tracker-full"), or None.
 
-        A record is stale if it differs from the known one without a higher sequence number. `insists` skips that check.
+        A record is stale if it differs from the known one without a higher sequence number.
         """
-        page = self._pages.get(record.node_id)
+        entry = self._entries.get(record.node_id)
         # Compare digests, which cover only the signed fields. The tracker adds the unsigned field `seen_at`, which
         # records stored by releases before 0.21 lack.
-        stale = page is not None and record.sequence <= page.record.sequence and record.digest != page.record.digest
-        if page is not None and stale and not insists:
-            return PeerFault("stale", f"sequence {record.sequence}, known is {page.record.sequence}")
+        stale = entry is not None and record.sequence <= entry.record.sequence and record.digest != entry.record.digest
+        if entry is not None and stale and not allow_stale:
+            return PeerFault("stale", f"sequence {record.sequence}, known is {entry.record.sequence}")
         owner = self._names.get(name_key(record.name))
         if owner is not None and owner != record.node_id:
             return PeerFault("name-taken", f"{record.name} belongs to {owner.hex()[:16]}")
-        if page is None and len(self._pages) >= self._records_max and self._evictable() is None:
-            return PeerFault("tracker-full", f"{len(self._pages)} peers")
+        if entry is None and len(self._entries) >= self._records_max and self._evictable() is None:
+            return PeerFault("tracker-full", f"{len(self._entries)} peers")
         return None
 
     def enter(self, record: PeerRecord, now: int, batch: Batch) -> None:
-        """Store the record and list its peer; check `objection` first. A full book evicts an absent newcomer."""
-        older = self._pages.get(record.node_id)
+        """Store the record and list its peer; check `refusal_for` first. A full book evicts an absent newcomer."""
+        older = self._entries.get(record.node_id)
         if older is not None:
             self._unindex(older)
-        elif len(self._pages) >= self._records_max and (away := self._evictable()) is not None:
+        elif len(self._entries) >= self._records_max and (away := self._evictable()) is not None:
             self._remove(away, batch)
-        page = PeerEntry(record, listed=True, seen=now, answers=0 if older is None else older.answers)
+        entry = PeerEntry(record, listed=True, seen=now, answers=0 if older is None else older.answers)
         if older is None:
             batch.put(Table.PEERS, NEWCOMER_PREFIX + record.node_id, b"\x01")
-        self._index(page)
-        batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, page.encode())
+        self._index(entry)
+        batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, entry.encode())
 
-    def strike(self, page: PeerEntry, batch: Batch, *, silent: bool = False) -> None:
+    def delist(self, entry: PeerEntry, batch: Batch, *, silent: bool = False) -> None:
         """Mark a peer as away. `silent` means that it has stopped answering, rather than announced that it leaves."""
-        self._unindex(page)
-        page.listed, page.silent = False, silent
-        self._index(page)
-        batch.put(Table.PEERS, PAGE_PREFIX + page.record.node_id, page.encode())
+        self._unindex(entry)
+        entry.listed, entry.silent = False, silent
+        self._index(entry)
+        batch.put(Table.PEERS, PAGE_PREFIX + entry.record.node_id, entry.encode())
 
     def release_name(self, record: PeerRecord, batch: Batch) -> bytes | None:
         """Remove another peer that has this record's name, and return its id."""
         owner = self._names.get(name_key(record.name))
         if owner is None or owner == record.node_id:
             return None
-        self._remove(self._pages[owner], batch)
+        self._remove(self._entries[owner], batch)
         return owner
 
     def forget_before(self, time: int, batch: Batch) -> None:
-        """Remove those away since before `time`; their names are free again."""
-        for page in [page for page in self._pages.values() if not page.listed and page.seen < time]:
-            self._remove(page, batch)
+        """Remove the peers that have been away since before `time`; their names are free again."""
+        for entry in [entry for entry in self._entries.values() if not entry.listed and entry.seen < time]:
+            self._remove(entry, batch)
 
     def touch(self, node_id: bytes, now: int) -> None:
         """Record a contact with the peer."""
-        page = self._pages.get(node_id)
-        if page is not None:
-            page.seen, page.asked = now, 0
+        entry = self._entries.get(node_id)
+        if entry is not None:
+            entry.seen, entry.asked = now, 0
 
-    def touch_all(self, now: int) -> None:
+    def discount_downtime(self, now: int) -> None:
         """Shift contact times after a restart, so that the tracker's downtime or a clock jump is no peer's absence."""
-        downtime = now - max((page.seen for page in self._pages.values()), default=now)
-        for page in self._pages.values():
-            page.seen = now if page.listed else min(page.seen + max(0, downtime), now)
+        downtime = now - max((entry.seen for entry in self._entries.values()), default=now)
+        for entry in self._entries.values():
+            entry.seen = now if entry.listed else min(entry.seen + max(0, downtime), now)
 
     def _evictable(self) -> PeerEntry | None:
-        """Return the page to evict: of the absent newcomers with the fewest answers, the last to leave."""
-        return self._pages[next(reversed(self._absent[min(self._absent)]))] if self._absent else None
+        """Return the entry to evict: of the absent newcomers with the fewest answers, the last to leave."""
+        return self._entries[next(reversed(self._absent[min(self._absent)]))] if self._absent else None
 
-    def _remove(self, page: PeerEntry, batch: Batch) -> None:
-        self._unindex(page)
-        batch.delete(Table.PEERS, PAGE_PREFIX + page.record.node_id)
-        batch.delete(Table.PEERS, NEWCOMER_PREFIX + page.record.node_id)
+    def _remove(self, entry: PeerEntry, batch: Batch) -> None:
+        self._unindex(entry)
+        batch.delete(Table.PEERS, PAGE_PREFIX + entry.record.node_id)
+        batch.delete(Table.PEERS, NEWCOMER_PREFIX + entry.record.node_id)
 
-    def _index(self, page: PeerEntry) -> None:
-        self._pages[page.record.node_id] = page
-        self._names[name_key(page.record.name)] = page.record.node_id
-        if (wanted := wanted_by(page.record)) is not None:
-            self._renamed.setdefault(wanted, set()).add(page.record.node_id)
-        if page.listed:
-            insort(self._listed, page.record.node_id)
-        elif page.answers < ANSWERS_MIN:
-            self._absent.setdefault(page.answers, {})[page.record.node_id] = None
+    def _index(self, entry: PeerEntry) -> None:
+        self._entries[entry.record.node_id] = entry
+        self._names[name_key(entry.record.name)] = entry.record.node_id
+        if (wanted := wanted_by(entry.record)) is not None:
+            self._renamed.setdefault(wanted, set()).add(entry.record.node_id)
+        if entry.listed:
+            insort(self._listed, entry.record.node_id)
+        elif entry.answers < ANSWERS_MIN:
+            self._absent.setdefault(entry.answers, {})[entry.record.node_id] = None
 
-    def _unindex(self, page: PeerEntry) -> None:
-        del self._pages[page.record.node_id]
+    def _unindex(self, entry: PeerEntry) -> None:
+        del self._entries[entry.record.node_id]
         # Names that an older release stored may have the same `name_key`, so the index may point to another peer.
-        if self._names.get(name := name_key(page.record.name)) == page.record.node_id:
+        if self._names.get(name := name_key(entry.record.name)) == entry.record.node_id:
             del self._names[name]
-        if (wanted := wanted_by(page.record)) is not None:
-            self._renamed[wanted].remove(page.record.node_id)
+        if (wanted := wanted_by(entry.record)) is not None:
+            self._renamed[wanted].remove(entry.record.node_id)
             if not self._renamed[wanted]:
                 del self._renamed[wanted]
-        if page.listed:
-            del self._listed[bisect_left(self._listed, page.record.node_id)]
-        elif page.answers < ANSWERS_MIN:
-            away = self._absent[page.answers]
-            del away[page.record.node_id]
+        if entry.listed:
+            del self._listed[bisect_left(self._listed, entry.record.node_id)]
+        elif entry.answers < ANSWERS_MIN:
+            away = self._absent[entry.answers]
+            del away[entry.record.node_id]
             if not away:
-                del self._absent[page.answers]
+                del self._absent[entry.answers]

@@ -62,9 +62,9 @@ USEFUL_MAX = 8
 # The number of validators that a non-validator dials. An attacker can register many peers, but no validator.
 VALIDATORS_MIN = 4
 # How often useful peers are noted, and how often missing links are dialled and unreachable neighbours replaced.
-REVIEW_SECONDS, LOOK_SECONDS = 30.0, 1.0
+STORE_USEFUL_SECONDS, CHECK_SECONDS = 30.0, 1.0
 # If the timer of `_review` is this late, this process was suspended, and its neighbours are not to blame.
-PAUSE_SECONDS = 10.0
+SUSPENDED_SECONDS = 10.0
 # Store key of the tracker's policy.
 _POLICY_KEY = b"policy"
 # Store key of our last record's sequence number. The tracker refuses a record without a higher one as "stale".
@@ -139,10 +139,10 @@ class TrackerClient:
         self._unconfirmed: set[bytes] = set()
         self._has_whole_list = False  # no request of the latest `refresh` has gone unanswered
         self._has_joined = False  # unlike `joined`, this stays set when the link is lost
-        self._noted_at = 0.0  # when `_note_useful` last ran
+        self._useful_stored_at = 0.0
         self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
         # Requests that await the tracker's answer, by their id (the wire field `question`).
-        self._questions: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
+        self._open_requests: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
         self._request_ids = itertools.count(1)
         self._is_linked = False
         self._rejoin_timer: asyncio.TimerHandle | None = None
@@ -159,7 +159,7 @@ class TrackerClient:
         self._transport.want(self.membership.tracker)  # the transport dials it, and redials after each loss
         useful, neighbours = self._stored_ids(_USEFUL_KEY), self._stored_ids(_NEIGHBOURS_KEY)
         for node_id in self._book.listed():
-            if node_id in useful or self._is_needed(node_id):
+            if node_id in useful or self._is_fellow_validator(node_id):
                 self._reserve(self._book.record(node_id))
         former = [address for address in self._addresses() if not neighbours or address.node_id in neighbours]
         # If they do not all fit, fill only half of the places, and leave the rest to the tracker's choice.
@@ -168,19 +168,19 @@ class TrackerClient:
         self._neighbours.choose(former, count=min(count, self._dials_max))
         loop = asyncio.get_running_loop()
         self._fallback_timer = loop.call_later(ALONE_SECONDS, self._dial_without_tracker)
-        self._review_timer, self._noted_at = loop.call_later(LOOK_SECONDS, self._review), loop.time()
+        self._review_timer, self._useful_stored_at = loop.call_later(CHECK_SECONDS, self._review), loop.time()
 
     def stop(self) -> None:
         """Tell the tracker that we leave."""
         for timer in (self._rejoin_timer, self._fallback_timer, self._review_timer, self._list_task):
             if timer is not None:
                 timer.cancel()
-        self._note_useful()
+        self._store_useful_peers()
         if self._is_linked:
             sequence = self._next_sequence()
             digest = leave_digest(self.membership.chain_id, self._signer.public_key, sequence)
-            self._say(leave=wire.Leave(sequence=sequence, signature=self._signer.sign(digest)))
-        for question in tuple(self._questions.values()):
+            self._send(leave=wire.Leave(sequence=sequence, signature=self._signer.sign(digest)))
+        for question in tuple(self._open_requests.values()):
             question.cancel()
 
     def directory(self) -> tuple[PeerRecord, ...]:
@@ -206,16 +206,16 @@ class TrackerClient:
         If the name has no holder, the first namesake stands in. Return None if there is neither.
         A peer whose name is taken joins under that name with the beginning of its id appended (`with_id`).
         """
-        holder, namesakes = await self._claimants(name)
+        holder, namesakes = await self._holder_and_namesakes(name)
         shown = [_to_json(record) for record in (holder, *namesakes) if record is not None]
         return shown[0] | {"namesakes": shown[1:]} if shown else None
 
     async def resolve(self, name: str) -> PeerRecord | None:
         """Resolve a name at the tracker, or in the local directory if that does not answer."""
-        holder, _ = await self._claimants(name)
+        holder, _ = await self._holder_and_namesakes(name)
         return holder
 
-    async def _claimants(self, name: str) -> tuple[PeerRecord | None, list[PeerRecord]]:
+    async def _holder_and_namesakes(self, name: str) -> tuple[PeerRecord | None, list[PeerRecord]]:
         """Return the holder of a name and the peers that were renamed from it, whether they are present or away."""
         answer = await self._ask(resolve=wire.Resolve(question=next(self._request_ids), name=name))
         if answer is not None:
@@ -305,11 +305,11 @@ class TrackerClient:
                 case "announce":
                     self._on_announce(message.announce)
                 case "alive":
-                    self._say(alive=wire.Alive(nonce=message.alive.nonce, answer=True))
+                    self._send(alive=wire.Alive(nonce=message.alive.nonce, answer=True))
                 case "resolved":
-                    self._answer(message.resolved.question, message)
+                    self._complete_request(message.resolved.question, message)
                 case "listed":
-                    self._answer(message.listed.question, message)
+                    self._complete_request(message.listed.question, message)
         except PeerFault as fault:
             _log.warning("tracker-fault", reason=fault.reason, detail=fault.detail)
 
@@ -340,10 +340,11 @@ class TrackerClient:
         )
         # If the user has set no address, `locate` asks the tracker to add the one that it sees (`seen_at`).
         is_derived = not membership.host and self._transport.finds_address
-        self._say(join=wire.Join(record=record.signed(self._signer).to_wire(), locate=is_derived))
+        self._send(join=wire.Join(record=record.signed(self._signer).to_wire(), locate=is_derived))
 
     def _on_joined(self, msg: wire.Joined) -> None:
         """Handle the answer to a join: retry after a refusal, or else dial the neighbours and read the list."""
+        # The chained comparison holds for the first "stale" in a row.
         if msg.refused == "stale" != self.refusal and (known := _KNOWN_SEQUENCE.search(msg.detail)) is not None:
             # An earlier record of ours came from a clock that was ahead. Retry once immediately, then as after any
             # refusal.
@@ -369,14 +370,14 @@ class TrackerClient:
         self.refusal = "" if self.name == self.membership.name else "name-taken"
         _log.info("tracker-joined", name=self.name, neighbours=len(msg.neighbours))
         self._policy, self._unconfirmed = _read_policy(msg.policy), set(self._book.listed())
-        self._link_with(msg)
+        self._dial_assigned(msg)
         self._has_joined = True
         # Announcements cover only later changes, so read the list to learn of the peers that joined before us.
         if self._list_task is not None:
             self._list_task.cancel()
         self._list_task = asyncio.get_running_loop().create_task(self._read_directory())
 
-    def _link_with(self, reply: wire.Joined) -> None:
+    def _dial_assigned(self, reply: wire.Joined) -> None:
         """Dial the neighbours that the tracker has chosen, and keep them for the next start."""
         known, assigned, neighbours = self._addresses(), [], []
         for message in reply.neighbours[:NEIGHBOURS_MAX]:
@@ -384,10 +385,10 @@ class TrackerClient:
             if record is None:
                 continue
             neighbours.append(record.node_id)
-            if self._is_needed(record.node_id):
+            if self._is_fellow_validator(record.node_id):
                 self._reserve(record)
             elif record.address is not None and record.node_id not in self._configured:
-                assigned.append(_candidate(record))
+                assigned.append(_address_for_draw(record))
         # If the tracker names more peers than can be dialled, it does not get to choose them all.
         sources = [assigned, known] if len(assigned) > self._neighbours.places_max else [assigned]
         # After the first join, cap the total by the policy: each restart of the tracker would otherwise add links.
@@ -419,11 +420,11 @@ class TrackerClient:
     def _addresses(self) -> list[PeerAddress]:
         """Return the addresses in the directory, except those of configured peers."""
         records = (self._book.record(node_id) for node_id in self._book.listed() if node_id not in self._configured)
-        return [_candidate(record) for record in records if record.address is not None]
+        return [_address_for_draw(record) for record in records if record.address is not None]
 
     def _locate(self, address: PeerAddress) -> tuple[PeerAddress, ...]:
         """Return all addresses of a listed peer, as they are valid from here."""
-        entry = self._book.page(address.node_id)  # the peer's entry in the directory
+        entry = self._book.entry(address.node_id)
         return (entry is not None and entry.record.addresses(self.membership.tracker.host)) or (address,)
 
     def _is_beside_tracker(self, node_id: bytes) -> bool:
@@ -437,26 +438,25 @@ class TrackerClient:
         return listed if self._policy is None else self._policy.count(listed)
 
     def _review(self) -> None:
-        """Redial abandoned neighbours, replace unreachable ones and add missing ones, every `LOOK_SECONDS`."""
+        """Redial abandoned neighbours, replace unreachable ones and add missing ones, every `CHECK_SECONDS`."""
         loop, neighbours = asyncio.get_running_loop(), self._neighbours
-        if self._review_timer is not None and loop.time() - self._review_timer.when() > PAUSE_SECONDS:
-            neighbours.excuse()  # restarts the neighbours' timeouts
-        self._review_timer = loop.call_later(LOOK_SECONDS, self._review)
-        # A neighbour is `abandoned` if another component has told the transport to stop dialling it. `move` dials
-        # again.
-        for entry in map(self._book.page, neighbours.abandoned()):
+        if self._review_timer is not None and loop.time() - self._review_timer.when() > SUSPENDED_SECONDS:
+            neighbours.reset_timeouts()
+        self._review_timer = loop.call_later(CHECK_SECONDS, self._review)
+        # A neighbour is `abandoned` if another component has told the transport to stop dialling it.
+        for entry in map(self._book.entry, neighbours.abandoned()):
             if entry is not None and entry.record.address is not None:
-                neighbours.move(entry.record.address)
+                neighbours.redial_at(entry.record.address)
         neighbours.review(self._addresses, self._is_beside_tracker)
         if self._policy is not None:
             neighbours.fill(self._addresses, self._dials_max, is_all=self._policy.kind == "all")
         elif not neighbours.linked():  # an older tracker does not name its policy
             neighbours.fill(self._addresses, THIRD_MIN)  # three peers, the minimum of the policy "third"
-        if loop.time() - self._noted_at >= REVIEW_SECONDS:
-            self._noted_at = loop.time()
-            self._note_useful()
+        if loop.time() - self._useful_stored_at >= STORE_USEFUL_SECONDS:
+            self._useful_stored_at = loop.time()
+            self._store_useful_peers()
 
-    def _note_useful(self) -> None:
+    def _store_useful_peers(self) -> None:
         """Keep the ids of the most useful linked peers for the next start."""
         peers = [link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE]
         useful = sorted((peer for peer in peers if self._usefulness(peer)), key=self._usefulness, reverse=True)
@@ -483,9 +483,9 @@ class TrackerClient:
         record = PeerRecord.from_wire(announcement.record, self.membership.chain_id)
         if announcement.gone:
             self._forget(record)
-        elif self._learn(announcement.record) is not None and self._is_needed(record.node_id):
+        elif self._learn(announcement.record) is not None and self._is_fellow_validator(record.node_id):
             self._reserve(record)
-        self._say(ack=wire.Ack(ids=[announcement.id]))
+        self._send(ack=wire.Ack(ids=[announcement.id]))
 
     def _learn(self, message: wire.PeerRecord) -> PeerRecord | None:
         """Store and return a valid record that is not outdated; return None otherwise."""
@@ -497,11 +497,11 @@ class TrackerClient:
         if record.node_id == self._signer.public_key:
             return None
         self._unconfirmed.discard(record.node_id)
-        entry = self._book.page(record.node_id)
+        entry = self._book.entry(record.node_id)
         if entry is not None and entry.listed and entry.record == record:
             return record
-        objection = self._book.objection(record)  # why the directory would refuse the record, or None
-        if objection is not None and objection.reason != "name-taken":
+        refusal = self._book.refusal_for(record)
+        if refusal is not None and refusal.reason != "name-taken":
             return None
         batch = Batch()
         # The tracker decides who holds a name. If we know another holder, the tracker has forgotten that peer, as one
@@ -511,21 +511,21 @@ class TrackerClient:
         self._book.enter(record, time.time_ns(), batch)
         self._store.write(batch)
         if record.address is not None:
-            self._neighbours.move(record.address)  # updates the address if the peer is a neighbour
+            self._neighbours.redial_at(record.address)  # updates the address if the peer is a neighbour
         return record
 
     def _forget(self, record: PeerRecord) -> None:
         """Delist a peer that has left, unless it has returned since."""
-        entry = self._book.page(record.node_id)
+        entry = self._book.entry(record.node_id)
         if entry is not None and entry.listed and entry.record.sequence <= record.sequence:
             self._delist([record.node_id])
 
     def _delist(self, peers: Iterable[bytes]) -> None:
-        """Mark the peers as away (`strike`) and stop dialling them. Delete absent peers last seen over an hour ago."""
+        """Mark the peers as away and stop dialling them. Delete absent peers last seen over an hour ago."""
         batch = Batch()
-        for entry in map(self._book.page, peers):
+        for entry in map(self._book.entry, peers):
             if entry is not None and entry.listed:
-                self._book.strike(entry, batch)
+                self._book.delist(entry, batch)
                 self._stop_dialling(entry.record.node_id)
         if len(batch):
             self._book.forget_before(time.time_ns() - 60 * MINUTE, batch)
@@ -533,10 +533,10 @@ class TrackerClient:
 
     def _stop_dialling(self, node_id: bytes) -> None:
         """Give a peer up. Validators are still dialled, since consensus needs them as soon as they return."""
-        if not self._is_needed(node_id) and node_id not in self._configured:
+        if not self._is_fellow_validator(node_id) and node_id not in self._configured:
             self._neighbours.forget(node_id)
 
-    def _is_needed(self, node_id: bytes) -> bool:
+    def _is_fellow_validator(self, node_id: bytes) -> bool:
         """Return whether consensus needs a link with this peer: both it and this node are validators."""
         return self._is_validator(node_id) and self._is_validator(self._signer.public_key)
 
@@ -544,7 +544,7 @@ class TrackerClient:
         if record.address is not None and record.node_id not in self._configured:
             self._neighbours.reserve(record.address)
 
-    def _say(self, **body: object) -> None:
+    def _send(self, **body: object) -> None:
         """Send the tracker a frame whose body is the one keyword argument, in the send queue of middle priority."""
         peer = self.membership.tracker.node_id
         self._transport.send((peer,), Lane.BLOCKS, encode(**body), "tracker", Service.TRACKER)
@@ -555,23 +555,23 @@ class TrackerClient:
             return None
         (request,) = question.values()
         future: asyncio.Future[wire.TrackerFrame] = asyncio.get_running_loop().create_future()
-        self._questions[request.question] = future
-        self._say(**question)
+        self._open_requests[request.question] = future
+        self._send(**question)
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 return await future
         except TimeoutError:
             return None
         finally:
-            del self._questions[request.question]
+            del self._open_requests[request.question]
 
-    def _answer(self, number: int, reply: wire.TrackerFrame) -> None:
-        question = self._questions.get(number)
+    def _complete_request(self, number: int, reply: wire.TrackerFrame) -> None:
+        question = self._open_requests.get(number)
         if question is not None and not question.done():
             question.set_result(reply)
 
 
-def _candidate(record: PeerRecord) -> PeerAddress:
+def _address_for_draw(record: PeerRecord) -> PeerAddress:
     """Return the address by whose network a peer is grouped in random draws.
 
     It prefers the host that the tracker saw, since the peer is reached there whatever host it announces.

@@ -1,8 +1,8 @@
 """The tracker as a pure state machine: registers peers, assigns neighbours and announces changes.
 
 The *tracker* is the peer discovery server (spec/network.md); `service.py` feeds it events and performs its effects. Its
-*book* has an entry (`page`) for each known peer, with the peer's signed *record* of name and address. A peer that is
-present is *listed*, or a *member*; `strike` delists it. A *link* is an authenticated connection, and a peer's *network*
+*book* has an entry for each known peer, with the peer's signed *record* of name and address. A peer that is
+present is *listed*, or a *member*. A *link* is an authenticated connection, and a peer's *network*
 is its IPv4 /24 or IPv6 /64. A *sweep* is the periodic round of pings. Times are in nanoseconds.
 
 A peer joins with a signed record and is announced to all members, and again when it leaves or falls silent.
@@ -39,7 +39,7 @@ _OUTBOX = "outbox/"
 NOT_JOINED = "not-joined"
 _VERIFIER = Ed25519Verifier()
 # Estimated CPU seconds that one announcement costs per member.
-ANNOUNCING = 30e-6
+ANNOUNCE_CPU_SECONDS = 30e-6
 # CPU time for announcements, per network and in total: bursts in seconds, shares of one core. With 4,000 members, a
 # network may cause ten announcements at once, and then one every two seconds.
 BUDGET = BudgetLimits(network_burst=1.2, network_share=0.06, total_burst=6.0, total_share=0.3)
@@ -183,14 +183,14 @@ class TrackerMachine:
         self._effects: list[TrackerEffect] = []
         self._sweeps = 0
         # (recipient, the peer that is announced) -> the outbox's id of the announcement that is not yet acknowledged.
-        self._waiting: dict[tuple[bytes, bytes], bytes] = {}
+        self._unacknowledged: dict[tuple[bytes, bytes], bytes] = {}
         self._budget = PeerBudget(BUDGET, lambda: self._now / SECOND)
         # Deferred announcements: the subject's node id -> (the network to charge, its latest record).
-        self._untold: dict[bytes, tuple[str, PeerRecord]] = {}
+        self._deferred: dict[bytes, tuple[str, PeerRecord]] = {}
         for entry in self.outbox.entries():
             if isinstance(entry.destination, bytes):
                 subject = parse(entry.payload).announce.record.node_id
-                self._waiting[entry.destination, subject] = entry.content_hash
+                self._unacknowledged[entry.destination, subject] = entry.content_hash
 
     def handle(self, event: TrackerEvent) -> tuple[TrackerEffect, ...]:
         """Process one event and return its effects in order."""
@@ -199,12 +199,12 @@ class TrackerMachine:
         match event:
             case Started():
                 self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
-                self.book.touch_all(event.now)  # so that our downtime does not count as the peers' absence
-                self._emit(self.outbox.start(event.now))
+                self.book.discount_downtime(event.now)
+                self._emit_outbox(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
             case LinkUp(now, peer, network, source):
                 self._links[peer] = _Link(self._requests_burst, now, network or peer.hex(), source)
-                self._emit(self.outbox.up(now, peer))  # sends the announcements that wait for this peer
+                self._emit_outbox(self.outbox.up(now, peer))  # sends the announcements that wait for this peer
             case LinkDown(_, peer):
                 self._links.pop(peer, None)
                 self.outbox.down(peer)
@@ -215,7 +215,7 @@ class TrackerMachine:
             case Fired(_, name) if name == _NEWS:
                 self._announce_deferred()
             case Fired(now, name):
-                self._emit(self.outbox.fired(now, name.removeprefix(_OUTBOX)))
+                self._emit_outbox(self.outbox.fired(now, name.removeprefix(_OUTBOX)))
         return tuple(self._effects)
 
     def status(self) -> dict[str, Any]:
@@ -249,7 +249,7 @@ class TrackerMachine:
                 case "ack":
                     if len(message.ack.ids) > ACKS_MAX:
                         raise PeerFault("too-many-acks", str(len(message.ack.ids)))
-                    self._emit(self.outbox.acknowledged(self._now, list(message.ack.ids), peer))
+                    self._emit_outbox(self.outbox.acknowledged(self._now, list(message.ack.ids), peer))
                 case "alive":
                     pass  # `touch` has recorded the contact
                 case "resolve":
@@ -283,14 +283,14 @@ class TrackerMachine:
         # With `locate`, the peer asks us to publish the host from which it has connected, beside the one that it
         # signed.
         record = replace(record, seen_at=link.source if join.locate and record.host else "")
-        entry = self.book.page(peer)
+        entry = self.book.entry(peer)
         # A record's sequence number is a time, and must exceed the last one. A clock that was once ahead would lock its
         # node out, so the refusal "stale" names the number to exceed. Older versions just send another stale record.
-        # `insists` accepts that one, since the link proves that it comes from the key's owner.
-        refusal = self.book.objection(record, insists=link.stale)
+        # `allow_stale` accepts that one, since the link proves that it comes from the key's owner.
+        refusal = self.book.refusal_for(record, allow_stale=link.stale)
         link.stale = refusal is not None and refusal.reason == "stale"
         if refusal is not None:
-            self._say(peer, joined=wire.Joined(refused=refusal.reason, detail=refusal.detail))
+            self._send(peer, joined=wire.Joined(refused=refusal.reason, detail=refusal.detail))
             return
         if entry is None or not entry.listed or entry.record != record:
             self._enter(record, is_news=entry is None or not entry.listed or not _is_same(entry.record, record))
@@ -298,7 +298,7 @@ class TrackerMachine:
 
     def _relist_if_silent(self, peer: bytes) -> None:
         """Relist a peer that was delisted as silent, and send it neighbours as after a join."""
-        entry = self.book.page(peer)
+        entry = self.book.entry(peer)
         if entry is not None and entry.silent:
             self._enter(entry.record, is_news=True)
             self._welcome(peer)
@@ -308,7 +308,7 @@ class TrackerMachine:
         others = [other for other in self.book.listed() if other != peer]
         neighbours = [self.book.record(other).to_wire() for other in self._policy.choose(others, self._random)]
         is_complete = self._now >= self._complete_at
-        self._say(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy), complete=is_complete))
+        self._send(peer, joined=wire.Joined(neighbours=neighbours, policy=str(self._policy), complete=is_complete))
 
     def _enter(self, record: PeerRecord, *, is_news: bool) -> None:
         """Store the record and list its peer; with `is_news`, also log and announce it."""
@@ -320,7 +320,7 @@ class TrackerMachine:
             self._announce_or_defer(record)
 
     def _leave(self, peer: bytes, leave: wire.Leave) -> None:
-        entry = self.book.page(peer)
+        entry = self.book.entry(peer)
         digest = leave_digest(self.chain_id, peer, leave.sequence)
         if not _VERIFIER.holds(Claim(peer, digest, leave.signature)):
             raise PeerFault("bad-signature", "leave")
@@ -335,13 +335,13 @@ class TrackerMachine:
         holder = record.to_wire() if record is not None else None
         # Namesakes are peers that wanted this name too, and joined with their id appended to it.
         namesakes = [namesake.to_wire() for namesake in self.book.namesakes(request.name)]
-        self._say(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
+        self._send(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
 
     def _list(self, peer: bytes, request: wire.List) -> None:
         listed = self.book.listed_after(request.after, PAGE_RECORDS + 1)
         records = [self.book.record(node_id).to_wire() for node_id in listed[:PAGE_RECORDS]]
         more = len(listed) > PAGE_RECORDS
-        self._say(peer, listed=wire.Listed(question=request.question, records=records, more=more))
+        self._send(peer, listed=wire.Listed(question=request.question, records=records, more=more))
 
     # -- liveness
 
@@ -350,35 +350,35 @@ class TrackerMachine:
         self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
         self._sweeps += 1
         batch = Batch()
-        # `ask_all` counts one more ping for each member, and returns those that have left too many unanswered.
-        self._delist(self.book.ask_all(self.limits.silent_pings_max, batch), "silent")
+        # `count_ping_round` returns the members that have left too many pings unanswered.
+        self._delist(self.book.count_ping_round(self.limits.silent_pings_max, batch), "silent")
         self.book.forget_before(self._now - self.limits.record_age_max, batch)
         if len(batch):
             self._effects.append(Write(batch))
-        self._waiting = {key: digest for key, digest in self._waiting.items() if digest in self.outbox}
+        self._unacknowledged = {key: digest for key, digest in self._unacknowledged.items() if digest in self.outbox}
         for peer, link in self._links.items():
-            entry = self.book.page(peer)
+            entry = self.book.entry(peer)
             is_member = entry is not None and entry.listed
             if not is_member and link.sweeps >= self.limits.silent_pings_max:
                 self._effects.append(Fault(peer, NOT_JOINED))
             else:
                 link.sweeps = 0 if is_member else link.sweeps + 1
-                self._say(peer, alive=wire.Alive(nonce=self._sweeps))
-        self._effects.append(Dial(self._unreached()))
+                self._send(peer, alive=wire.Alive(nonce=self._sweeps))
+        self._effects.append(Dial(self._addresses_to_dial()))
 
-    def _unreached(self) -> tuple[PeerAddress, ...]:
+    def _addresses_to_dial(self) -> tuple[PeerAddress, ...]:
         """Return a random sample of unlinked peers with waiting announcements."""
-        pages = (self.book.page(peer) for peer in self.outbox.receivers() if peer not in self._links)
-        addresses = [page.record.address for page in pages if page is not None and page.record.address is not None]
+        entries = (self.book.entry(peer) for peer in self.outbox.receivers() if peer not in self._links)
+        addresses = [one.record.address for one in entries if one is not None and one.record.address is not None]
         return tuple(self._random.sample(addresses, self.limits.reach_max))
 
     def _delist(self, entries: list[PeerEntry], reason: str) -> None:
         """Delist all entries before announcing, so that these peers get no announcements of each other."""
         for entry in entries:
             batch = Batch()
-            self.book.strike(entry, batch, silent=reason == "silent")
+            self.book.delist(entry, batch, silent=reason == "silent")
             self._effects.append(Write(batch))
-            self._emit(self.outbox.drop(self._now, entry.record.node_id))  # discards the announcements addressed to it
+            self._emit_outbox(self.outbox.drop(self._now, entry.record.node_id))  # discards announcements to it
         for entry in entries:
             self._log_change(reason, entry.record)
             self._announce_or_defer(entry.record)
@@ -389,31 +389,31 @@ class TrackerMachine:
         """Announce that a peer has joined, changed or left; defer that while its network is over budget."""
         link = self._links.get(record.node_id)
         network = link.network if link is not None else ""
-        if record.node_id not in self._untold and not (network and self._budget.is_spent(network)):
+        if record.node_id not in self._deferred and not (network and self._budget.is_spent(network)):
             self._charge_and_announce(network, record)
             return
-        if not self._untold:
+        if not self._deferred:
             self._effects.append(SetTimer(_NEWS, NEWS_INTERVAL))
-        elif len(self._untold) >= self.limits.records_max and record.node_id not in self._untold:
+        elif len(self._deferred) >= self.limits.records_max and record.node_id not in self._deferred:
             # The backlog is full: drop the oldest announcement of the same network, or else the oldest of all.
-            oldest = next(iter(self._untold))
-            del self._untold[next((peer for peer, (other, _) in self._untold.items() if other == network), oldest)]
+            oldest = next(iter(self._deferred))
+            del self._deferred[next((peer for peer, (other, _) in self._deferred.items() if other == network), oldest)]
         # A newer record replaces a deferred one, but the network that was noted first is still the one to charge.
-        self._untold[record.node_id] = self._untold.get(record.node_id, (network,))[0], record
+        self._deferred[record.node_id] = self._deferred.get(record.node_id, (network,))[0], record
 
     def _announce_deferred(self) -> None:
-        for node_id, (network, record) in list(self._untold.items()):
+        for node_id, (network, record) in list(self._deferred.items()):
             if not self._budget.is_spent(network):
-                del self._untold[node_id]
+                del self._deferred[node_id]
                 self._charge_and_announce(network, record)
-        if self._untold:
+        if self._deferred:
             self._effects.append(SetTimer(_NEWS, NEWS_INTERVAL))
 
     def _charge_and_announce(self, network: str, record: PeerRecord) -> None:
         """Charge `network` and announce the peer's current state. `record` is used only if the book has none."""
-        entry = self.book.page(record.node_id)
+        entry = self.book.entry(record.node_id)
         if network:
-            self._budget.charge(network, ANNOUNCING * self.book.listed_count)
+            self._budget.charge(network, ANNOUNCE_CPU_SECONDS * self.book.listed_count)
         self._announce(record if entry is None else entry.record, gone=entry is None or not entry.listed)
 
     def _announce(self, record: PeerRecord, *, gone: bool) -> None:
@@ -427,25 +427,25 @@ class TrackerMachine:
         for peer in self.book.listed():
             if peer == record.node_id:
                 continue
-            older = self._waiting.pop((peer, record.node_id), None)
+            older = self._unacknowledged.pop((peer, record.node_id), None)
             if older is not None:
-                self._emit(self.outbox.acknowledged(self._now, [older]))  # without a peer, this withdraws the entry
+                self._emit_outbox(self.outbox.acknowledged(self._now, [older]))  # without a peer, this withdraws it
             announcement_id, is_linked = sha256(peer + stamp + payload), peer in self._links
             if not is_linked and len(self.outbox) > self.limits.outbox.count_max // 2:
                 lost += 1
                 continue
             try:
-                self._emit(self.outbox.put(self._now, [payload], peer, hashes=[announcement_id]))
+                self._emit_outbox(self.outbox.put(self._now, [payload], peer, hashes=[announcement_id]))
             except Refused:
                 lost += 1
                 if is_linked:
-                    self._emit((Dispatch((peer,), announcement_id, payload),))
+                    self._emit_outbox((Dispatch((peer,), announcement_id, payload),))
                 continue
-            self._waiting[peer, record.node_id] = announcement_id
+            self._unacknowledged[peer, record.node_id] = announcement_id
         if lost:
             self._effects.append(LogEvent("announcements-not-stored", {"count": lost, "waiting": len(self.outbox)}))
 
-    def _emit(self, effects: tuple[OutboxEffect, ...]) -> None:
+    def _emit_outbox(self, effects: tuple[OutboxEffect, ...]) -> None:
         """Translate the outbox's effects into the tracker's."""
         for effect in effects:
             match effect:
@@ -460,7 +460,7 @@ class TrackerMachine:
                 case Write():
                     self._effects.append(effect)
 
-    def _say(self, peer: bytes, **body: object) -> None:
+    def _send(self, peer: bytes, **body: object) -> None:
         """Send the peer a frame whose body is the one keyword argument."""
         self._effects.append(Send(peer, encode(**body)))
 

@@ -3,7 +3,7 @@
 A *neighbour* is a peer that the node keeps dialling, and it occupies one of a limited number of *places* (outbound
 slots). It is either *chosen* at random or *reserved* by the caller. It is *linked* while a connection is up.
 
-Keys cost an attacker nothing, so neither a peer's id nor the order in which peers were heard of decides. Places are
+An attacker can make any number of keys, so the choice depends neither on ids nor on the order of discovery. Places are
 filled at random, from several sources in turn, and every other draw is by network (IPv4 /24, IPv6 /64, domain), since
 networks cost more than keys. A quarter of the places is reserved for validators and for peers that proved useful. A
 peer that cannot be reached gives its place to another one. Bitcoin Core's address manager has the same aims
@@ -21,7 +21,7 @@ from raclette.live.transport.tls_transport import TlsTransport
 # Peers dialled at most, unless the configuration says otherwise (`network.max_peers`).
 PLACES = 64
 # One in this many places is reserved for validators and useful peers.
-RESERVED = 4
+RESERVED_ONE_IN = 4
 # A chosen peer without a link for so long is replaced, if another one is known; sooner if the node has no link at all.
 UNREACHABLE_SECONDS, ISOLATED_SECONDS = 60.0, 20.0
 
@@ -34,14 +34,14 @@ def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Itera
         groups.setdefault(_network(address.host), []).append(address)
     seen: set[PeerAddress] = set()
     # Alternate between two orders of the same addresses: a uniform one, and a round-robin over the networks.
-    for pair in zip(shuffled, _in_turn(random.sample(list(groups.values()), len(groups))), strict=True):
+    for pair in zip(shuffled, _round_robin(random.sample(list(groups.values()), len(groups))), strict=True):
         for address in pair:
             if address not in seen:
                 seen.add(address)
                 yield address
 
 
-def _in_turn(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
+def _round_robin(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
     """Yield one address of each group, round-robin, until the groups are empty."""
     while groups:
         for group in groups:
@@ -82,7 +82,7 @@ class Neighbours:
         # The largest number of chosen peers so far; `review` refills up to it.
         self._target = 0
         # The peers that `fill` found unlinked at its last call.
-        self._awaited: set[bytes] = set()
+        self._unlinked_before: set[bytes] = set()
 
     def __contains__(self, node_id: bytes) -> bool:
         return node_id in self._chosen or node_id in self._reserved
@@ -90,7 +90,7 @@ class Neighbours:
     @property
     def places_max(self) -> int:
         """The number of places for randomly chosen peers."""
-        return max(1, self._places - self._places // RESERVED)
+        return max(1, self._places - self._places // RESERVED_ONE_IN)
 
     def reserve(self, address: PeerAddress) -> None:
         """Dial this peer in any case; if all places are taken, in place of one that was chosen at random."""
@@ -124,14 +124,14 @@ class Neighbours:
         if not is_all:
             count = min(count, links - len(linked - self._chosen.keys()))  # links with unchosen peers count too
         unlinked = [peer for peer in known() if peer.node_id not in linked] if len(self._chosen) < count else []
-        self.choose([peer for peer in unlinked if peer.node_id in self._awaited], count=count)
-        self._awaited = {peer.node_id for peer in unlinked}
+        self.choose([peer for peer in unlinked if peer.node_id in self._unlinked_before], count=count)
+        self._unlinked_before = {peer.node_id for peer in unlinked}
 
     def abandoned(self) -> set[bytes]:
         """Return the neighbours that the transport no longer dials, since another of its users has called `unwant`."""
         return (self._reserved | self._chosen.keys()) - {address.node_id for address in self._transport.wanted}
 
-    def move(self, address: PeerAddress) -> None:
+    def redial_at(self, address: PeerAddress) -> None:
         """Dial a neighbour at this address from now on. Do nothing if the peer is no neighbour."""
         if address.node_id in self:
             self._dial(address)
@@ -142,16 +142,16 @@ class Neighbours:
         self._chosen.pop(node_id, None)
         self._transport.unwant(node_id)
 
-    def excuse(self) -> None:
+    def reset_timeouts(self) -> None:
         """Reset the unreachability timers after this process was suspended."""
         self._chosen = dict.fromkeys(self._chosen, self._clock())
 
     def review(
-        self, known: Callable[[], Sequence[PeerAddress]], is_open: Callable[[bytes], bool] = lambda peer: False
+        self, known: Callable[[], Sequence[PeerAddress]], is_reachable: Callable[[bytes], bool] = lambda peer: False
     ) -> None:
         """Replace peers that cannot be reached, and those that have left, by others from `known`. Call now and then.
 
-        A node without a link gives every second place to a peer that `is_open`: one that it can probably reach.
+        A node without a link gives every second place to a peer that it can probably reach (`is_reachable`).
         """
         now, linked = self._clock(), self.linked()
         self._chosen.update(dict.fromkeys(self._chosen.keys() & linked, now))
@@ -168,7 +168,7 @@ class Neighbours:
         for peer in self._random.sample(timed_out, min(len(timed_out), len(untried))):
             self.forget(peer)
             self._unreachable.add(peer)
-        likely = [] if linked else [address for address in untried if is_open(address.node_id)]
+        likely = [] if linked else [address for address in untried if is_reachable(address.node_id)]
         self.choose(likely, untried, count=self._target)
 
     def linked(self) -> set[bytes]:

@@ -103,7 +103,7 @@ class Entry:
 
     def encode(self) -> bytes:
         """Encode for storage, without `attempts`: back-off resets after a restart."""
-        # The destination is stored in three fields: `one` flags a single named `peer`; else any `count` peers will do.
+        # The destination is stored in three fields: if the flag `one` is set, it is `peer`; else any `count` peers.
         one = isinstance(self.destination, bytes)
         peer = self.destination if isinstance(self.destination, bytes) else b""
         count = 0 if isinstance(self.destination, bytes) else self.destination.peers
@@ -134,7 +134,7 @@ class Outbox:
         self._random = random
         self._entries: dict[bytes, Entry] = {}
         # Destination (None: any peers) -> the hashes of its entries. Dictionaries with None values are ordered sets.
-        self._waiting: dict[bytes | None, dict[bytes, None]] = {}
+        self._by_receiver: dict[bytes | None, dict[bytes, None]] = {}
         # A heap of (due time, tie-breaker, content hash). An item is obsolete, and skipped, if its entry is gone or has
         # another due time.
         self._due: list[tuple[int, int, bytes]] = []
@@ -162,11 +162,11 @@ class Outbox:
 
     def receivers(self) -> list[bytes]:
         """Return the peers for which entries wait."""
-        return [peer for peer in self._waiting if peer is not None]
+        return [peer for peer in self._by_receiver if peer is not None]
 
     def waiting_for(self, peer: bytes) -> int:
         """Count the entries addressed to this peer."""
-        return len(self._waiting.get(peer, ()))
+        return len(self._by_receiver.get(peer, ()))
 
     def stats(self) -> dict[str, int]:
         """Return the entry count, bytes and limit."""
@@ -181,7 +181,7 @@ class Outbox:
     def up(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
         """Add a link: entries that this peer can acknowledge are due at once, and their back-off resets."""
         self._linked[peer] = None
-        for content_hash in (*self._waiting.get(peer, ()), *self._waiting.get(None, ())):
+        for content_hash in (*self._by_receiver.get(peer, ()), *self._by_receiver.get(None, ())):
             entry = self._entries[content_hash]
             if peer not in entry.acknowledged:
                 entry.attempts = 0
@@ -195,7 +195,7 @@ class Outbox:
     def drop(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
         """Discard the entries addressed to this peer."""
         batch = Batch()
-        for content_hash in tuple(self._waiting.get(peer, ())):
+        for content_hash in tuple(self._by_receiver.get(peer, ())):
             self._remove(self._entries[content_hash], batch)
         return self._send_due(now, batch, effects=[])
 
@@ -266,7 +266,7 @@ class Outbox:
             if peers:
                 entry.attempts += 1
                 sends.append(Dispatch(peers, content_hash, entry.payload))
-                self._schedule(entry, now + self._delay(entry))
+                self._schedule(entry, now + self._retry_delay(entry))
             else:  # no receiver is connected: wait until `up` reschedules the entry, or until it expires
                 self._schedule(entry, max(now, entry.created + self.limits.age_max) + 1)
         if len(batch):
@@ -280,7 +280,7 @@ class Outbox:
         others = [peer for peer in self._linked if peer not in entry.acknowledged]
         return tuple(self._random.sample(others, entry.needed))
 
-    def _delay(self, entry: Entry) -> int:
+    def _retry_delay(self, entry: Entry) -> int:
         delay = min(self.limits.retry_first << min(max(0, entry.attempts - 1), 30), self.limits.retry_max)
         return delay - self._random.below(delay // 4 + 1)
 
@@ -300,7 +300,7 @@ class Outbox:
     def _add(self, entry: Entry) -> None:
         self._entries[entry.content_hash] = entry
         self._bytes += len(entry.payload)
-        self._waiting.setdefault(_receiver(entry), {})[entry.content_hash] = None
+        self._by_receiver.setdefault(_receiver(entry), {})[entry.content_hash] = None
         self._schedule(entry, entry.due)
 
     def _schedule(self, entry: Entry, due: int) -> None:
@@ -315,10 +315,10 @@ class Outbox:
 
     def _remove(self, entry: Entry, batch: Batch) -> None:
         del self._entries[entry.content_hash]
-        waiting = self._waiting[_receiver(entry)]
+        waiting = self._by_receiver[_receiver(entry)]
         del waiting[entry.content_hash]
         if not waiting:
-            del self._waiting[_receiver(entry)]
+            del self._by_receiver[_receiver(entry)]
         self._bytes -= len(entry.payload)
         batch.delete(Table.OUTBOX, ENTRY_PREFIX + entry.content_hash)
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from raclette.live import wire_pb2 as wire
 from raclette.live.peer_addresses import hosts_to_dial
 from raclette.live.transport.contract import PeerAddress
-from raclette.live.transport.controls import check_host, heard_name
+from raclette.live.transport.controls import check_host, check_peer_name
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.keys import COMPRESSED_KEY_BYTES, address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Claim, Ed25519Verifier, Signer, Verifier, digest_of
@@ -110,7 +110,7 @@ class PeerRecord:
         record = cls(
             chain_id=message.chain_id,
             node_id=message.node_id,
-            name=heard_name(message.name),  # raises if the name is too long or not printable
+            name=check_peer_name(message.name),  # raises if the name is too long or not printable
             account_key=message.account_key,
             host=message.host,
             port=message.port,

@@ -85,7 +85,6 @@ class TrackerHost:
             timer.cancel()
         self._timers.clear()
         if self.failure is None and len(self.effects):
-            # The future of `mark` completes when the queued effects are done.
             await asyncio.wait([self.effects.drained()], timeout=DRAIN_SECONDS_MAX)
         await self.transport.stop()
         self.effects.close()

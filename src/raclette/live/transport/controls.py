@@ -13,7 +13,7 @@ from google.protobuf.message import DecodeError as ProtobufError
 from raclette.live import wire_pb2 as wire
 from raclette.live.transport.contract import ChainIdentity, PeerHello, Role
 from raclette.live.transport.limits import HELLO_BYTES_MAX, HOST_BYTES_MAX, NAME_BYTES_MAX, TRANSPORT_VERSION
-from raclette.live.transport.refusals import compare
+from raclette.live.transport.refusals import check_compatible
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.signing import NODE_ID_BYTES
 
@@ -154,10 +154,10 @@ def check_name(name: str) -> str:
     """Validate our own name: printable, no surrounding space, at most NAME_BYTES_MAX. Raises DecodeError."""
     if not name.isprintable():
         raise _bad_name(name)
-    return heard_name(name)
+    return check_peer_name(name)
 
 
-def heard_name(name: str) -> str:
+def check_peer_name(name: str) -> str:
     """Validate and return a name that was received from a peer. Raises DecodeError.
 
     Unlike `check_name`, this allows unassigned code points (category "Cn"): the peer may know a newer Unicode version.
@@ -194,7 +194,7 @@ def _decode_greeting(message: wire.Hello) -> Greeting:
         node_id=message.node_id,
         host=message.host,
         port=message.port,
-        name=heard_name(message.name),
+        name=check_peer_name(message.name),
         role=role,
         instance=message.instance,
         software=printable(message.software, SOFTWARE_CHARS_MAX),
@@ -205,6 +205,6 @@ def _decode_greeting(message: wire.Hello) -> Greeting:
 
 def check_greeting(greeting: Greeting, chain: ChainIdentity, proven_id: bytes) -> None:
     """Check a hello's version, chain and node id against ours and the TLS key. Raises PeerFault."""
-    compare(greeting.version, greeting.chain, chain)  # raises if version, chain id or genesis hash differ
+    check_compatible(greeting.version, greeting.chain, chain)
     if greeting.hello.node_id != proven_id:
         raise PeerFault("wrong-key", "the hello's node id is not the key that TLS has proven")

@@ -25,8 +25,8 @@ SERVER_NAME = "raclette"
 # Addresses remembered per peer besides the configured ones: the latest few that other peers reported.
 PLACES_MAX = 4
 # The number of slots for concurrent dials, and how long a dial may hold one. Each handshake takes milliseconds of CPU
-# time on both sides, so if hundreds began together, all would time out. An honest peer needs less than TURN_SECONDS.
-DIALS_AT_ONCE, TURN_SECONDS = 8, 1.0
+# time on both sides, so if hundreds began together, all would time out. An honest peer needs less than SLOT_SECONDS.
+DIALS_AT_ONCE, SLOT_SECONDS = 8, 1.0
 
 
 class Dialer:
@@ -146,7 +146,7 @@ class Dialer:
 
     @asynccontextmanager
     async def _dial_slot(self) -> AsyncIterator[None]:
-        """Hold a dial slot until the block ends or `TURN_SECONDS` pass. A slower dial continues without its slot."""
+        """Hold a dial slot until the block ends or `SLOT_SECONDS` pass. A slower dial continues without its slot."""
         await self._dial_slots.acquire()
         is_held = True
 
@@ -156,7 +156,7 @@ class Dialer:
                 is_held = False
                 self._dial_slots.release()
 
-        timer = asyncio.get_running_loop().call_later(TURN_SECONDS, release)
+        timer = asyncio.get_running_loop().call_later(SLOT_SECONDS, release)
         try:
             yield
         finally:

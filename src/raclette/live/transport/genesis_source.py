@@ -190,18 +190,18 @@ class _Connection:
 
     async def exchange(self, request: bytes, expected: int) -> bytes:
         """Send a control frame; return the answer's payload, if it has the `expected` tag. Raises as `ask`."""
-        self.say(request)
+        self.send_control(request)
         try:
-            async with progress_timeout(ANSWER_SECONDS) as moved:
+            async with progress_timeout(ANSWER_SECONDS) as extend_deadline:
                 while data := await self._reader.read(_READ_BYTES):
-                    moved(len(data))
+                    extend_deadline(len(data))
                     for tag, payload in self._frames.feed(data):
                         return _read_answer(tag, payload, expected)
         except (TimeoutError, OSError) as error:
             raise Interrupted(f"no answer ({type(error).__name__})") from error
         raise Interrupted("the node closed the connection")
 
-    def say(self, payload: bytes) -> None:
+    def send_control(self, payload: bytes) -> None:
         """Send a control frame."""
         self._writer.write(frame_head(CONTROL_TAG, len(payload)) + payload)
 
@@ -241,7 +241,7 @@ async def connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connectio
     try:
         connection = _Connection(reader, writer)
         yield connection
-        connection.say(encode_goodbye("genesis-received"))
+        connection.send_control(encode_goodbye("genesis-received"))
     finally:
         writer.close()
         with suppress(OSError, TimeoutError):

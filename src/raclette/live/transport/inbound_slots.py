@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 # One in this many slots is reserved for useful peers.
-RESERVED = 4
+RESERVED_ONE_IN = 4
 # An eviction for an ordinary newcomer that would not even out the networks must come this long after the previous
 # eviction. Otherwise a node that many honest peers want to reach would replace its peers all the time.
-EXCHANGE_SECONDS = 10.0
+ROTATION_SECONDS = 10.0
 
 
 class InboundSlot(NamedTuple):
@@ -30,14 +30,14 @@ class InboundSlot(NamedTuple):
     useful: int = 0
 
 
-def gives_way(places: Sequence[InboundSlot], newcomer: InboundSlot, last_exchange: float) -> InboundSlot | None:
+def choose_eviction(slots: Sequence[InboundSlot], newcomer: InboundSlot, last_eviction: float) -> InboundSlot | None:
     """Return the link to evict for `newcomer`. On None, the caller refuses the newcomer unless it is a validator.
 
-    `places` are the occupied slots, and `last_exchange` is the time of the last eviction, on the clock of `since`.
+    `slots` are all occupied, and `last_eviction` is the time of the last eviction, on the clock of `since`.
     """
-    non_validators = [slot for slot in places if not slot.is_validator]
+    non_validators = [slot for slot in slots if not slot.is_validator]
     by_usefulness = sorted(non_validators, key=lambda slot: (-slot.useful, slot.since))
-    reserved = {slot.peer for slot in by_usefulness[: len(places) // RESERVED] if slot.useful}
+    reserved = {slot.peer for slot in by_usefulness[: len(slots) // RESERVED_ONE_IN] if slot.useful}
     candidates = [slot for slot in non_validators if slot.peer not in reserved]
     if not candidates:
         return None
@@ -49,6 +49,6 @@ def gives_way(places: Sequence[InboundSlot], newcomer: InboundSlot, last_exchang
         # Evict the youngest, so that an attacker cannot use its newer links to close the older ones of others.
         return max((slot for slot in candidates if sizes[slot.network] == largest), key=lambda slot: slot.since)
     # The newcomer's network would only tie with the largest one: rotate slowly, oldest link first.
-    if largest > own_size and newcomer.since - last_exchange >= EXCHANGE_SECONDS:
+    if largest > own_size and newcomer.since - last_eviction >= ROTATION_SECONDS:
         return min((slot for slot in candidates if sizes[slot.network] == largest), key=lambda slot: slot.since)
     return None

@@ -50,7 +50,7 @@ from raclette.live.transport.limits import (
     WRITES_PER_TURN,
     TransportLimits,
 )
-from raclette.live.transport.refusals import read, turned
+from raclette.live.transport.refusals import from_our_side, swap_sides
 from raclette.live.transport.tls import node_id_of
 from raclette.node.host import Lane
 from raclette.primitives.errors import DecodeError, PeerFault
@@ -133,7 +133,7 @@ class Link(asyncio.Protocol):
         self._paused = 0
         self._refilled_at = 0.0
         # Bytes that came and are not charged to the peer's network yet.
-        self._uncounted = 0
+        self._uncharged_bytes = 0
         # The token buckets of `_charge`, which were last refilled at `_refilled_at`.
         self._byte_tokens = float(owner.limits.inbound_bytes_per_second)
         self._frame_tokens = float(owner.limits.inbound_frames_per_second)
@@ -145,7 +145,7 @@ class Link(asyncio.Protocol):
         self._abort_timer: asyncio.TimerHandle | None = None
         self._is_part_scheduled = False
         # Whether a request of the peer for a part of the genesis file or a snapshot was accepted.
-        self.had_genesis = False
+        self.is_download = False
         self.dialled = dialled
         self.state = State.OPENING
         self.node_id = b""
@@ -155,16 +155,16 @@ class Link(asyncio.Protocol):
         self.network = ""
         self.lanes = Lanes(owner.limits)
         self.reason = ""  # why the link was retired or closed: "code" or "code: detail"
-        # `heard` is when data last arrived, and `since` when the link was created.
-        self.heard = self._loop.time()
-        self.since = self.heard
-        # `taken` is when the send buffer last became full, and `_frame_began` when the arriving frame began.
-        self.taken = self._frame_began = self.heard
+        # `received_at` is when data last arrived, and `since` when the link was created.
+        self.received_at = self._loop.time()
+        self.since = self.received_at
+        # `blocked_at` is when the send buffer last became full, and `_frame_began` when the arriving frame began.
+        self.blocked_at = self._frame_began = self.received_at
         # Bytes taken from the lanes but not yet written. They may begin inside a frame, so they must be written next.
         self._unsent = memoryview(b"")
         # The link counts as busy until this sliding deadline, which starts expired. Only slow transfers extend it.
         self._progress = Progress(now=-BUSY_SILENCE, silence=BUSY_SILENCE)
-        self.pinged = self.heard  # when the last ping was queued
+        self.pinged_at = self.received_at
         self.round_trip_ns = 0
         # How far (ns) our clock is ahead of the peer's, according to its last pong; None if unknown.
         self.clock_offset: int | None = None
@@ -196,7 +196,7 @@ class Link(asyncio.Protocol):
         """Split the data into frames and handle each. A protocol violation closes the link."""
         if self.is_closed:
             return
-        self.heard = self._loop.time()
+        self.received_at = self._loop.time()
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
         frames, was_inside_frame = 0, self._reader.is_inside_frame
@@ -220,17 +220,17 @@ class Link(asyncio.Protocol):
             return
         # Unless the data only continued an earlier frame, any unfinished frame began with it.
         if frames or not was_inside_frame:
-            self._frame_began = self.heard
+            self._frame_began = self.received_at
         self._charge(len(data), frames)
 
     def pause_writing(self) -> None:
         """Stop writing while the socket's buffer is full."""
-        self._write_blocked, self.taken = True, self._loop.time()
+        self._write_blocked, self.blocked_at = True, self._loop.time()
 
     def resume_writing(self) -> None:
         """Resume writing: the peer has read what was buffered."""
         self._write_blocked = False
-        self._count_progress(self.taken, _BUFFERED_BYTES)
+        self._count_progress(self.blocked_at, _BUFFERED_BYTES)
         self._schedule_pump()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -297,8 +297,8 @@ class Link(asyncio.Protocol):
         if self.state is State.CLOSED:
             return
         if self._transport is not None and not self._transport.is_closing():
-            # A detail such as "they are on chain 1, we on 2" is `turned` round to the peer's point of view.
-            self._write_control(encode_goodbye(reason, turned(reason, detail)))
+            # A detail such as "they are on chain 1, we on 2" is reworded from the peer's point of view.
+            self._write_control(encode_goodbye(reason, swap_sides(reason, detail)))
             self._transport.close()
             self._abort_later()
         self._mark_closed(reason, detail)
@@ -317,7 +317,7 @@ class Link(asyncio.Protocol):
         """Resume reading at the host's request."""
         self._resume_for(_PAUSED_BY_HOST)
 
-    def watch(self, now: float) -> None:
+    def check_liveness(self, now: float) -> None:
         """Send a due ping, and abort if the peer stopped reading or is silent while we read. Call periodically."""
         limits = self._owner.limits
         if self.state is not State.UP:
@@ -327,22 +327,22 @@ class Link(asyncio.Protocol):
             return
         if self._paused:
             return
-        if (now - self.heard) * SECOND > limits.silence_timeout:
+        if (now - self.received_at) * SECOND > limits.silence_timeout:
             self.abort("silent")
-        elif (now - self.pinged) * SECOND > limits.ping_interval:
-            self.pinged = now
+        elif (now - self.pinged_at) * SECOND > limits.ping_interval:
+            self.pinged_at = now
             self._ping_number += 1
             self._pings = {self._ping_number: time.perf_counter_ns()}
             self.lanes.push_control(encode_ping(self._ping_number))
             self._schedule_pump()
 
-    def excuse(self, now: float) -> None:
+    def reset_timeouts(self, now: float) -> None:
         """Reset the liveness times after this process was suspended."""
-        self.heard = self.taken = now
+        self.received_at = self.blocked_at = now
 
     def _blocked_for(self, now: float) -> float:
         """Return the seconds for which the peer has not made room in a full buffer."""
-        return now - self.taken if self._write_blocked else 0.0
+        return now - self.blocked_at if self._write_blocked else 0.0
 
     def is_moving(self) -> bool:
         """Return whether the link is busy with a transfer, in either direction."""
@@ -398,8 +398,8 @@ class Link(asyncio.Protocol):
                         self.clock_offset = measure_offset(now - self.round_trip_ns, now, peer_time_ns)
 
     def _answer_ping(self, nonce: int) -> None:
-        if self.heard - self._pings_since >= 1:
-            self._pings_since, self._pings_received = self.heard, 0
+        if self.received_at - self._pings_since >= 1:
+            self._pings_since, self._pings_received = self.received_at, 0
         self._pings_received += 1
         if self._pings_received > PINGS_PER_SECOND_MAX:
             raise PeerFault("ping-flood", f"more than {PINGS_PER_SECOND_MAX} pings in a second")
@@ -432,7 +432,7 @@ class Link(asyncio.Protocol):
         if self._is_part_scheduled or self._write_blocked:
             raise PeerFault("genesis-flood", "accepted: one request at a time")
         wait, part = self._owner.file_part(self.node_id, request)
-        self._is_part_scheduled = self.had_genesis = True
+        self._is_part_scheduled = self.is_download = True
         self._loop.call_later(
             wait, self._write_part, GENESIS_TAG if isinstance(request, GetGenesis) else SNAPSHOT_TAG, part
         )
@@ -452,8 +452,7 @@ class Link(asyncio.Protocol):
         if self.state is State.UP and reason == "restarted":
             # The peer has seen another process with our key (a *twin*) and takes it for our restart, or it lies.
             reason, detail = "twin", "the peer says that another process uses this node's key"
-        # `read` words the detail from our point of view.
-        detail = read(reason, detail, self._owner.chain)
+        detail = from_our_side(reason, detail, self._owner.chain)
         self._mark_closed(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
 
     def _mark_closed(self, reason: str, detail: str = "") -> None:
@@ -500,22 +499,22 @@ class Link(asyncio.Protocol):
         was_paused = self._paused
         self._paused &= ~cause
         if was_paused and not self._paused:
-            self.heard = self._loop.time()  # our own pause must not count as the peer's silence
+            self.received_at = self._loop.time()  # our own pause must not count as the peer's silence
             if self._transport is not None and not self._transport.is_closing():
                 self._transport.resume_reading()
 
     def _charge(self, size: int, frames: int) -> None:
         """Charge the token buckets (one second's worth each); pause reading while one is overdrawn."""
         limits = self._owner.limits
-        elapsed_s, self._refilled_at = self.heard - self._refilled_at, self.heard
+        elapsed_s, self._refilled_at = self.received_at - self._refilled_at, self.received_at
         bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second
         self._byte_tokens = min(bytes_rate, self._byte_tokens + elapsed_s * bytes_rate) - size
         self._frame_tokens = min(frames_rate, self._frame_tokens + elapsed_s * frames_rate) - frames
         peer_wait = max(-self._byte_tokens / bytes_rate, -self._frame_tokens / frames_rate)
         wait = peer_wait
-        self._uncounted += size
-        if self._uncounted >= COUNTED_BYTES:
-            wait, self._uncounted = max(peer_wait, self._owner.network_wait(self, self._uncounted)), 0
+        self._uncharged_bytes += size
+        if self._uncharged_bytes >= COUNTED_BYTES:
+            wait, self._uncharged_bytes = max(peer_wait, self._owner.network_wait(self, self._uncharged_bytes)), 0
         if wait > 0:
             self._pause_for(_PAUSED_BY_RATE)
             self._loop.call_later(wait, self._resume_for, _PAUSED_BY_RATE)

@@ -2,7 +2,8 @@
 
 A *reason* is a short code such as "wrong-chain", and its *detail* a text for the operator. The refusing side sends both
 in its last frame, the *goodbye*. A mismatch's detail names "their" value and "ours", so the sender swaps the two
-(`turned`). Older versions do not swap them; the receiver restores the order by recognising its own value (`read`).
+(`swap_sides`). Older versions do not swap them; the receiver restores the order by recognising its own value
+(`from_our_side`).
 """
 
 import re
@@ -74,7 +75,7 @@ class RefusalMemory:
         )
 
 
-def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
+def check_compatible(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
     """Compare a peer's transport `version`, chain id and genesis hash with ours; raise PeerFault at a mismatch."""
     pairs = {
         "wrong-version": (str(version), str(TRANSPORT_VERSION)),
@@ -86,13 +87,13 @@ def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
             raise PeerFault(reason, _TEMPLATES[reason].format(their_value[:_HASH_DIGITS], our_value[:_HASH_DIGITS]))
 
 
-def turned(reason: str, detail: str) -> str:
+def swap_sides(reason: str, detail: str) -> str:
     """Return `detail` with "theirs" and "ours" swapped for the other side."""
     values = _difference(reason, detail)
     return detail if values is None else _TEMPLATES[reason].format(values[1], values[0])
 
 
-def read(reason: str, detail: str, ours: ChainIdentity) -> str:
+def from_our_side(reason: str, detail: str, ours: ChainIdentity) -> str:
     """Return a goodbye's `detail` from our side, whichever way round it was sent."""
     own = {
         "wrong-version": str(TRANSPORT_VERSION),
@@ -100,7 +101,7 @@ def read(reason: str, detail: str, ours: ChainIdentity) -> str:
         "wrong-genesis": ours.genesis_hash.hex()[:_HASH_DIGITS],
     }
     values = _difference(reason, detail)
-    return turned(reason, detail) if values is not None and values[0] == own[reason] else detail
+    return swap_sides(reason, detail) if values is not None and values[0] == own[reason] else detail
 
 
 def _difference(reason: str, detail: str) -> Difference | None:

@@ -46,12 +46,12 @@ class Download:
     ) -> None:
         self._peer, self._seed, self._folder, self._bytes_max, self._progress = peer, seed, folder, bytes_max, progress
         # The snapshot's id, the bytes on disk, and the total size, which is 0 until the peer has sent a part.
-        self._id, self._done, self._size = b"", 0, 0
+        self._id, self._received, self._size = b"", 0, 0
         self.is_resumed = False
         for file in folder.glob(DOWNLOADS):
             name = file.stem.removeprefix("snapshot-")
             if len(name) == 64 and not name.strip("0123456789abcdef"):  # an id of 32 bytes in hexadecimal
-                self._id, self._done = bytes.fromhex(name), file.stat().st_size
+                self._id, self._received = bytes.fromhex(name), file.stat().st_size
 
     @property
     def _file(self) -> Path:
@@ -65,11 +65,11 @@ class Download:
                 await self._fetch(lambda: bool(self._size), PART_BYTES_MIN, lambda size: None)
             async with progress_timeout(SILENCE_SECONDS) as extend_deadline:
                 # Parts of a snapshot have the same size limit as those of the genesis file.
-                await self._fetch(lambda: self._done == self._size, GENESIS_PART_BYTES_MAX, extend_deadline)
+                await self._fetch(lambda: self._received == self._size, GENESIS_PART_BYTES_MAX, extend_deadline)
         except TimeoutError:
             if not self._size:
                 raise PeerFault("too-slow", f"it had no snapshot ready within {PREPARE_SECONDS:.0f} s") from None
-            raise PeerFault("too-slow", describe_lag(self._done, self._size)) from None
+            raise PeerFault("too-slow", describe_lag(self._received, self._size)) from None
         return self._file
 
     async def _fetch(self, is_done: Callable[[], bool], count: int, extend_deadline: Callable[[int], None]) -> None:
@@ -85,7 +85,7 @@ class Download:
                     if connection.node_id != self._peer.node_id:
                         raise PeerFault("wrong-peer", "another node answers there")
                     while not is_done():
-                        request = encode_get_snapshot(self._id, self._done, count)
+                        request = encode_get_snapshot(self._id, self._received, count)
                         part = decode_snapshot_part(await connection.exchange(request, SNAPSHOT_TAG))
                         failures, is_answered = 0, True
                         if part.size or self._size:
@@ -108,24 +108,24 @@ class Download:
             self._begin(part)
         if (part.id, part.size) != (self._id, self._size):
             raise PeerFault("changed", "it replaced its snapshot during the download")
-        if part.offset != self._done or len(part.data) > self._size - self._done:
-            raise PeerFault("bad-part", f"it sent other bytes than were asked for, from byte {self._done:,} on")
+        if part.offset != self._received or len(part.data) > self._size - self._received:
+            raise PeerFault("bad-part", f"it sent other bytes than were asked for, from byte {self._received:,} on")
         # Refuse tiny parts, except the last: each costs a round trip and a file access, however few bytes it has.
-        if len(part.data) < min(PART_BYTES_MIN, self._size - self._done):
+        if len(part.data) < min(PART_BYTES_MIN, self._size - self._received):
             raise PeerFault("bad-part", f"it sent a part of only {len(part.data):,} bytes")
         with open(self._file, "ab", opener=private) as file:  # only the owner may read the file
             file.write(part.data)
-        self._done += len(part.data)
-        self._progress(self._done, self._size)
+        self._received += len(part.data)
+        self._progress(self._received, self._size)
 
     def _begin(self, part: SnapshotPart) -> None:
         """Adopt the id and size of the first part; discard earlier downloads unless the part continues one."""
         if part.size > self._bytes_max:
             raise PeerFault("too-large", f"it has {part.size:,} bytes, more than {self._bytes_max // MEBIBYTE:,} MiB")
-        self.is_resumed = part.id == self._id and 0 < self._done == part.offset
+        self.is_resumed = part.id == self._id and 0 < self._received == part.offset
         if not self.is_resumed:
             discard_downloads(self._folder)
-            self._id, self._done = part.id, 0
+            self._id, self._received = part.id, 0
         self._size = part.size
 
 

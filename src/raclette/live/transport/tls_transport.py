@@ -39,7 +39,7 @@ from raclette.live.transport.controls import INSTANCE_BYTES, GetGenesis, GetSnap
 from raclette.live.transport.counters import TrafficCounters, count_reason
 from raclette.live.transport.dialer import Dialer
 from raclette.live.transport.frames import TAGS, frame_head, tag_of
-from raclette.live.transport.inbound_slots import InboundSlot, gives_way
+from raclette.live.transport.inbound_slots import InboundSlot, choose_eviction
 from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link, State
 from raclette.live.transport.listener import NETWORKS_MAX, Listener
@@ -104,18 +104,17 @@ class TlsTransport:
         self._handler: TransportHandler | None = None
         # Node id -> the peer's current link. A closed duplicate stays here while its replacement is opening.
         self._links: dict[bytes, Link] = {}
-        # The other connections: those that are opening or retired.
-        self._others: set[Link] = set()
+        self._opening_or_retired: set[Link] = set()
         # Node id -> the end of its ban. This and the times below are seconds of the event loop's clock.
         self._bans: dict[bytes, float] = {}
         self._refusals = RefusalMemory()
         self._stopping = False
         # The handler, if it can rank peers for eviction.
-        self._values: ValuesPeers | None = None
+        self._peer_ranking: ValuesPeers | None = None
         # When an inbound link was last evicted for a new one.
         self._evicted_at = -math.inf
         # An estimate of the bytes queued for all peers. It only grows, until `_limit_queues` recounts.
-        self._queued = 0
+        self._queued_bytes = 0
         # A leaky bucket of received bytes per network: (level, time of its last update). Least recently used first.
         self._network_buckets: dict[str, tuple[float, float]] = {}
         self._watcher: asyncio.Task[None] | None = None
@@ -131,7 +130,7 @@ class TlsTransport:
     async def start(self, handler: TransportHandler) -> None:
         """Start listening, if configured, and checking liveness. Raises ConfigError."""
         self._handler = handler
-        self._values = handler if isinstance(handler, ValuesPeers) else None
+        self._peer_ranking = handler if isinstance(handler, ValuesPeers) else None
         if self._listen is not None:
             self.port = self._listener.open(*self._listen, awaits_address=self._awaits_address)
             if self._advertise is None and self._listen[0] not in WILDCARDS:
@@ -150,7 +149,7 @@ class TlsTransport:
             while any(len(link.lanes) for link in self._links.values()) and loop.time() < deadline:
                 await asyncio.sleep(_DRAIN_SECONDS)
         finally:
-            for link in [*self._links.values(), *self._others]:
+            for link in [*self._links.values(), *self._opening_or_retired]:
                 link.close("shutdown")
             self._listener.close()
             if self._watcher is not None:
@@ -175,8 +174,8 @@ class TlsTransport:
         if sent:
             self.counters.frames_sent[kind] += sent
             self.counters.bytes_sent[kind] += sent * len(frame)
-            self._queued += sent * len(frame)
-            if self._queued > self.limits.queued_bytes_max:
+            self._queued_bytes += sent * len(frame)
+            if self._queued_bytes > self.limits.queued_bytes_max:
                 self._limit_queues()
 
     def _limit_queues(self) -> None:
@@ -185,15 +184,15 @@ class TlsTransport:
         networks: Counter[str] = Counter()
         for link, size in waiting.items():
             networks[link.network] += size
-        self._queued = networks.total()
-        while self._queued > self.limits.queued_bytes_max:
+        self._queued_bytes = networks.total()
+        while self._queued_bytes > self.limits.queued_bytes_max:
             link = max(
                 waiting,
                 key=lambda link: (not self._is_validator(link.node_id), networks[link.network], waiting[link]),
             )
             size = waiting.pop(link)
             networks[link.network] -= size
-            self._queued -= size
+            self._queued_bytes -= size
             link.abort("not-reading")
 
     def want(self, address: PeerAddress, *others: PeerAddress) -> None:
@@ -340,7 +339,7 @@ class TlsTransport:
         if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
             older.close("restarted")
             if self._links.get(peer) is older:  # it was closed before, so `close` has not removed it
-                self._lose(peer, older)
+                self._report_down(peer, older)
             older = None
         if older is not None and older.state is State.UP and not self._outranks(link, older):
             if link.dialled is None:
@@ -348,13 +347,13 @@ class TlsTransport:
             # The peer has accepted this connection, and may have sent frames over it already.
             link.yield_to(older)
             return False
-        self._others.discard(link)
+        self._opening_or_retired.discard(link)
         self._links[peer] = link
         if older is None:
             return True
         link.take_over(older)  # inherits its send queues
         if older.state is State.UP:
-            self._others.add(older)
+            self._opening_or_retired.add(older)
             older.retire()
         return False
 
@@ -371,7 +370,7 @@ class TlsTransport:
             raise PeerFault("too-many-from-ip", f"{len(from_network)} inbound links from your network")
         if len(slots) < self.limits.inbound_max:
             return
-        evicted = gives_way(slots, newcomer, self._evicted_at)  # the slot to evict, or None
+        evicted = choose_eviction(slots, newcomer, self._evicted_at)
         if evicted is not None:
             self._evicted_at = newcomer.since
             self._links[evicted.peer].close("full", "another peer needs the place")
@@ -379,11 +378,11 @@ class TlsTransport:
             raise PeerFault("full", f"{len(slots)} inbound links")
 
     def _slot_of(self, link: Link) -> InboundSlot:
-        useful = self._values.usefulness(link.node_id) if self._values is not None else 0
+        useful = self._peer_ranking.usefulness(link.node_id) if self._peer_ranking is not None else 0
         return InboundSlot(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
 
     def _is_validator(self, peer: bytes) -> bool:
-        return self._values is not None and self._values.is_validator(peer)
+        return self._peer_ranking is not None and self._peer_ranking.is_validator(peer)
 
     def network_wait(self, link: Link, size: int) -> float:
         """Charge received bytes to the link's network; return the seconds to pause reading, if positive.
@@ -392,7 +391,7 @@ class TlsTransport:
         """
         if self._is_validator(link.node_id):
             return 0.0
-        rate, now = self.limits.network_bytes_per_second, link.heard  # `heard` is when these bytes arrived
+        rate, now = self.limits.network_bytes_per_second, link.received_at
         debt, since = self._network_buckets.pop(link.network, (0.0, now))
         debt = max(0.0, debt - (now - since) * rate) + size
         self._network_buckets[link.network] = debt, now
@@ -439,21 +438,21 @@ class TlsTransport:
 
     def on_link_closed(self, link: Link) -> None:
         """Forget the link; the peer is down unless another connection to it is about to take over."""
-        self._others.discard(link)
+        self._opening_or_retired.discard(link)
         peer = link.node_id
         if self._links.get(peer) is not link:
             self._note_refusal(link)
         elif link.reason == "duplicate" and self._has_opening_link(peer):
             # The peer has retired this link for one whose handshake has not finished here. Give that one time.
-            asyncio.get_running_loop().call_later(self.limits.handshake_timeout / SECOND, self._settle, peer, link)
+            asyncio.get_running_loop().call_later(self.limits.handshake_timeout / SECOND, self._expire, peer, link)
         else:
-            self._lose(peer, link)
+            self._report_down(peer, link)
 
     # -- inside
 
     def _new_link(self, dialled: PeerAddress | None) -> Link:
         link = Link(self, dialled)
-        self._others.add(link)
+        self._opening_or_retired.add(link)
         return link
 
     def _outranks(self, link: Link, older: Link) -> bool:
@@ -466,37 +465,39 @@ class TlsTransport:
     def _readable_links(self, peer: bytes) -> list[Link]:
         """Return the peer's link and its retired ones, which may still deliver frames."""
         link = self._links.get(peer)
-        retired = [other for other in self._others if other.node_id == peer and other.state is State.RETIRED]
+        retired = [
+            other for other in self._opening_or_retired if other.node_id == peer and other.state is State.RETIRED
+        ]
         return retired if link is None else [link, *retired]
 
     def _has_opening_link(self, peer: bytes) -> bool:
-        return any(other.node_id == peer and other.state is State.OPENING for other in self._others)
+        return any(other.node_id == peer and other.state is State.OPENING for other in self._opening_or_retired)
 
-    def _settle(self, peer: bytes, link: Link) -> None:
+    def _expire(self, peer: bytes, link: Link) -> None:
         """Report the peer as down if no connection has replaced `link` in time."""
         if self._links.get(peer) is link:
-            self._lose(peer, link)
+            self._report_down(peer, link)
 
-    def _lose(self, peer: bytes, link: Link) -> None:
+    def _report_down(self, peer: bytes, link: Link) -> None:
         """Remove the peer's current link, and report the peer as down."""
         del self._links[peer]
-        slug = link.reason.partition(":")[0]
-        count_reason(self.counters.links_lost, slug)
-        if slug == "twin":  # the peer says that another process uses our key
+        reason_code = link.reason.partition(":")[0]
+        count_reason(self.counters.links_lost, reason_code)
+        if reason_code == "twin":  # the peer says that another process uses our key
             self.clones.reported(peer)
         _log.info("link-down", peer=peer.hex()[:16], name=_name_of(link), reason=link.reason)
         if self._handler is not None:
-            self._handler.on_down(peer, slug)
+            self._handler.on_down(peer, reason_code)
 
     def _note_refusal(self, link: Link) -> None:
         """Count a connection that never became a link; retired duplicates are no refusal."""
-        slug = link.reason.partition(":")[0]
-        if slug in ("duplicate", "refused-duplicate", "shutdown"):
+        reason_code = link.reason.partition(":")[0]
+        if reason_code in ("duplicate", "refused-duplicate", "shutdown"):
             return
-        if link.had_genesis:  # the peer came only to download the genesis file or a snapshot
+        if link.is_download:  # the peer came only to download the genesis file or a snapshot
             self._count_refusal("genesis-sent")
             return
-        self._count_refusal(slug)
+        self._count_refusal(reason_code)
         dialled = link.dialled is not None
         peer = link.dialled.node_id if link.dialled is not None else link.node_id
         # Log a known peer's reason only when it changes, since dials are repeated.
@@ -524,16 +525,15 @@ class TlsTransport:
             slept_at = loop.time()
             await asyncio.sleep(interval_s)
             now = loop.time()
-            # This process was suspended, so the peers' data is still unread. Restart their silence timers (`excuse`)
-            # instead of checking them.
+            # This process was suspended, so the peers' data is still unread. The peers must not count as silent.
             if now - slept_at > interval_s + self.limits.ping_interval / SECOND:
                 for link in self._links.values():
-                    link.excuse(now)
+                    link.reset_timeouts(now)
                 continue
             for link in tuple(self._links.values()):
                 if refusal := self._refusal(link):
                     link.close(NOT_PERMITTED, refusal)
-                link.watch(now)
+                link.check_liveness(now)
 
 
 def _name_of(link: Link) -> str:
