@@ -329,7 +329,7 @@ def test_keys_are_read_from_private_files_only(tmp_path: Path) -> None:
     assert load_account_key(keystore, passphrase).address == PAYER.address
     with pytest.raises(ConfigError, match="wrong passphrase"):
         load_account_key(keystore, junk)
-    with pytest.raises(ConfigError, match="has to name its passphrase"):
+    with pytest.raises(ConfigError, match="passphrase_file to a file with its passphrase"):
         load_account_key(keystore)
     with pytest.raises(ConfigError, match="64 hex digits"):
         load_account_key(junk)
@@ -361,7 +361,7 @@ def test_faucet_section_parses_amounts_and_names_unknown_units() -> None:
 def test_a_ledger_without_accounts_has_no_faucet() -> None:
     town = Town()
     town.ledger.name = "poll"
-    with pytest.raises(ConfigError, match="no accounts to fund; accepted: bank, coins"):
+    with pytest.raises(ConfigError, match="no accounts to fund; use one of: bank, coins"):
         town.opened()
 
 

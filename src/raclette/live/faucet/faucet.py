@@ -108,9 +108,9 @@ class Faucet:
         Raises Refused: "faucet-...", "name-taken", or the node's reason for refusing the transaction.
         """
         if amount <= 0:
-            raise Refused("faucet-amount", "nothing to give: the amount is 0")
+            raise Refused("faucet-amount", f"the amount is {amount}; ask for more than 0")
         if len(request) > REQUEST_LENGTH_MAX:
-            raise Refused("faucet-request", f"a request's name has at most {REQUEST_LENGTH_MAX} characters")
+            raise Refused("faucet-request", f"`request` is too long; use at most {REQUEST_LENGTH_MAX} characters")
         async with self._one_at_a_time:
             self._book.forget_before(self._host.now() - RETENTION)
             # Try the key as typed, which releases up to 0.22 stored, and then the form that `id_key` normalises.
@@ -122,8 +122,8 @@ class Faucet:
                 if grant.amount != amount:
                     raise Refused(
                         "faucet-repeated",
-                        f"{checksum_address(address)} has had {format_amount(grant.amount)} from this faucet, "
-                        "which pays a request once; accepted: the same amount, or another `request` (raclette_faucet)",
+                        f"{checksum_address(address)} has already received {format_amount(grant.amount)} for this "
+                        "request; for another payment, call raclette_faucet with a new value of `request`",
                     )
                 return _response(await self._send_again(grant_id, grant), grant.amount, again=True)
             self._check_name(name, address)
@@ -145,21 +145,21 @@ class Faucet:
         received = book.given_to(address)
         if received + amount > limits.address_max:
             maximum = format_amount(limits.address_max)
-            text = f"this address has had {format_amount(received)} of at most {maximum} a month (faucet.address_max)"
+            text = f"this address got {format_amount(received)}; the limit is {maximum} a month (faucet.address_max)"
             raise Refused("faucet-address-limit", text)
         if book.count_since(day_ago, network) >= limits.network_day_max:
-            text = f"{network} has asked {limits.network_day_max} times today (faucet.network_day_max)"
+            text = f"network {network} has used its {limits.network_day_max} daily requests (faucet.network_day_max)"
             raise Refused("faucet-client-limit", text)
         granted, share = book.given_since(day_ago), limits.network_max or NETWORK_REQUESTS * limits.request_max
         if book.given_since(day_ago, network) + amount > share and not self._can_exceed_share(granted, amount):
-            text = f"{network} has used its {format_amount(share)} of a day (faucet.network_max); ask again tomorrow"
+            text = f"network {network} may get only {format_amount(share)} a day (faucet.network_max); try tomorrow"
             raise Refused("faucet-client-limit", text)
         if granted + amount > limits.day_max:
             text = "the faucet has reached its daily limit (faucet.day_max); ask again tomorrow"
             raise Refused("faucet-day-limit", text)
         cost = amount + self._payer.fee()
         if cost > self._balance():
-            raise Refused("faucet-empty", f"the faucet holds {format_amount(self._balance())}, less than that")
+            raise Refused("faucet-empty", f"the faucet has only {format_amount(self._balance())}; ask for less")
 
     def _can_exceed_share(self, granted: int, amount: int) -> bool:
         """Return whether a network may exceed its default share, when the day's grants total `granted` wei."""

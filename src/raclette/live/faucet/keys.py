@@ -26,7 +26,7 @@ def load_account_key(path: Path, passphrase_file: Path | None = None) -> Account
 
     def passphrase() -> str:
         if passphrase_file is None:
-            raise ConfigError(f"{path} is a keystore: faucet.passphrase_file has to name its passphrase")
+            raise ConfigError(f"{path} is a keystore: set faucet.passphrase_file to a file with its passphrase")
         return _read_private(passphrase_file).removesuffix("\n")
 
     text = _read_private(path)

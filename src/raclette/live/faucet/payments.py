@@ -65,4 +65,4 @@ def make_payer(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
 
             return CoinPayer(view, key, paid)
     supported = ledgers_with(lambda traits: traits.has_payments)
-    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: {supported}")
+    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; use one of: {supported}")

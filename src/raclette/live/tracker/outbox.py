@@ -208,7 +208,7 @@ class Outbox:
         """
         keys = list(hashes) or [sha256(payload) for payload in payloads]
         if len(keys) != len(payloads) or any(len(key) != HASH_BYTES for key in keys):
-            raise Misuse("one 32-byte hash per payload")
+            raise Misuse("`hashes` must have one 32-byte hash per payload")
         new = {key: payload for key, payload in zip(keys, payloads, strict=True) if key not in self._entries}
         if any(len(payload) > self.limits.payload_bytes_max for payload in new.values()):
             raise Refused("oversized", f"a payload is larger than {self.limits.payload_bytes_max} bytes")

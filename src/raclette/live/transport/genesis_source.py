@@ -146,7 +146,7 @@ class GenesisSource:
 def describe_lag(done: int, size: int) -> str:
     """Return why a download was given up after `done` of `size` bytes."""
     rate = SLOWEST_BYTES_PER_SECOND // LINK_BYTES_PER_BYTE
-    return f"the download fell {SILENCE_SECONDS:g} s behind {rate:,} bytes a second, at {done:,} of {size:,} bytes"
+    return f"the download fell below the minimum speed of {rate:,} bytes a second, after {done:,} of {size:,} bytes"
 
 
 async def contact(host: str, port: int, seed: bytes) -> GenesisSource:

@@ -428,9 +428,9 @@ class Link(asyncio.Protocol):
     def _on_get_part(self, request: GetGenesis | GetSnapshot) -> None:
         """Schedule a file's part within the rate limit. Raises PeerFault if the previous part has not left yet."""
         if self.state is not State.OPENING or self.dialled is not None:
-            raise PeerFault("late-genesis-request", "accepted: instead of a hello")
+            raise PeerFault("late-genesis-request", "a file may be requested only instead of a hello")
         if self._is_part_scheduled or self._write_blocked:
-            raise PeerFault("genesis-flood", "accepted: one request at a time")
+            raise PeerFault("genesis-flood", "send only one request at a time")
         wait, part = self._owner.file_part(self.node_id, request)
         self._is_part_scheduled = self.is_download = True
         self._loop.call_later(

@@ -49,7 +49,7 @@ class NameLookups:
         if len(self._lookups) >= LOOKUPS_MAX:
             self._lookups = {name: lookup for name, lookup in self._lookups.items() if not lookup.done()}
         if len(self._lookups) >= LOOKUPS_MAX:
-            raise Unresolved(f"too many look-ups hang to begin one for {host}")
+            raise Unresolved(f"cannot look up {host}: too many other DNS look-ups are still unanswered")
         lookup: Future[list[str]] = Future()
         try:
             Thread(target=_look_up, args=(host, lookup), name="look-up", daemon=True).start()
