@@ -465,9 +465,7 @@ class TlsTransport:
     def _readable_links(self, peer: bytes) -> list[Link]:
         """Return the peer's link and its retired ones, which may still deliver frames."""
         link = self._links.get(peer)
-        retired = [
-            other for other in self._opening_or_retired if other.node_id == peer and other.state is State.RETIRED
-        ]
+        retired = [one for one in self._opening_or_retired if one.node_id == peer and one.state is State.RETIRED]
         return retired if link is None else [link, *retired]
 
     def _has_opening_link(self, peer: bytes) -> bool:
