@@ -9,7 +9,7 @@ A *meeting* is a much cheaper test of the sync state machine alone, against scri
 from collections.abc import Iterator, Sequence
 from itertools import product
 
-from raclette.lab.hunt.catching_up.faulty_responses import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
+from raclette.lab.hunt.catching_up.faulty_responses import CONSENSUS_KINDS, OLDER, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.meetings.draw import draw_meeting
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, NODES, LateSchedule, Return
 from raclette.lab.hunt.nodes.draw import weighted_ledgers
@@ -25,15 +25,15 @@ RETURNS = 16
 # Meetings in one run: four for each entry of `meetings.draw.THEMES`.
 MEETINGS = 44
 # The (minimum, maximum) length of an initial partition: in seconds if both sides mine, together one block a second;
-# otherwise in bursts of transactions ("goes"), each of which makes two blocks.
-PARTED_S, PARTED_GOES = (30, 70), (8, 20)
-# Responses that sync requests; with the other frames that it depends on, they come first in the table.
-_ASKED = ("headers", "bodies")
-_FIRST = (*_ASKED, STATUS, "block_transactions")
-_OTHERS = tuple(kind for kind in KINDS if kind not in _FIRST)
+# otherwise in bursts of transactions, each of which makes two blocks.
+PARTITION_S, PARTITION_BURSTS = (30, 70), (8, 20)
+# The table begins with the responses that sync requests, and with the other frames that sync depends on.
+_SYNC_RESPONSES = ("headers", "bodies")
+_PRIORITY_KINDS = (*_SYNC_RESPONSES, STATUS, "block_transactions")
+_OTHER_KINDS = tuple(kind for kind in KINDS if kind not in _PRIORITY_KINDS)
 
 
-def _round(kinds: Sequence[str], position: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
+def _faults_at(kinds: Sequence[str], position: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
     """Yield every fault (`way`) of each of these kinds of frame, for the frame number `position` of a return."""
     ways = dict.fromkeys(way for kind in kinds for way in ways_of(kind))
     return (FaultyResponse(kind, way, position, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
@@ -41,15 +41,15 @@ def _round(kinds: Sequence[str], position: int, *, lasting: bool = False) -> Ite
 
 # The faults in the order of testing. A `lasting` fault also affects the peer's further frames of that kind.
 TABLE = (
-    *_round(_FIRST, 0),
-    *_round(_FIRST, 0, lasting=True),
-    *_round(_OTHERS, 0),
-    *_round(KINDS, 1),
-    *_round(KINDS, 1, lasting=True),
-    *_round(KINDS, 4),
+    *_faults_at(_PRIORITY_KINDS, 0),
+    *_faults_at(_PRIORITY_KINDS, 0, lasting=True),
+    *_faults_at(_OTHER_KINDS, 0),
+    *_faults_at(KINDS, 1),
+    *_faults_at(KINDS, 1, lasting=True),
+    *_faults_at(KINDS, 4),
 )
 # Frames that occur only under load.
-_OF_LOAD = (*ENGINE, "transactions", "announcement", "block_transactions")
+_KINDS_NEEDING_LOAD = (*CONSENSUS_KINDS, "transactions", "announcement", "block_transactions")
 
 
 def draw_meetings(protocol: str, seed: int) -> LateSchedule:
@@ -61,13 +61,13 @@ def draw_meetings(protocol: str, seed: int) -> LateSchedule:
 def draw_late(protocol: str, seed: int) -> LateSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
-    turn = turn_of("catching-up", seed)  # the serial number of this run within the tactic
+    run_number = turn_of("catching-up", seed)  # the serial number of this run within the tactic
     # The late node is a validator in only one run of four: a validator also catches up through consensus messages,
     # which hides bugs of sync. The other nodes must be a quorum without it.
-    votes = turn % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
+    votes = run_number % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
     # A validator must keep its stored votes, so it is only stopped (DOWN) or partitioned (ALONE), and keeps its disk.
     absences = (DOWN, ALONE) if votes else ABSENCES
-    partition = _draw_parted(random, protocol) if votes else ()
+    partition = _draw_partition(random, protocol) if votes else ()
     # One return has no faulty response but growing link delays (`slow`, in ms), which start within a request's
     # deadline. A validator skips it, since the retransmissions to it take long and do not test sync.
     slow_return = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
@@ -84,20 +84,20 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
         parameters=find_adapter(protocol).draw_node_parameters(random, plain=random.chance(1, 2)),
         returns=(
             *partition,
-            *(_draw_return(random, turn * RETURNS + number, absences) for number in range(RETURNS)),
+            *(_draw_return(random, run_number * RETURNS + number, absences) for number in range(RETURNS)),
             *slow,
         ),
     )
 
 
-def _draw_parted(random: Random, protocol: str) -> tuple[Return, ...]:
+def _draw_partition(random: Random, protocol: str) -> tuple[Return, ...]:
     """Draw a partition that isolates the late node from genesis until the others have dozens of blocks.
 
     Both sides grow a branch if blocks are mined (`seals`) and no rotating committee (`rotates`) finalises them.
     """
     if find_protocol(protocol).seals and not find_adapter(protocol).rotates:
-        return (Return(ALONE, apart=random.between(*PARTED_S)),)
-    return (Return(ALONE, missed=random.between(*PARTED_GOES)),)
+        return (Return(ALONE, apart=random.between(*PARTITION_S)),)
+    return (Return(ALONE, missed=random.between(*PARTITION_BURSTS)),)
 
 
 def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return:
@@ -106,16 +106,17 @@ def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return
     faults: tuple[FaultyResponse, ...] = (fault,)
     if number >= len(TABLE) and random.chance(1, 2):
         faults = (fault, random.choice(TABLE))
+    # Shift the absences by one in each pass through the table, so that a fault is combined with different ones.
     absence = absences[(number + number // len(TABLE)) % len(absences)]
     keeps_disk = absence in (DOWN, ALONE)
     return Return(
         absence,
         # A node that keeps its disk must miss bursts to have anything to sync. The fault OLDER replays an earlier
         # answer, which differs from the true one only if blocks were made since.
-        missed=2 if keeps_disk and fault.answer in _ASKED else int(keeps_disk or fault.way == OLDER),
-        # `live` bursts arrive during sync. The penalty for a false answer is checked only without them, so answers of
-        # sync meet load only if their fault is lasting.
-        live=int(fault.answer in _OF_LOAD or (fault.lasting and fault.answer in _ASKED)),
+        missed=2 if keeps_disk and fault.answer in _SYNC_RESPONSES else int(keeps_disk or fault.way == OLDER),
+        # `live` bursts arrive during sync. The penalty for a false answer is checked only without them, so a return
+        # with false headers or bodies gets such a burst only if its fault is lasting.
+        live=int(fault.answer in _KINDS_NEEDING_LOAD or (fault.lasting and fault.answer in _SYNC_RESPONSES)),
         # A `deaf` node gets no gossiped transactions, and so must request those of a block.
         deaf=any(fault.answer == "block_transactions" for fault in faults),
         wrongs=faults,

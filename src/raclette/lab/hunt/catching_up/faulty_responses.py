@@ -28,7 +28,7 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
 # Prefix of the outcome's counters of injected faults.
 WRONG = "wrong:"
 # Contents with a consensus message. Their rows are the short transaction ids of the block that they carry.
-ENGINE = ("engine", "public_message")
+CONSENSUS_KINDS = ("engine", "public_message")
 STATUS = "status"  # the content in which a peer reports its head
 # Blocks by which a false status exceeds the real head.
 BOAST_BLOCKS = 1_000
@@ -64,37 +64,36 @@ def _flipped(item: Any, random: Random) -> Any:
     return item[:index] + bytes((item[index] ^ 1 << random.below(8),)) + item[index + 1 :]
 
 
-def _crossed(rows: Rows, _: Random) -> Rows:
-    """Rotate the last column by one row."""
+def _rotate_last_column(rows: Rows, _: Random) -> Rows:
     last = [row[-1] for row in rows]
     return [(*row[:-1], other) for row, other in zip(rows, last[1:] + last[:1], strict=True)]
 
 
-def _renamed(rows: Rows, random: Random) -> Rows:
+def _corrupt_last_key(rows: Rows, random: Random) -> Rows:
     """Corrupt the first column of the last row, which identifies the item."""
     return [*rows[:-1], (_flipped(rows[-1][0], random), *rows[-1][1:])]
 
 
-def _changed(rows: Rows, random: Random) -> Rows:
+def _corrupt_last_value(rows: Rows, random: Random) -> Rows:
     """Corrupt the last column of the last row, such as a body or a certificate."""
     return [*rows[:-1], (*rows[-1][:-1], _flipped(rows[-1][-1], random))]
 
 
 # Corruptions of a non-empty list of rows, by name.
-OF_ROWS: Mapping[str, Callable[[Rows, Random], Rows]] = {
+ROW_CORRUPTIONS: Mapping[str, Callable[[Rows, Random], Rows]] = {
     "empty": lambda rows, _: [],
     "cut": lambda rows, _: rows[: len(rows) // 2],
     "holed": lambda rows, _: rows[1:] or rows,
     "reversed": lambda rows, _: rows[::-1],
     "repeated": lambda rows, _: [*rows, rows[-1]],
-    "crossed": _crossed,
-    "renamed": _renamed,
-    "changed": _changed,
+    "crossed": _rotate_last_column,
+    "renamed": _corrupt_last_key,
+    "changed": _corrupt_last_value,
     "blank": lambda rows, _: [(*row[:-1], row[-1][:0] if isinstance(row[-1], bytes) else 0) for row in rows],
 }
 
 
-def _boast(status: Any, random: Random) -> None:
+def _claim_distant_head(status: Any, random: Random) -> None:
     """Claim a non-existent head far above the real one."""
     status.head_hash = random.bytes(32)
     status.height += BOAST_BLOCKS
@@ -102,7 +101,7 @@ def _boast(status: Any, random: Random) -> None:
     status.weight = b"\xff" * 16
 
 
-def _invent(status: Any, random: Random) -> None:
+def _claim_next_head(status: Any, random: Random) -> None:
     """Claim a non-existent head just above the real one."""
     status.head_hash = random.bytes(32)
     status.height += 1
@@ -116,28 +115,27 @@ def _exaggerate(status: Any, _: Random) -> None:
     status.weight = b"\xff" * 16
 
 
-def _belittle(status: Any, _: Random) -> None:
-    """Claim an empty chain."""
+def _claim_empty_chain(status: Any, _: Random) -> None:
     status.height = status.finalized = 0
     status.weight = b""
 
 
 # Falsifications of a status, by name; each changes its argument in place.
-OF_STATUS: Mapping[str, Callable[[Any, Random], None]] = {
-    "boasted": _boast,
-    "invented": _invent,
+STATUS_CORRUPTIONS: Mapping[str, Callable[[Any, Random], None]] = {
+    "boasted": _claim_distant_head,
+    "invented": _claim_next_head,
     "exaggerated": _exaggerate,
-    "belittled": _belittle,
+    "belittled": _claim_empty_chain,
 }
 
 
 def ways_of(kind: str) -> Sequence[str]:
     """Return the faults that apply to content of this kind."""
     whole = (SILENT, GONE, LATE, TWICE, OLDER, GARBLED)
-    return (*whole, *(OF_STATUS if kind == STATUS else OF_ROWS))
+    return (*whole, *(STATUS_CORRUPTIONS if kind == STATUS else ROW_CORRUPTIONS))
 
 
-def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
+def corrupt_frame(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
     """Apply a fault to a frame, which may leave it unchanged. `older` is an earlier frame of the same kind.
 
     The caller handles SILENT, GONE, LATE and TWICE, which affect only the delivery.
@@ -148,28 +146,28 @@ def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
     if way == GARBLED:
         return bytes(_flipped(payload, random))
     if way == OLDER:
-        return _instead(content, name, older) if older else payload
+        return _replayed_frame(content, name, older) if older else payload
     if name == STATUS:
-        OF_STATUS[way](content, random)
-    elif name in ENGINE:
+        STATUS_CORRUPTIONS[way](content, random)
+    elif name in CONSENSUS_KINDS:
         ids = content.body.short_ids
         rows: Rows = [(ids[offset : offset + SHORT_ID_BYTES],) for offset in range(0, len(ids), SHORT_ID_BYTES)]
         if not rows:
             return payload
-        content.body.short_ids = b"".join(row[0] for row in OF_ROWS[way](rows, random))
+        content.body.short_ids = b"".join(row[0] for row in ROW_CORRUPTIONS[way](rows, random))
     else:
         columns = [getattr(content, column) for column in COLUMNS[name]]
         rows = list(zip(*columns, strict=True))
         if not rows:
             return payload
-        rows = OF_ROWS[way](rows, random)
+        rows = ROW_CORRUPTIONS[way](rows, random)
         for index, column in enumerate(columns):
             del column[:]
             column.extend(row[index] for row in rows)
     return bytes(frame.SerializeToString())
 
 
-def _instead(content: Any, name: str, older: bytes) -> bytes:
+def _replayed_frame(content: Any, name: str, older: bytes) -> bytes:
     """Return the older frame with the current request's id."""
     frame: Frame = parse(older)
     if hasattr(content, "request"):

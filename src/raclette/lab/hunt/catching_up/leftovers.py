@@ -9,7 +9,7 @@ from raclette.node.node import Node
 from raclette.node.sync.queue import State
 
 
-def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
+def leftover_sync_state(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
     """Return the non-zero sizes by name, ignoring answers that the `liars` (ids of Byzantine peers) still owe."""
     sync, blocks = node.sync._sync, node.blocks
     queue = sync._queue  # blocks whose headers are checked, and that are not imported yet

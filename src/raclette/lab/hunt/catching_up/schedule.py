@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.hunt.catching_up.faulty_responses import COLUMNS, ENGINE, STATUS, FaultyResponse, ways_of
+from raclette.lab.hunt.catching_up.faulty_responses import COLUMNS, CONSENSUS_KINDS, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.meetings.schedule import Meeting
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_replaced
 from raclette.ledgers import DEFAULT_LEDGER
@@ -18,11 +18,11 @@ from raclette.sim.config import SimConfig, Workload
 
 # Number of nodes, including the late one: the fewest of which one may be away and one may be Byzantine.
 NODES = 4
-LATE = NODES - 1  # the late node's index
+LATE_NODE = NODES - 1  # the late node's index
 # Transactions of one burst ("go"), sent to one node: the first makes a block, the others together the next one.
-BURST = 3
+BURST_SIZE = 3
 ACCOUNTS = 5
-KINDS = (STATUS, *ENGINE, *COLUMNS)  # the kinds of frame that can be corrupted
+KINDS = (STATUS, *CONSENSUS_KINDS, *COLUMNS)  # the kinds of frame that can be corrupted
 
 # How a node was away: it begins with nothing, has an old copy of its disk, was down, or was cut off and went on alone.
 FRESH, OLD, DOWN, ALONE = "fresh", "old", "down", "alone"
@@ -96,8 +96,8 @@ class LateSchedule(Schedule):
             parameters=self.parameters,
             accounts=ACCOUNTS,
             # Give the isolated node half of the hash power, so that its branch grows as fast as that of all others.
-            hash_shares=(1,) * LATE + (LATE,) if any(absence.apart for absence in self.returns) else (),
-            workload=Workload(count=BURST * bursts, start=24 * HOUR),
+            hash_shares=(1,) * LATE_NODE + (LATE_NODE,) if any(absence.apart for absence in self.returns) else (),
+            workload=Workload(count=BURST_SIZE * bursts, start=24 * HOUR),
         )
 
     def describe(self) -> list[str]:
@@ -109,7 +109,7 @@ class LateSchedule(Schedule):
             *meetings,
             f"{NODES} {self.protocol} nodes on {self.ledger}; n{NODES - 1:02d} {late}, and is late again and again",
             "parameters " + (format_pairs(self.parameters, ", ") or "by default"),
-            f"{self.grown} goes of {BURST} transactions before its first return",
+            f"{self.grown} goes of {BURST_SIZE} transactions before its first return",
             *(f"return {number}: {one}" for number, one in enumerate(self.returns, 1)),
         ]
 

@@ -36,24 +36,25 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
 
 _STREAM, _VARIANT_STREAM = 141, 142
-# Replicas beyond the fewest that tolerate a liar. The fewest are cheapest, but there all usual formulas for a quorum
-# agree. They differ most at two more, 3f + 3.
-_FURTHER_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
-# The first round with delays: mostly at once, or after the up to three blocks that a chained protocol needs for a lock.
+# How many replicas a run has beyond the minimum that tolerates a liar. The minimum is cheapest to simulate, but all
+# usual formulas for a quorum agree at that size, which hides a wrong one. They differ most at 3f + 3 replicas.
+_EXTRA_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
+# The first round with delays. A later start lets a chained protocol make the up to three blocks that a lock needs.
 _FIRST_ROUNDS = (1, 1, 2, 3, 4)
-# Rounds with delays. One leaves a lock behind, two leave rival locks, and chained protocols need more for the same.
+# The number of rounds with delays. One such round can leave a replica locked on a block, and two can leave locks on
+# rival blocks. Chained protocols need more rounds to reach these states.
 _TROUBLED_ROUNDS = (0, 1, 1, 2, 2, 2, 3, 4, 5)
-# Delays in such a round. A second one mostly stops the round before the first matters.
-_DELAYS = (0, 1, 1, 1, 1, 1, 1, 2)
+# Two delays in one round are rare, since one of them mostly stops the round before the other has an effect.
+_DELAYS_PER_ROUND = (0, 1, 1, 1, 1, 1, 1, 2)
 # How long a delay lasts, in rounds. What arrives one to three rounds late tests the rules for old quorums.
 _DURATIONS = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 # A message that arrives this late in a round comes after its votes.
 _LATE_MS = 60
 # Honest replicas that still hear a delayed phase: none, so that only the liar has its quorum; one, which is then locked
 # alone; or just enough for the next quorum.
-_ENOUGH = -1
-_HEARERS = (0, 0, 0, 1, 1, _ENOUGH)
-# Turns of each leader after the delays: one for the decision, and two for a second one.
+_BARE_QUORUM = -1
+_RECEIVER_COUNTS = (0, 0, 0, 1, 1, _BARE_QUORUM)
+# How often each replica leads after the delays: once for the decision, and twice for finalising a rival block.
 _LATER_TURNS = 3
 
 
@@ -80,7 +81,7 @@ class _Draw:
         self.adapter, self.profile = find_adapter(protocol), profile_of(find_protocol(protocol))
         # The second phase, the votes on a proposal, yields the first quorum.
         self.first_vote = self.adapter.phases[:2][-1]
-        self.committee = committee = self._committee()
+        self.committee = committee = self._draw_committee()
         tolerated = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
         # A fork without a liar is the plainer finding, so a fifth of the runs have none.
         has_liar = tolerated and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
@@ -89,7 +90,7 @@ class _Draw:
 
     def schedule(self) -> ForkSchedule:
         """Draw the basic schedule, and perhaps vary it with delays that end at a timer, or with a false value."""
-        random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._search_for_fork(), brief=True)
+        random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._draw_basic_schedule(), brief=True)
         # Delays in several rounds seek rival locks. Few runs reach those, and a further fault would mostly spoil them.
         if len({step.round for step in schedule.steps if isinstance(step, Delay)}) > 1:
             return schedule
@@ -110,15 +111,18 @@ class _Draw:
         A quarter of these runs drop all delays and restarts.
         """
         false_kind, seed = random.choice(list(self.profile.messages)), random.below(1 << 16)
-        further = () if issubclass(self.profile.messages[false_kind], BlockWord) else (false_kind,)
-        is_perfect = random.chance(1, 4)
+        extra_phases = () if issubclass(self.profile.messages[false_kind], BlockWord) else (false_kind,)
+        drops_faults = random.chance(1, 4)
         for step in steps:
             if isinstance(step, Propose):
-                yield replace(step, also=tuple(dict.fromkeys(step.also + further)), false=false_kind, falsehood=seed)
-            elif not is_perfect:
+                # The liar sends the phases in `also` besides proposals. `falsehood` is the seed of the false value.
+                yield replace(
+                    step, also=tuple(dict.fromkeys(step.also + extra_phases)), false=false_kind, falsehood=seed
+                )
+            elif not drops_faults:
                 yield step
 
-    def _search_for_fork(self) -> ForkSchedule:
+    def _draw_basic_schedule(self) -> ForkSchedule:
         """Draw the basic schedule: delays, restarts and the liar's messages."""
         random, committee = self.random, self.committee
         first = random.choice(_FIRST_ROUNDS)
@@ -126,77 +130,93 @@ class _Draw:
         # A run that heals before the decision tests whether conflicting locks are released; most runs seek a fork.
         heals_early = len(troubled) > 1 and random.chance(1, 4)
         rounds = troubled[-1] if heals_early else troubled.stop + _LATER_TURNS * committee.size
-        steps: list[Step] = [*self._delays(troubled, (1,) if heals_early else _HEARERS)]
-        # A bare quorum decides in a quarter of the runs, and in most where a wrong formula would give another quorum.
+        steps: list[Step] = [*self._draw_delays(troubled, (1,) if heals_early else _RECEIVER_COUNTS)]
+        # Sometimes let only a bare quorum receive the first votes of the next round. Do so more often if the seats are
+        # unequal or the quorum is not 2f + 1, where a wrong formula would give another quorum.
         has_usual_size = committee.equal and committee.quorum == 2 * committee.faults + 1
         if not heals_early and random.chance(1 if has_usual_size else 3, 4):
-            steps.append(Delay(troubled.stop, self.first_vote, self._draw_missing(_ENOUGH)))
-        steps += [*self._restarts(troubled), *self._lies(rounds, troubled)]
-        decides = random.choice((first, troubled.stop))
-        # Hiding all quorums of the decided block tests locks best, but reports are tested only without that.
-        hides = random.chance(1, 6 if any(map(is_report, self.profile.words.values())) else 2)
+            steps.append(Delay(troubled.stop, self.first_vote, self._draw_missing(_BARE_QUORUM)))
+        steps += [*self._draw_restarts(troubled), *self._draw_liar_steps(rounds, troubled)]
+        earliest_decision_round = random.choice((first, troubled.stop))
+        # Hiding all quorums of the decided block is the best test of locks. But it also drops the reports that carry
+        # those quorums, so it is rarer for a protocol that has reports.
+        hides_quorums = random.chance(1, 6 if any(map(is_report, self.profile.words.values())) else 2)
         weights = () if committee.equal else committee.weights
         return ForkSchedule(
-            self.protocol, self.seed, rounds, decides, self.liar, hides, tuple(steps), committee.size, weights
+            self.protocol,
+            self.seed,
+            rounds,
+            earliest_decision_round,
+            self.liar,
+            hides_quorums,
+            tuple(steps),
+            committee.size,
+            weights,
         )
 
-    def _committee(self) -> Committee:
+    def _draw_committee(self) -> Committee:
         """Draw the replicas. One run in eight has unequal seats, to expose a protocol that ignores voting weights."""
-        sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
-        fewest = next((nodes for nodes in sizes if self.adapter.liars_max(nodes)), NODES)
-        nodes = fewest + self.random.choice(_FURTHER_NODES)
+        sizes = range(NODES, NODES_MAX - max(_EXTRA_NODES) + 1)
+        minimum_nodes = next((nodes for nodes in sizes if self.adapter.liars_max(nodes)), NODES)
+        nodes = minimum_nodes + self.random.choice(_EXTRA_NODES)
         weights = [self.random.choice((1, 1, 2)) for _ in range(nodes)] if self.random.chance(1, 8) else []
         try:
             return committee_of(self.protocol, nodes, weights)
         except ConfigError:  # the protocol refuses this size, or weights
-            return committee_of(self.protocol, fewest, ())
+            return committee_of(self.protocol, minimum_nodes, ())
 
-    def _delays(self, rounds: range, hearers: tuple[int, ...]) -> Iterator[Delay]:
+    def _draw_delays(self, rounds: range, receiver_counts: tuple[int, ...]) -> Iterator[Delay]:
         """Yield delays. Two in three are alike, since a conflict needs the same situation on two branches."""
         random = self.random
 
         def draw() -> tuple[str, int, int, int]:
-            """Return (phase, number of hearers, duration, milliseconds into the round in which the delay ends)."""
+            """Return (phase, number of receivers, duration, milliseconds into the round in which the delay ends)."""
             # Locks and reports come from the first quorum, so most delays hit it.
             phase = self.first_vote if random.chance(2, 3) else random.choice(self.adapter.phases)
-            return phase, random.choice(hearers), random.choice(_DURATIONS), random.choice((0, _LATE_MS))
+            return phase, random.choice(receiver_counts), random.choice(_DURATIONS), random.choice((0, _LATE_MS))
 
         common = draw()
         for round in rounds:
-            for _ in range(random.choice(_DELAYS)):
-                phase, hearing, duration, ms = common if random.chance(2, 3) else draw()
-                # A view change that loses all its messages never ends; without one sender, it rests on the others.
+            for _ in range(random.choice(_DELAYS_PER_ROUND)):
+                phase, receiver_count, duration, ms = common if random.chance(2, 3) else draw()
+                # A view change would never end if it lost all its messages, so delay those of only one sender. An empty
+                # tuple stands for all senders.
                 senders = () if phase in self.profile.fault_free_phases else (random.choice(self.honest),)
-                until = round + duration if duration > 0 else duration
-                yield Delay(round, phase, self._draw_missing(hearing), until, ms, senders)
+                until = round + duration if duration > 0 else duration  # FOREVER and DECISION are not positive
+                yield Delay(round, phase, self._draw_missing(receiver_count), until, ms, senders)
 
-    def _restarts(self, troubled: range) -> Iterator[Restart]:
+    def _draw_restarts(self, troubled: range) -> Iterator[Restart]:
         """Yield restarts. They cost time and find only forgotten state, so most runs have none."""
         random = self.random
         if random.chance(1, 3):
             yield Restart(DECISION, "", self.honest)
         if random.chance(1, 6):
             round = random.between(troubled.start, troubled.stop)
-            yield Restart(round, random.choice(self.adapter.phases), self._some_honest())
+            yield Restart(round, random.choice(self.adapter.phases), self._draw_honest_subset())
 
-    def _lies(self, rounds: int, troubled: range) -> Iterator[Propose]:
+    def _draw_liar_steps(self, rounds: int, troubled: range) -> Iterator[Propose]:
         """Yield the liar's steps in each round."""
         random, fault_free = self.random, self.profile.fault_free_phases
         for round in range(1, rounds + 1) if self.liar != NO_LIAR else ():
-            # A lie replaces the liar's copies of that kind, and a fork needs its votes: most lies are reports.
+            # Draw the phases to forge. A lie replaces the liar's copies of that phase, and a fork needs its copies of
+            # votes. So phases of fault-free rounds are seldom forged, and the others, such as reports, often.
             also = tuple(kind for kind in self.profile.words if random.chance(1 if kind in fault_free else 12, 16))
-            # Two proposals in a round seldom give a quorum for either, so it equivocates only amid delays.
-            receivers = self._some_honest() if round in troubled and random.chance(1, 4) else self.honest
+            # Two proposals in a round seldom give a quorum for either, so the liar equivocates only amid delays.
+            receivers = self._draw_honest_subset() if round in troubled and random.chance(1, 4) else self.honest
             groups = receivers, tuple(place for place in self.honest if place not in receivers)
-            yield from (Propose(round, random.below(1 << 16), group, also) for group in groups if group)
+            yield from (
+                Propose(round, choice=random.below(1 << 16), places=group, also=also) for group in groups if group
+            )
 
-    def _draw_missing(self, hearers: int) -> tuple[int, ...]:
-        """Draw the honest replicas that miss a phase: all but `hearers`, which is a number or `_ENOUGH`."""
-        order, committee = self.random.sample(self.honest, len(self.honest)), self.committee
-        if hearers == _ENOUGH:
-            spare = committee.seats - committee.quorum
-            hearers = next(count for count in range(len(order) + 1) if committee.weigh(order[count:]) <= spare)
-        return tuple(sorted(order[hearers:]))
+    def _draw_missing(self, receiver_count: int) -> tuple[int, ...]:
+        """Draw the honest replicas that miss a phase: all but `receiver_count`, which is a number or `_BARE_QUORUM`."""
+        shuffled, committee = self.random.sample(self.honest, len(self.honest)), self.committee
+        if receiver_count == _BARE_QUORUM:
+            spare_seats = committee.seats - committee.quorum
+            receiver_count = next(
+                count for count in range(len(shuffled) + 1) if committee.weigh(shuffled[count:]) <= spare_seats
+            )
+        return tuple(sorted(shuffled[receiver_count:]))
 
-    def _some_honest(self) -> tuple[int, ...]:
+    def _draw_honest_subset(self) -> tuple[int, ...]:
         return tuple(sorted(self.random.sample(self.honest, self.random.between(1, len(self.honest)))))

@@ -20,8 +20,8 @@ from typing import Annotated, Any, TypeVar, get_args, get_origin
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.falsify import falsified
-from raclette.lab.hunt.forks.knowledge import CHILD_OF, GENESIS, NO_BLOCK, subject_of
-from raclette.lab.hunt.forks.liar import CannotSay, Liar, present_type
+from raclette.lab.hunt.forks.knowledge import CHILD_OF, GENESIS, NO_BLOCK, block_hash_of
+from raclette.lab.hunt.forks.liar import CannotForge, Liar, present_type
 from raclette.lab.hunt.forks.schedule import Propose, Say
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
@@ -33,48 +33,57 @@ T = TypeVar("T")
 
 def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
     """Yield the messages of a step, about blocks outside the branch that the liar `avoids`."""
-    for lie in _plausible(liar, step, avoids):
-        kind, fields = liar.kinds[lie.phase], dict(lie.fields)
+    for lie in _draw_consistent_lies(liar, step, avoids):
+        kind, fields = liar.message_classes[lie.phase], dict(lie.fields)
         if lie.phase == step.false:
             round = {"round": f"round {step.round}"} if issubclass(kind, Word) else {}
             fields = falsified(liar, Random(step.falsehood), kind, round | fields)
         yield replace(lie, fields=fields)
 
 
-def _plausible(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
+def _draw_consistent_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
     """Yield a proposal if the liar may propose, and the kinds in `step.also`, each with fields that fit together."""
     random, engine = Random(step.choice), liar.replica.engine
     round = liar.knowledge.rounds_before + step.round
     blocks = {name: header for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)}
-    certified = {subject_of(quorum.word) for quorum in liar.knowledge.quorums.values()}
+    certified = {block_hash_of(quorum.word) for quorum in liar.knowledge.quorums.values()}
     # Most protocols check that a parent has a quorum, so only a few proposals test that.
-    takes_any = random.chance(1, 8)
+    allows_uncertified_parent = random.chance(1, 8)
     parents = [
         name
         for name, header in blocks.items()
-        if (takes_any or header.hash in certified or name == GENESIS) and engine.round_of(header) < round
+        if (allows_uncertified_parent or header.hash in certified or name == GENESIS)
+        and engine.round_of(header) < round
     ]
-    parent = _mostly_last(random, parents)
+    parent = _choose_mostly_last(random, parents)
     if engine.may_propose(liar.replica.number, round):
         for kind in _proposal_kinds(liar, random, parent):
-            with suppress(CannotSay):
+            with suppress(CannotForge):
                 yield Say(step.round, kind.kind, step.places, _FieldDraw(liar, random, round, parent).fields(kind))
                 break
     # The latest other block may have no quorum, or be the one that the liar has just proposed.
     latest = [name for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)][-1]
     rival = random.choice((parent, latest))
     for phase in step.also:
-        with suppress(CannotSay):
-            yield Say(step.round, phase, step.places, _report(liar, random, round, rival, liar.kinds[phase]))
+        with suppress(CannotForge):
+            yield Say(
+                step.round,
+                phase,
+                step.places,
+                _draw_about_rival(liar, random, round, rival, liar.message_classes[phase]),
+            )
 
 
 def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]:
-    """Return the kinds to try in turn. Half the time, words that hold a quorum propose its block again."""
-    words = [kind for kind in liar.kinds.values() if issubclass(kind, Word)]
-    new = [kind for kind in words if issubclass(kind, BlockWord)]
-    again = [kind for kind in words if kind not in new and _needs_quorum(kind)]
-    again = again if parent != GENESIS and random.chance(1, 2) else []
-    return [*random.sample(again, len(again)), *random.sample(new, len(new))]
+    """Return the message classes with which the liar tries to propose, in that order.
+
+    Half the time the list begins with the words that must hold a quorum, which may propose that quorum's block again.
+    """
+    words = [kind for kind in liar.message_classes.values() if issubclass(kind, Word)]
+    new_proposals = [kind for kind in words if issubclass(kind, BlockWord)]
+    reproposals = [kind for kind in words if kind not in new_proposals and _needs_quorum(kind)]
+    reproposals = reproposals if parent != GENESIS and random.chance(1, 2) else []
+    return [*random.sample(reproposals, len(reproposals)), *random.sample(new_proposals, len(new_proposals))]
 
 
 def is_report(kind: type) -> bool:
@@ -87,7 +96,7 @@ def _needs_quorum(kind: type) -> bool:
     return any(get_origin(annotation) is Quorum for annotation in field_types(kind).values())
 
 
-def _report(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
+def _draw_about_rival(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
     """Draw a message about the rival. Half of the reports deny knowing any block instead."""
     if issubclass(kind, Note):
         return _CertificateDraw(liar, random, round, rival).fields(kind)
@@ -98,11 +107,11 @@ class _FieldDraw:
     """Draws of the fields of a proposal for the protocol's `round`, on the block with the name `block`."""
 
     def __init__(self, liar: Liar, random: Random, round: int, block: str) -> None:
-        self.liar, self.known, self.random, self.round = liar, liar.knowledge, random, round
+        self.liar, self.knowledge, self.random, self.round = liar, liar.knowledge, random, round
         self.block, self.header = block, liar.knowledge.blocks[block]
 
     def fields(self, kind: type) -> dict[str, Any]:
-        """Draw the fields of a message, as a schedule writes them. Raises CannotSay if it needs an unknown quorum."""
+        """Draw a message's fields, as a schedule writes them. Raises CannotForge if it needs an unknown quorum."""
         fields = {name: self.value(name, field_types(kind)[name]) for name in told(kind)}
         if issubclass(kind, Word):
             del fields["round"]
@@ -116,56 +125,59 @@ class _FieldDraw:
         if kind == Hash:
             return self.block
         if origin is Quorum:
-            return self._quorum(arguments[0])
+            return self._draw_quorum(arguments[0])
         if origin is Annotated:
+            # `Annotated[bytes, n]` gets n zero bytes.
             return bytes(arguments[1]).hex() if arguments[0] is bytes else self.value(name, arguments[0])
         if origin is tuple and isinstance(arguments[0], type) and issubclass(arguments[0], Word):
-            return self._forwarded(arguments[0])
+            return self._draw_forwarded_words(arguments[0])
         if origin is not None:  # a tuple, or an optional value
             try:
                 item = self.value(name, present_type(kind))
-            except CannotSay:
+            except CannotForge:
                 return [] if origin is tuple else None
             return [item] if origin is tuple else item
         if issubclass(kind, Word):
-            return self.random.choice(self._forwarded(kind) or [self.fields(kind)])
+            return self.random.choice(self._draw_forwarded_words(kind) or [self.fields(kind)])
         if issubclass(kind, Note):
             return self.fields(kind)
         if issubclass(kind, IntEnum):
             return self.random.choice(list(kind)).value
-        # A number in a proposal is mostly nothing, the parent's round, the last round, or the new height.
+        # A number in a proposal usually is 0, the parent's round, the previous round, or the new height.
         parent_round = self.liar.replica.engine.round_of(self.header)
-        numbers = (0, self.named(parent_round), self.named(self.round - 1), self.header.number + 1)
+        numbers = (0, self.round_name(parent_round), self.round_name(self.round - 1), self.header.number + 1)
         plain: dict[type, tuple[Any, ...]] = {int: numbers, bool: (False, True), bytes: ("",), Header: (self.block,)}
         return self.random.choice(plain[kind])
 
-    def named(self, round: int) -> str | int:
+    def round_name(self, round: int) -> str | int:
         """Return a round of the protocol as a schedule writes it."""
-        return f"round {round - self.known.rounds_before}" if round else 0
+        return f"round {round - self.knowledge.rounds_before}" if round else 0
 
-    def _quorum(self, kind: type) -> str:
+    def _draw_quorum(self, kind: type) -> str:
         """Draw a quorum for the block. A few are for any block, in case the protocol does not compare the two."""
-        known = self.known.quorums_of(kind)
+        known = self.knowledge.quorums_of(kind)
         if hashes_of(kind) and self.random.chance(5, 6):
-            known = {name: quorum for name, quorum in known.items() if subject_of(quorum.word) == self.header.hash}
+            known = {name: quorum for name, quorum in known.items() if block_hash_of(quorum.word) == self.header.hash}
         if not known:
-            raise CannotSay
-        return _mostly_last(self.random, list(known))
+            raise CannotForge
+        return _choose_mostly_last(self.random, list(known))
 
-    def _forwarded(self, kind: type[Word]) -> list[Any]:
+    def _draw_forwarded_words(self, kind: type[Word]) -> list[Any]:
         """Draw words of one round to forward: the liar's own, then those that report least."""
-        random, committee, heard = self.random, self.liar.replica.engine.committee, self.known.words_of(kind)
+        random, committee, heard = self.random, self.liar.replica.engine.committee, self.knowledge.words_of(kind)
         # Votes must be for the block, and reports need not be; the types do not say which these are.
-        for_block = {name: word for name, word in heard.items() if subject_of(word) == self.header.hash}
+        for_block = {name: word for name, word in heard.items() if block_hash_of(word) == self.header.hash}
         heard = for_block if for_block and random.chance(1, 2) else heard
         if not heard:
             return []
-        round = _mostly_last(random, sorted({word.round for word in heard.values()}))
-        names = sorted((name for name in heard if heard[name].round == round), key=lambda name: _rank(heard[name]))
+        round = _choose_mostly_last(random, sorted({word.round for word in heard.values()}))
+        names = sorted(
+            (name for name in heard if heard[name].round == round), key=lambda name: _report_rank(heard[name])
+        )
         own: list[Any] = []
-        with suppress(CannotSay):
-            own = [{"round": self.named(round), **_report(self.liar, random, round, self.block, kind)}]
-        lowest = [name for name in names if _rank(heard[name]) == _rank(heard[names[0]])]
+        with suppress(CannotForge):
+            own = [{"round": self.round_name(round), **_draw_about_rival(self.liar, random, round, self.block, kind)}]
+        lowest = [name for name in names if _report_rank(heard[name]) == _report_rank(heard[names[0]])]
         selections = (
             (own + names)[: committee.quorum],  # just enough, without the highest
             (own + names)[: committee.size],  # all, which a correct protocol accepts
@@ -179,9 +191,11 @@ class _ReportDraw(_FieldDraw):
     """Draws of the fields of a word that votes for the block or reports it; genesis stands for no block."""
 
     def fields(self, kind: type) -> dict[str, Any]:
-        # The numbers follow the proof, which is therefore drawn first.
+        # Draw all fields first, and then adjust the integers to the round of the quorums that were drawn.
         fields = super().fields(kind)
-        proven_rounds = [quorum.word.round for name, quorum in self.known.quorums.items() if name in fields.values()]
+        proven_rounds = [
+            quorum.word.round for name, quorum in self.knowledge.quorums.items() if name in fields.values()
+        ]
         claimed_round = max(proven_rounds, default=0)
         # Claiming the previous round outranks honest reports. Half of the words with a proof claim it too.
         if self.block != GENESIS and (not proven_rounds or self.random.chance(1, 2)):
@@ -189,32 +203,36 @@ class _ReportDraw(_FieldDraw):
         for name in fields:
             # A few numbers keep their free draw, since they may be neither height nor round.
             if field_types(kind)[name] is int and self.random.chance(7, 8):
-                fields[name] = self.known.height if self.known.is_height.get(name) else self.named(claimed_round)
+                fields[name] = (
+                    self.knowledge.height
+                    if self.knowledge.field_is_height.get(name)
+                    else self.round_name(claimed_round)
+                )
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
         if self.block == GENESIS:
             return NO_BLOCK if kind == Hash else super().value(name, kind)
         # A third of the proofs are borrowed from the latest block that has one.
-        proofs = self.known.quorums_of(get_args(kind)[0]) if get_origin(kind) is Quorum else {}
+        proofs = self.knowledge.quorums_of(get_args(kind)[0]) if get_origin(kind) is Quorum else {}
         return [*proofs][-1] if proofs and self.random.chance(1, 3) else super().value(name, kind)
 
 
 class _CertificateDraw(_ReportDraw):
     """Draws of the fields of a note that says how the last round ended, whether or not an honest replica agrees."""
 
-    def _forwarded(self, kind: type[Word]) -> list[Any]:
+    def _draw_forwarded_words(self, kind: type[Word]) -> list[Any]:
         round = self.round - 1
-        own = {"round": self.named(round), **_report(self.liar, self.random, round, self.block, kind)}
-        return [own, *(name for name, word in self.known.words_of(kind).items() if word.round == round)]
+        own = {"round": self.round_name(round), **_draw_about_rival(self.liar, self.random, round, self.block, kind)}
+        return [own, *(name for name, word in self.knowledge.words_of(kind).items() if word.round == round)]
 
 
-def _rank(word: Word) -> tuple[int, ...]:
+def _report_rank(word: Word) -> tuple[int, ...]:
     """Return a sort key for how much a word reports: the latest round that it proves, then its numbers."""
     numbers = (value for name in told(type(word)) if isinstance(value := getattr(word, name), int))
     return max((quorum.word.round for quorum in quorums_in(word)), default=0), *numbers
 
 
-def _mostly_last(random: Random, items: Sequence[T]) -> T:
-    """Draw mostly the latest item, which passes most checks, and else any, which tests the checks of its age."""
+def _choose_mostly_last(random: Random, items: Sequence[T]) -> T:
+    """Prefer the latest item, which passes most checks. An older one tests whether the receiver checks its age."""
     return items[-1] if random.chance(2, 3) else random.choice(items)

@@ -57,32 +57,33 @@ def _slots_in(value: Any, kind: Any) -> list[_Slot]:
 
 def _replacements(liar: Liar, random: Random, kind: Any, value: Any) -> Iterator[Any]:
     """Yield what may replace a value of this type: one that the liar has seen, one near or far from it, or nothing."""
-    known, origin, arguments = liar.knowledge, get_origin(kind), get_args(kind)
+    knowledge, origin, arguments = liar.knowledge, get_origin(kind), get_args(kind)
     if kind == Hash:
-        yield from (NO_BLOCK, random.choice(list(known.blocks)))
+        yield from (NO_BLOCK, random.choice(list(knowledge.blocks)))
     elif kind is Header:
         # A new block stays a new block, on another parent.
-        yield from (CHILD_OF * str(value).startswith(CHILD_OF) + name for name in known.blocks)
+        yield from (CHILD_OF * str(value).startswith(CHILD_OF) + name for name in knowledge.blocks)
     elif origin is Quorum:
-        yield from known.quorums_of(arguments[0])
+        yield from knowledge.quorums_of(arguments[0])
     elif origin is Annotated:
+        # `Annotated[bytes, n]` gets n bytes of 0xff.
         yield from ["ff" * arguments[1]] if arguments[0] is bytes else _replacements(liar, random, arguments[0], value)
     elif origin is tuple:
-        yield from _tuples(liar, random, arguments[0], value or [])
+        yield from _mutated_tuples(liar, random, arguments[0], value or [])
     elif origin is not None:  # an optional value
         yield from (None, *_one_of(random, _replacements(liar, random, present_type(kind), value)))
     elif kind is int:
         # The value is a plain number, or text such as "round 3".
         *round_prefix, number = str(value or 0).split()
         shifted = (max(0, int(number) + shift) for shift in _SHIFTS)
-        yield from (0, known.height, *(f"round {new}" if round_prefix else new for new in shifted))
+        yield from (0, knowledge.height, *(f"round {new}" if round_prefix else new for new in shifted))
     elif issubclass(kind, IntEnum):
         yield from (member.value for member in kind)
     else:
-        yield from {bool: (False, True), bytes: ("", "ff")}.get(kind) or known.words_of(kind)
+        yield from {bool: (False, True), bytes: ("", "ff")}.get(kind) or knowledge.words_of(kind)
 
 
-def _tuples(liar: Liar, random: Random, kind: Any, members: list[Any]) -> Iterator[list[Any]]:
+def _mutated_tuples(liar: Liar, random: Random, kind: Any, members: list[Any]) -> Iterator[list[Any]]:
     """Yield the tuple with a member lost, exchanged or repeated, and the empty one."""
     index, size = random.below(max(1, len(members))), liar.replica.engine.committee.size
     before, member, after = members[:index], members[index : index + 1], members[index + 1 :]

@@ -24,7 +24,7 @@ T = TypeVar("T")
 GENESIS, NO_BLOCK, CHILD_OF = "genesis", "no block", "child of "
 
 
-def subject_of(word: Word) -> bytes:
+def block_hash_of(word: Word) -> bytes:
     """Return the hash of the block that a word proposes, votes for or reports; empty if there is none."""
     if isinstance(word, BlockWord):
         return word.header.hash
@@ -46,17 +46,17 @@ class Knowledge:
         # The height that the sender of the latest word is deciding.
         self.height = 1
         # By field name: whether the field has always equalled its sender's height, and so probably means a height.
-        self.is_height: dict[str, bool] = {}
+        self.field_is_height: dict[str, bool] = {}
         # The identities (hash, digest or claim) of all that has a name.
         self._named: set[Hashable] = set()
         # Signatures by the word's digest and the signer's index.
         self._votes: dict[bytes, dict[int, Claim]] = {}
 
-    def hear(self, word: Word, height: int) -> None:
+    def learn(self, word: Word, height: int) -> None:
         """Learn the word of an honest replica that works on `height`."""
         self.height = height
         for name in told(type(word)):
-            self.is_height[name] = self.is_height.get(name, True) and getattr(word, name) == height
+            self.field_is_height[name] = self.field_is_height.get(name, True) and getattr(word, name) == height
         for quorum in quorums_in(word):
             self._add_quorum(quorum)
         if isinstance(word, BlockWord):
@@ -64,7 +64,7 @@ class Knowledge:
         else:
             name = f"{word.kind} {word.round - self.rounds_before} of r{self._committee.numbers[word.sender]}"
             self._add(self.words, name, word.claim, word)
-            self.count(word)
+            self.count_signature(word)
 
     def add_block(self, proposal: BlockWord) -> None:
         """Learn the block of a proposal."""
@@ -72,7 +72,7 @@ class Knowledge:
             header = proposal.header
             self._add(self.blocks, f"block {proposal.round - self.rounds_before}", header.hash, header)
 
-    def count(self, word: Word) -> None:
+    def count_signature(self, word: Word) -> None:
         """Count a signature towards the quorum of equal words."""
         committee, votes = self._committee, self._votes.setdefault(word.claim.digest, {})
         votes[committee.numbers[word.sender]] = word.claim

@@ -28,31 +28,31 @@ from raclette.sim.harness.world import Replica
 T = TypeVar("T")
 
 
-class CannotSay(Exception):
+class CannotForge(Exception):
     """A message names something that the liar has not heard, or a value that does not fit its field."""
 
 
 class Liar:
-    """Maker of the messages of `replica`. `kinds` has the message classes by name, `built` its own blocks' hashes."""
+    """Maker of the messages that the Byzantine `replica` sends."""
 
     def __init__(self, replica: Replica) -> None:
         self.replica, self.knowledge = replica, Knowledge(replica)
-        self.kinds: dict[str, type[Word | Note]] = {cls.kind: cls for cls in replica.engine.messages}
-        self.built: set[bytes] = set()
+        self.message_classes: dict[str, type[Word | Note]] = {cls.kind: cls for cls in replica.engine.messages}
+        self.own_block_hashes: set[bytes] = set()
 
     def echo(self, word: Word) -> Word:
         """Return an honest replica's word with the liar's signature."""
         echo = self._sign(word)
-        self.knowledge.count(echo)
+        self.knowledge.count_signature(echo)
         return echo
 
-    def say(self, step: Say) -> Word | Note:
-        """Return the message of this step. Raises CannotSay."""
+    def forge(self, step: Say) -> Word | Note:
+        """Return the message of this step. Raises CannotForge."""
         try:
-            message: Word | Note = self._build(self.kinds[step.phase], step.fields, step.round)
+            message: Word | Note = self._build(self.message_classes[step.phase], step.fields, step.round)
             self.replica.engine.encode(message)  # refuses a tuple that is too long
         except Misuse as error:
-            raise CannotSay(str(error)) from None
+            raise CannotForge(str(error)) from None
         if isinstance(message, BlockWord):
             self.knowledge.add_block(message)
         return message
@@ -66,60 +66,60 @@ class Liar:
         """Return a note, or a signed word. Without the field `round`, a word is of the step's `round`."""
         fields = {"round": f"round {round}", **fields} if issubclass(kind, Word) else dict(fields)
         if set(fields) != set(told(kind)):
-            raise CannotSay(f"{kind.__name__} has the fields {', '.join(told(kind))}, not {', '.join(fields)}")
+            raise CannotForge(f"{kind.__name__} has the fields {', '.join(told(kind))}, not {', '.join(fields)}")
         block_name = fields.pop("header") if issubclass(kind, BlockWord) else None
-        values = {name: self._value(field_types(kind)[name], value, round) for name, value in fields.items()}
+        values = {name: self._decode_field(field_types(kind)[name], value, round) for name, value in fields.items()}
         if issubclass(kind, BlockWord):
-            block = self._block(str(block_name), values["round"])
+            block = self._find_or_build_block(str(block_name), values["round"])
             values |= {"header": block.header, "block": block}
         return self._sign(kind(**values)) if issubclass(kind, Word) else kind(**values)
 
-    def _block(self, name: str, round: int) -> Block:
+    def _find_or_build_block(self, name: str, round: int) -> Block:
         """Return a known block, or build a new child of one."""
         chain, header = self.replica.chain, _look_up(self.knowledge.blocks, name.removeprefix(CHILD_OF))
         if not name.startswith(CHILD_OF):
             return chain.block(header.hash) or Block(header, ())
         # A new beneficiary each time gives each block another hash, even on the same parent.
-        beneficiary = len(self.built).to_bytes(20)
+        beneficiary = len(self.own_block_hashes).to_bytes(20)
         draft = Draft(header.timestamp, beneficiary, extra_data=extra_data(self.replica.node_id, round))
         block = chain.build(header, draft)
-        self.built.add(block.hash)
+        self.own_block_hashes.add(block.hash)
         return block
 
-    def _value(self, kind: Any, written: Any, round: int) -> Any:
-        """Convert `written`, a value in the schedule's JSON form, to the field type `kind`. Raises CannotSay."""
-        origin, arguments, known = get_origin(kind), get_args(kind), self.knowledge
+    def _decode_field(self, kind: Any, json_value: Any, round: int) -> Any:
+        """Convert a value in the schedule's JSON form to the field type `kind`. Raises CannotForge."""
+        origin, arguments, knowledge = get_origin(kind), get_args(kind), self.knowledge
         if kind == Hash:
-            hashes = {NO_BLOCK: bytes(32)} | {name: header.hash for name, header in known.blocks.items()}
-            return _look_up(hashes, written)
+            hashes = {NO_BLOCK: bytes(32)} | {name: header.hash for name, header in knowledge.blocks.items()}
+            return _look_up(hashes, json_value)
         if origin is Quorum:
-            return _look_up(known.quorums_of(arguments[0]), written)
+            return _look_up(knowledge.quorums_of(arguments[0]), json_value)
         if origin is Annotated:
-            return self._value(arguments[0], written, round)
+            return self._decode_field(arguments[0], json_value, round)
         if origin is tuple:
-            if not isinstance(written, list):
-                raise CannotSay(f"{written!r} is not a list")
-            return tuple(self._value(arguments[0], item, round) for item in written)
+            if not isinstance(json_value, list):
+                raise CannotForge(f"{json_value!r} is not a list")
+            return tuple(self._decode_field(arguments[0], item, round) for item in json_value)
         if origin is not None:  # an optional value
-            return None if written is None else self._value(present_type(kind), written, round)
-        if issubclass(kind, Note | Word) and isinstance(written, Mapping):
-            return self._build(kind, written, round)
+            return None if json_value is None else self._decode_field(present_type(kind), json_value, round)
+        if issubclass(kind, Note | Word) and isinstance(json_value, Mapping):
+            return self._build(kind, json_value, round)
         if issubclass(kind, Word):
-            return _look_up(known.words_of(kind), written)
-        return _look_up(known.blocks, written) if kind is Header else self._plain(kind, written)
+            return _look_up(knowledge.words_of(kind), json_value)
+        return _look_up(knowledge.blocks, json_value) if kind is Header else self._decode_scalar(kind, json_value)
 
-    def _plain(self, kind: type, written: Any) -> Any:
-        """Convert a number, Boolean, enum value, hex string or round such as "round 3". Raises CannotSay."""
+    def _decode_scalar(self, kind: type, json_value: Any) -> Any:
+        """Convert a number, Boolean, enum value, hex string or round such as "round 3". Raises CannotForge."""
         try:
-            if kind is int and isinstance(written, str) and written.startswith("round "):
-                written = self.knowledge.rounds_before + int(written.removeprefix("round "))
-            if kind is bytes and isinstance(written, str):
-                return bytes.fromhex(written.removeprefix("0x"))
-            if issubclass(kind, IntEnum) or (type(written) is kind and written in range(1 << 64)):
-                return kind(written)
+            if kind is int and isinstance(json_value, str) and json_value.startswith("round "):
+                json_value = self.knowledge.rounds_before + int(json_value.removeprefix("round "))
+            if kind is bytes and isinstance(json_value, str):
+                return bytes.fromhex(json_value.removeprefix("0x"))
+            if issubclass(kind, IntEnum) or (type(json_value) is kind and json_value in range(1 << 64)):
+                return kind(json_value)
         except ValueError:
             pass
-        raise CannotSay(f"{written!r} is not a value of the type {kind.__name__}")
+        raise CannotForge(f"{json_value!r} is not a value of the type {kind.__name__}")
 
 
 def present_type(optional: Any) -> Any:
@@ -127,8 +127,8 @@ def present_type(optional: Any) -> Any:
     return next(member for member in get_args(optional) if member is not NoneType)
 
 
-def _look_up(things: Mapping[str, T], name: Any) -> T:
-    if not isinstance(name, str) or name not in things:
-        known = ", ".join(map(repr, things)) or "nothing of this type"
-        raise CannotSay(f"the liar has not heard {name!r}; it knows {known}")
-    return things[name]
+def _look_up(by_name: Mapping[str, T], name: Any) -> T:
+    if not isinstance(name, str) or name not in by_name:
+        known_names = ", ".join(map(repr, by_name)) or "nothing of this type"
+        raise CannotForge(f"the liar has not heard {name!r}; it knows {known_names}")
+    return by_name[name]

@@ -24,16 +24,16 @@ from raclette.sim.harness.world import Checker, Violation
 # Turns of each leader after the decision: a rival block may need one for its quorum, and one to become final.
 _TURNS_AFTER_DECISION = 2
 # Turns of each leader within which a perfect network must finalise a block.
-_TURNS_TO_GROW = 3
-# A run is long after this many initial timeouts. Adaptive timeouts have then grown, and recovery would cost more than
-# the run.
+_TURNS_TO_FINALISE = 3
+# A run counts as long once it has lasted this many initial timeouts. Adaptive timeouts have grown so much by then that
+# simulating the recovery would cost more than the run itself. A `brief` schedule then skips the check of liveness.
 _LONG_RUN_TIMEOUTS = 12
 
 
 def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule. An exception ends the run, and is reported as a violation (`Breach`)."""
     adapter, situations = find_adapter(schedule.protocol), ReachedSituations()
-    world = _world_of(schedule, [*adapter.checkers(), situations], sink)
+    world = _make_world(schedule, [*adapter.checkers(), situations], sink)
     breaches: tuple[Breach, ...] = ()
     try:
         timeout_ms = _run_rounds(world, schedule)
@@ -49,17 +49,17 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
     except Exception as error:
         # Nothing is counted, since an engine may be missing or raise again.
-        return _with_steps(Outcome(schedule.seed, tactic, (breach_of(error),)), world)
+        return _with_step_report(Outcome(schedule.seed, tactic, (breach_of(error),)), world)
     counts = {**world.tally, **adapter.tally(world), "liars": len(world.liars), "events": world.events}
     counts[FINAL_BLOCKS] = max(replica.height for replica in world.replicas)
     counts[f"{FORKS_AMONG}{schedule.nodes} replicas" + " with unequal seats" * bool(schedule.weights)] = 1
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     happened = {key: count for key, count in sorted(counts.items()) if count}
     digest, reached = f"{world.digest:016x}", frozenset(situations.seen)
-    return _with_steps(Outcome(schedule.seed, tactic, breaches, happened, digest, reached), world)
+    return _with_step_report(Outcome(schedule.seed, tactic, breaches, happened, digest, reached), world)
 
 
-def _with_steps(outcome: Outcome, world: ForkWorld) -> Outcome:
+def _with_step_report(outcome: Outcome, world: ForkWorld) -> Outcome:
     """Add which steps happened, and the story of a logged run."""
     story = () if world.sink is None else world.story.lines()
     return replace(outcome, story=story, unplayed=world.unplayed, played=world.played)
@@ -67,15 +67,18 @@ def _with_steps(outcome: Outcome, world: ForkWorld) -> Outcome:
 
 def spell_out(schedule: ForkSchedule) -> ForkSchedule:
     """Rerun a failing schedule, and return it with the liar's actual messages in place of the seeds that drew them."""
-    world = _world_of(schedule, find_adapter(schedule.protocol).checkers(), None)
+    world = _make_world(schedule, find_adapter(schedule.protocol).checkers(), None)
     # The run is known to fail, by a violation or by any exception of the protocol.
     with suppress(Exception):
         _run_rounds(world, schedule)
-    steps: list[Step] = [*(step for step in schedule.steps if isinstance(step, Delay | Restart | Silence)), *world.said]
+    steps: list[Step] = [
+        *(step for step in schedule.steps if isinstance(step, Delay | Restart | Silence)),
+        *world.sent_lies,
+    ]
     return replace(schedule, steps=tuple(sorted(steps, key=lambda step: step.round)))
 
 
-def _world_of(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink | None) -> ForkWorld:
+def _make_world(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink | None) -> ForkWorld:
     factory, ids = find_adapter(schedule.protocol).factory(), [replica_id(place) for place in range(schedule.nodes)]
     parameters = parameters_of(schedule.protocol, schedule.nodes, schedule.weights)
     world = ForkWorld(factory, parameters, ids, seed=schedule.seed, liars=schedule.lies, checkers=checkers, sink=sink)
@@ -92,22 +95,25 @@ def _run_rounds(world: ForkWorld, schedule: ForkSchedule) -> int:
     while _run_round(world, 3 * timeout_ms + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
         if world.decision is not None and world.round > world.decision.round + _TURNS_AFTER_DECISION * schedule.nodes:
             break
-    _check_growth(world, schedule)
+    _check_progress_despite_liar(world, schedule)
     world.end()
     return timeout_ms
 
 
-def _check_growth(world: ForkWorld, schedule: ForkSchedule) -> None:
+def _check_progress_despite_liar(world: ForkWorld, schedule: ForkSchedule) -> None:
     """Check that a tolerated liar alone, on a perfect network, has not kept blocks from becoming final."""
     committee = world.replicas[0].engine.committee
-    is_perfect = not any(isinstance(step, Delay | Restart) for step in schedule.steps)
-    if not is_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
+    is_network_perfect = not any(isinstance(step, Delay | Restart) for step in schedule.steps)
+    if not is_network_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
         return
-    rounds_without_block = schedule.rounds - world.grown_in
+    rounds_without_block = schedule.rounds - world.last_finalising_round
     # A liar leads as many rounds in a row as it has seats (voting weight).
     rotation = max(schedule.nodes, committee.weigh(world.liars))
-    if rounds_without_block >= _TURNS_TO_GROW * rotation and find_adapter(schedule.protocol).unsettled(world):
-        detail = f"on a perfect network, no block became final in rounds {world.grown_in + 1} to {schedule.rounds}"
+    if rounds_without_block >= _TURNS_TO_FINALISE * rotation and find_adapter(schedule.protocol).unsettled(world):
+        detail = (
+            "on a perfect network, no block became final "
+            f"in rounds {world.last_finalising_round + 1} to {schedule.rounds}"
+        )
         raise Violation("liveness", detail)
 
 
@@ -117,12 +123,12 @@ def _outlast_timeouts(world: ForkWorld, adapter: Adapter) -> None:
     world.run_until(lambda: not adapter.unsettled(world), 6 * world.elapsed_ms)
 
 
-def _run_round(world: ForkWorld, ms: int) -> bool:
+def _run_round(world: ForkWorld, limit_ms: int) -> bool:
     """Run until a later round begins; return False if none does in this time."""
     round = world.round
 
     def has_ended() -> bool:
-        world.follow_rounds()
+        world.poll_new_round()
         return world.round > round
 
-    return world.run_until(has_ended, ms)
+    return world.run_until(has_ended, limit_ms)

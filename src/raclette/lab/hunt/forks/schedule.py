@@ -34,7 +34,7 @@ NO_LIAR = -1
 FOREVER, DECISION = 0, -1
 
 
-def names(places: tuple[int, ...]) -> str:
+def format_replicas(places: tuple[int, ...]) -> str:
     """List replicas by name."""
     return ", ".join(f"r{place}" for place in places)
 
@@ -73,8 +73,8 @@ class Delay:
     def __str__(self) -> str:
         when = {FOREVER: "", DECISION: " until the decision"}.get(self.until, f" until round {self.until}")
         when = f" until just after the timer {self.timer}" if self.timer else when
-        whose = f" from {names(self.senders)}" if self.senders else ""
-        return f"round {self.round}: {self.phase}{whose} does not reach {names(self.places)}{when}"
+        whose = f" from {format_replicas(self.senders)}" if self.senders else ""
+        return f"round {self.round}: {self.phase}{whose} does not reach {format_replicas(self.places)}{when}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,7 @@ class Restart:
             if self.round == DECISION
             else f"round {self.round}, after {self.phase}"
         )
-        return f"{when}: restart of {names(self.places)}"
+        return f"{when}: restart of {format_replicas(self.places)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ class Propose:
     def __str__(self) -> str:
         also = f"; it sends them {', '.join(self.also)} in any case" if self.also else ""
         also += f"; each {self.false} has a false value" if self.false else ""
-        return f"round {self.round}: if the liar leads, it proposes to {names(self.places)}{also}"
+        return f"round {self.round}: if the liar leads, it proposes to {format_replicas(self.places)}{also}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +128,10 @@ class Say:
     fields: Mapping[str, Any] = field(default_factory=dict)
 
     def __str__(self) -> str:
-        return f"round {self.round}: the liar sends {names(self.places)} a {self.phase} {json.dumps(self.fields)}"
+        return (
+            f"round {self.round}: the liar sends {format_replicas(self.places)} "
+            f"a {self.phase} {json.dumps(self.fields)}"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,7 +149,7 @@ class Silence:
 
     def __str__(self) -> str:
         when = f"round {self.round}" if self.rounds == 1 else f"rounds {self.round} to {self.round + self.rounds - 1}"
-        return f"{when}: the liar sends {names(self.places)} no copy of any {self.phase or 'message'}"
+        return f"{when}: the liar sends {format_replicas(self.places)} no copy of any {self.phase or 'message'}"
 
 
 Step: TypeAlias = Delay | Restart | Propose | Say | Silence

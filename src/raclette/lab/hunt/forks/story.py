@@ -10,8 +10,8 @@ from string import ascii_uppercase
 from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
-from raclette.lab.hunt.forks.knowledge import subject_of
-from raclette.lab.hunt.forks.schedule import names
+from raclette.lab.hunt.forks.knowledge import block_hash_of
+from raclette.lab.hunt.forks.schedule import format_replicas
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import hashes_of
@@ -19,7 +19,7 @@ from raclette.protocols.kit.words import UNSIGNED, carried_by, told
 
 _LINES_MAX = 100
 # What the story says of a carried word: its author, its round, and its kind and block.
-_Name: TypeAlias = tuple[bytes, int, str]
+_WordKey: TypeAlias = tuple[bytes, int, str]
 
 
 class _Event(NamedTuple):
@@ -34,25 +34,25 @@ class Story:
     """Record of who signed and finalised what. `ids` are the replicas' node ids, by place.
 
     The story counts rounds from 1, as do the arguments `round`; the rounds in words are `rounds_before` higher. If a
-    message carries one of several words that would have the same `_Name`, these are numbered as versions.
+    message carries one of several words that would have the same `_WordKey`, these are numbered as versions.
     """
 
     def __init__(self, ids: Sequence[bytes]) -> None:
         self._ids, self.rounds_before = ids, 0
         self._letters: dict[bytes, str] = {}
         self._events: list[_Event] = []
-        # The signed words of each name, in the order of first occurrence, and the names of carried words.
-        self._versions: dict[_Name, list[Claim]] = {}
-        self._carried: set[_Name] = set()
+        # The signed words of each key, in the order of first occurrence, and the keys of carried words.
+        self._versions: dict[_WordKey, list[Claim]] = {}
+        self._carried: set[_WordKey] = set()
 
-    def tell(self, round: int, what: str, *places: int) -> None:
+    def add_event(self, round: int, what: str, *places: int) -> None:
         """Add an event. Events with the same round and text share a line."""
         self._events.append(_Event(round, places, what))
 
-    def sign(self, place: int, word: Word) -> None:
+    def add_word(self, place: int, word: Word) -> None:
         """Add a signed message, after the words that it carries."""
         self._add_carried(word)
-        versions = self._versions.setdefault(self._name(word), [])
+        versions = self._versions.setdefault(self._key_of(word), [])
         if word.claim not in versions:
             versions.append(word.claim)
         what = self._label(word)
@@ -60,74 +60,80 @@ class Story:
             what += f" ({word.header.hash.hex()[:8]}) on {self._letters.get(word.header.parent_hash, 'genesis')}"
         self._events.append(_Event(word.round - self.rounds_before, (place,), what, word))
 
-    def keep(self, round: int, place: int, note: Note) -> None:
+    def add_stored_note(self, round: int, place: int, note: Note) -> None:
         """Add a note that a replica has stored, such as a lock, if it has a field for a block's hash."""
         for name in hashes_of(type(note))[:1]:
             self._add_carried(note)
             self._events.append(_Event(round, (place,), f"store {note.kind} {self._letter(getattr(note, name))}", note))
 
-    def send(self, round: int, place: int, note: Note) -> None:
+    def add_liar_note(self, round: int, place: int, note: Note) -> None:
         """Add a liar's note."""
         self._add_carried(note)
         self._events.append(_Event(round, (place,), note.kind, note))
 
-    def lose(self, place: int, word: Word) -> None:
+    def add_withheld(self, place: int, word: Word) -> None:
         """Add a message that is withheld from a replica."""
-        self.tell(word.round - self.rounds_before, f"miss {self._label(word)}", place)
+        self.add_event(word.round - self.rounds_before, f"miss {self._label(word)}", place)
 
-    def finalise(self, round: int, place: int, header: Header) -> None:
+    def add_final_block(self, round: int, place: int, header: Header) -> None:
         """Add a final block."""
-        self.tell(round, f"{self._letter(header.hash)} is FINAL at height {header.number}", place)
+        self.add_event(round, f"{self._letter(header.hash)} is FINAL at height {header.number}", place)
 
     def lines(self) -> tuple[str, ...]:
         """Return the first `_LINES_MAX` lines, in order of first occurrence."""
         merged: dict[tuple[int, str], set[int]] = {}
         for round, places, what, message in self._events:
-            details = "" if message is None else self._version(message) + self._details(message)
+            details = "" if message is None else self._version_suffix(message) + self._describe_fields(message)
             merged.setdefault((round, what + details), set()).update(places)
         first = list(merged.items())[:_LINES_MAX]
-        return tuple(f"round {round:<3} {names(tuple(sorted(who))):<15} {what}" for (round, what), who in first)
+        return tuple(
+            f"round {round:<3} {format_replicas(tuple(sorted(who))):<15} {what}" for (round, what), who in first
+        )
 
     def _add_carried(self, message: Word | Note) -> None:
         """Add the words inside a message. A Byzantine replica's false value is often only in one of these."""
         for word in carried_by(message):
             if word.claim != UNSIGNED:
-                name = self._name(word)
-                self._carried.add(name)
-                if word.claim not in self._versions.get(name, ()):
-                    self.sign(self._ids.index(word.sender), word)
+                key = self._key_of(word)
+                self._carried.add(key)
+                if word.claim not in self._versions.get(key, ()):
+                    self.add_word(self._ids.index(word.sender), word)
 
-    def _name(self, word: Word) -> _Name:
+    def _key_of(self, word: Word) -> _WordKey:
         return word.sender, word.round, self._label(word)
 
-    def _version(self, message: Word | Note) -> str:
-        """Return the suffix that tells a word from others of its name; empty if it needs none."""
-        if isinstance(message, Note) or (name := self._name(message)) not in self._carried:
+    def _version_suffix(self, message: Word | Note) -> str:
+        """Return the suffix that tells a word from others with the same key; empty if it needs none."""
+        if isinstance(message, Note) or (key := self._key_of(message)) not in self._carried:
             return ""
-        versions = self._versions[name]
+        versions = self._versions[key]
         return f" (version {versions.index(message.claim) + 1})" if len(versions) > 1 else ""
 
     def _label(self, word: Word) -> str:
         """Return a word's kind, and the letter of its block if it names one."""
-        subject = subject_of(word)
+        subject = block_hash_of(word)
         return f"{word.kind} {self._letter(subject)}" if subject else word.kind
 
-    def _details(self, message: Word | Note) -> str:
+    def _describe_fields(self, message: Word | Note) -> str:
         """Describe a message's numbers and proofs."""
         fields = (name for name in told(type(message)) if name != "round" or isinstance(message, Note))
-        return "".join(f", {text}" for name in fields if (text := self._field(name, getattr(message, name))))
+        return "".join(f", {text}" for name in fields if (text := self._describe_field(name, getattr(message, name))))
 
-    def _field(self, name: str, value: Any) -> str:
+    def _describe_field(self, name: str, value: Any) -> str:
         if isinstance(value, int):
             return f"{name} {value}"
         if isinstance(value, Quorum):
             return f"with the quorum of {self._label(value.word)} of round {value.word.round - self.rounds_before}"
         if isinstance(value, Word) and value.claim != UNSIGNED:
             author, round = self._ids.index(value.sender), value.round - self.rounds_before
-            return f"r{author}'s {self._label(value)} of round {round}{self._version(value)}"
+            return f"r{author}'s {self._label(value)} of round {round}{self._version_suffix(value)}"
         if isinstance(value, Note):
-            return self._details(value).removeprefix(", ")
-        return ", ".join(filter(None, (self._field(name, item) for item in value))) if isinstance(value, tuple) else ""
+            return self._describe_fields(value).removeprefix(", ")
+        return (
+            ", ".join(filter(None, (self._describe_field(name, item) for item in value)))
+            if isinstance(value, tuple)
+            else ""
+        )
 
     def _letter(self, block_hash: bytes) -> str:
         """Return a block's letter, assigned at first use: A to Z, then A1 and so on."""

@@ -22,8 +22,8 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Broadcast, Fetch, Publish, Send
 from raclette.engine.message import Message
 from raclette.lab.hunt.forks.draw_lies import draw_lies
-from raclette.lab.hunt.forks.knowledge import subject_of
-from raclette.lab.hunt.forks.liar import CannotSay, Liar
+from raclette.lab.hunt.forks.knowledge import block_hash_of
+from raclette.lab.hunt.forks.liar import CannotForge, Liar
 from raclette.lab.hunt.forks.schedule import (
     DECISION,
     Delay,
@@ -49,9 +49,9 @@ from raclette.sim.harness.world import EngineWorld, Replica
 # matches its own first.
 _ECHO_NS = 20 * MILLISECOND
 # The time after which all connected replicas have entered a new round.
-_ENTERED_NS = 30 * MILLISECOND
+_ROUND_ENTRY_NS = 30 * MILLISECOND
 # The reason to report for a step that never takes effect, by its class.
-_UNPLAYED = {
+_UNPLAYED_REASONS = {
     Delay: "no such message was on its way",
     Restart: "the run did not get there",
     Say: "the run did not enter this round",
@@ -67,15 +67,12 @@ class _Decision(NamedTuple):
 
 
 class ForkWorld(EngineWorld):
-    """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica.
-
-    `said` has the liar's messages, drawn or written. `grown_in` is the last round in which a block became final.
-    """
+    """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica."""
 
     def begin(self, schedule: ForkSchedule) -> None:
         """Start the honest replicas."""
         self.schedule, self.round, self.is_healed = schedule, 0, False
-        self.grown_in = 0
+        self.last_finalising_round = 0
         self.decision: _Decision | None = None
         self.tally: Counter[str] = Counter()
         self._liar: Liar | None = None
@@ -85,17 +82,19 @@ class ForkWorld(EngineWorld):
         # Delayed messages, as the arguments of `receive`.
         self._held: list[tuple[Replica, Replica, Message, bytes, int]] = []
         # Keys of the messages sent in this round, and the signatures of all recorded words.
-        self._sent: set[Hashable] = set()
+        self._sent_this_round: set[Hashable] = set()
         self._recorded: set[Hashable] = set()
         # By place: the notes that the replica had stored at its last word.
         self._notes: dict[int, list[Note]] = {}
         self._headers: dict[bytes, Header] = {}
-        # `_honest` loses the replica that is cut off at the decision.
-        self._honest, self._round_start = self.replicas, self.now
-        self.said: list[Say] = []
+        # `replicas` are the honest ones. The decision removes the replica that it cuts off from `_connected_honest`.
+        self._connected_honest, self._round_start = self.replicas, self.now
+        self.sent_lies: list[Say] = []
         self._tried: list[Step] = []
         # Steps that have had no effect so far, and why.
-        self._unplayed = [(step, _UNPLAYED[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED]
+        self._unplayed = [
+            (step, _UNPLAYED_REASONS[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED_REASONS
+        ]
         # The (round, phase, receiver) in which a lie replaces the liar's copies, since a replica keeps the first word.
         self._replaced_echoes = {
             (step.round, phase, place)
@@ -105,13 +104,13 @@ class ForkWorld(EngineWorld):
             for place in step.places
         }
         self.story = Story(self.ids)
-        self._fault_free = profile_of(find_protocol(schedule.protocol)).fault_free_phases
+        self._fault_free_phases = profile_of(find_protocol(schedule.protocol)).fault_free_phases
         for place in schedule.lies:
             self[place].boot(self.new_chain(), {})
             self._liar = Liar(self[place])
-        for replica in self._honest:
+        for replica in self._connected_honest:
             replica.start()
-        self.story.rounds_before = min(replica.engine.round for replica in self._honest) - 1
+        self.story.rounds_before = min(replica.engine.round for replica in self._connected_honest) - 1
         if self._liar is not None:
             self._liar.knowledge.rounds_before = self.story.rounds_before
 
@@ -133,27 +132,27 @@ class ForkWorld(EngineWorld):
     def end(self) -> None:
         """Stop the liar and all faults. Messages that are still held are lost."""
         self.is_healed = True
-        self.story.tell(self.round, "the network heals" + ", and the liar stops" * bool(self.liars))
+        self.story.add_event(self.round, "the network heals" + ", and the liar stops" * bool(self.liars))
         self.settle(absent=self.liars)
 
-    def follow_rounds(self) -> None:
+    def poll_new_round(self) -> None:
         """If a new round has begun, submit a transaction and schedule that round's steps. The caller polls this."""
-        round = max(replica.engine.round for replica in self._honest) - self.story.rounds_before
+        round = max(replica.engine.round for replica in self._connected_honest) - self.story.rounds_before
         if round <= self.round:
             return
-        before, self.round = self.round, round
+        previous_round, self.round = self.round, round
         self._round_start = self.now
-        self._sent.clear()
+        self._sent_this_round.clear()
         transaction = b"tx %d" % round
-        self.submit(transaction, to=[replica.place for replica in self._honest])
+        self.submit(transaction, to=[replica.place for replica in self._connected_honest])
         for place in self.liars:
             self[place].chain.submit(transaction)
-        self.at(_ENTERED_NS, self._restart_after_decision)
+        self.at(_ROUND_ENTRY_NS, self._restart_after_decision)
         for step in self.schedule.steps:
-            if isinstance(step, Delay) and before < step.until <= round:
-                self.at(step.ms * MILLISECOND, partial(self._release, step))
+            if isinstance(step, Delay) and previous_round < step.until <= round:
+                self.at(step.ms * MILLISECOND, partial(self._end_delay, step))
             elif isinstance(step, Propose | Say) and step.round == round:
-                self.at(_ENTERED_NS, partial(self._lie, step))
+                self.at(_ROUND_ENTRY_NS, partial(self._send_lies, step))
 
     # Sending
 
@@ -161,7 +160,7 @@ class ForkWorld(EngineWorld):
         """Send a message; let the liar hear and echo a word, and trigger the restarts that wait for it."""
         super().say(sender, effect)
         word = effect.message
-        if not isinstance(word, Word) or not (self.is_healed or sender in self._honest):
+        if not isinstance(word, Word) or not (self.is_healed or sender in self._connected_honest):
             return
         is_new = word.claim not in self._recorded
         self._record(sender, word)
@@ -169,7 +168,7 @@ class ForkWorld(EngineWorld):
             return
         if self._liar is not None:
             if is_new:
-                self._liar.knowledge.hear(word, sender.engine.final.number + 1)
+                self._liar.knowledge.learn(word, sender.engine.final.number + 1)
             self._echo(self._liar, sender, word)
         for step in self._restarts:
             if is_new and sender.place in step.places and self._matches(step, word):
@@ -180,7 +179,7 @@ class ForkWorld(EngineWorld):
         if isinstance(word, BlockWord):
             return
         echo, round = liar.echo(word), word.round - self.story.rounds_before
-        for replica in self._honest:
+        for replica in self._connected_honest:
             silences = [step for step in self._silences if step.covers(round, word.kind, replica.place)]
             for step in silences:
                 self._mark_played(step)
@@ -188,30 +187,30 @@ class ForkWorld(EngineWorld):
                 self._record(liar.replica, echo)
                 self.at(0 if replica is sender else _ECHO_NS, partial(self.deliver, liar.replica, replica, echo))
 
-    def _lie(self, step: Propose | Say) -> None:
+    def _send_lies(self, step: Propose | Say) -> None:
         liar = self._liar
         if liar is None or self.is_healed:
             return
         self._mark_played(step)
         for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
             try:
-                message = liar.say(lie)
-            except CannotSay as why:
+                message = liar.forge(lie)
+            except CannotForge as why:
                 self._unplayed.append((lie, str(why)))
                 continue
-            self.said.append(lie)
+            self.sent_lies.append(lie)
             self.tally["false-proposals" if isinstance(message, BlockWord) else "false-words"] += 1
             if isinstance(message, Word):
                 self._record(liar.replica, message)
             else:
-                self.story.send(self.round, liar.replica.place, message)
+                self.story.add_liar_note(self.round, liar.replica.place, message)
             for place in lie.places:
-                self.tell(liar.replica, self[place], message)
+                self.tell(liar.replica, self[place], message)  # send it to this replica
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         """Let the liar serve its own blocks, whichever peer the request names."""
         liar = self._liar
-        if liar is not None and not self.is_healed and effect.block_hash in liar.built:
+        if liar is not None and not self.is_healed and effect.block_hash in liar.own_block_hashes:
             effect = effect._replace(peer=liar.replica.node_id)
         super().fetch(replica, effect)
 
@@ -223,24 +222,25 @@ class ForkWorld(EngineWorld):
             self._headers[word.header.hash] = word.header
         if self.sink is not None:
             self._narrate_notes(sender)
-            self.story.sign(sender.place, word)
+            self.story.add_word(sender.place, word)
 
     def _narrate_notes(self, replica: Replica) -> None:
         """Add to the story the notes that a replica has stored since its last word."""
         notes = [note for kind in replica.engine.messages for note in replica.engine.kept_notes(kind)]
         for note in notes:
             if note not in self._notes.get(replica.place, ()):
-                self.story.keep(self.round, replica.place, note)
+                self.story.add_stored_note(self.round, replica.place, note)
         self._notes[replica.place] = notes
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Send each message once in a round; retransmissions would only cost time."""
         if not self.is_healed:
             content = message.claims() or (sender.place, repr(message))
+            # `boots` counts the receiver's starts, so that it gets the message again after a restart.
             key = receiver.place, receiver.boots, message.kind, content
-            if not receiver.honest or key in self._sent or self.drops(sender, receiver, message):
+            if not receiver.honest or key in self._sent_this_round or self.drops(sender, receiver, message):
                 return
-            self._sent.add(key)
+            self._sent_this_round.add(key)
         super().deliver(sender, receiver, message)
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
@@ -252,7 +252,7 @@ class ForkWorld(EngineWorld):
         round = replica.engine.round - self.story.rounds_before
         for step in self._delays:
             if (step.timer, step.round) == (name, round) and replica.place in step.places:
-                self.at(delay + 1, partial(self._release, step))
+                self.at(delay + 1, partial(self._end_delay, step))
 
     # Receiving
 
@@ -266,7 +266,7 @@ class ForkWorld(EngineWorld):
                 return
             if self._reveals_decision(message, words, carried):
                 for word in words:
-                    self.story.lose(receiver.place, word)
+                    self.story.add_withheld(receiver.place, word)
                 return
             delays = [
                 step
@@ -280,7 +280,7 @@ class ForkWorld(EngineWorld):
             if delays:
                 self.tally["withheld-phases"] += 1
                 for word in words:
-                    self.story.lose(receiver.place, word)
+                    self.story.add_withheld(receiver.place, word)
                 self._held.append((sender, receiver, message, peer, sent))
                 return
         super().receive(sender, receiver, message, peer, sent)
@@ -288,19 +288,19 @@ class ForkWorld(EngineWorld):
     def _matches(self, step: Delay | Restart, word: Word) -> bool:
         return word.kind == step.phase and word.round == self.story.rounds_before + step.round
 
-    def _release(self, step: Delay) -> None:
+    def _end_delay(self, step: Delay) -> None:
         """End a delay. All held messages arrive again, and those that another delay covers are held again."""
         if step in self._delays and not self.is_healed:
             self._delays.remove(step)
-            self.story.tell(self.round, f"the delayed {step.phase} of round {step.round} arrives")
+            self.story.add_event(self.round, f"the delayed {step.phase} of round {step.round} arrives")
             held, self._held = self._held, []
             for arrival in held:
                 self.receive(*arrival)
 
     def _restart(self, replica: Replica) -> None:
         self.tally["crashes"] += 1
-        self.story.tell(self.round, "restart", replica.place)
-        replica.crash(len(replica.disk.journal))
+        self.story.add_event(self.round, "restart", replica.place)
+        replica.crash(len(replica.disk.journal))  # the crash keeps all unsynced writes
         replica.start()
         self.submit(*self.submitted, to=[replica.place])
 
@@ -308,9 +308,9 @@ class ForkWorld(EngineWorld):
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
         """Record a final block. If it is the decision, cut its replica off."""
-        is_first = all(other.height < block.number for other in self._honest if other is not replica)
-        self.grown_in = self.round
-        self.story.finalise(self.round, replica.place, block.header)
+        is_first = all(other.height < block.number for other in self._connected_honest if other is not replica)
+        self.last_finalising_round = self.round
+        self.story.add_final_block(self.round, replica.place, block.header)
         super().on_finalize(replica, block, certificate)
         if self.decision or self.is_healed or not is_first or not certificate or self.round < self.schedule.decides:
             return
@@ -318,13 +318,13 @@ class ForkWorld(EngineWorld):
         proof = frozenset(word.claim.digest for word in sorted(words, key=lambda word: word.round)[-1:])
         self.decision = _Decision(block.header, self.round, proof)
         self.tally["lone-decisions"] += 1
-        self.story.tell(self.round, f"{replica.name} is cut off before the others learn of that")
+        self.story.add_event(self.round, f"{replica.name} is cut off before the others learn of that")
         self.isolate(replica.place)
-        self._honest = [other for other in self._honest if other is not replica]
+        self._connected_honest = [other for other in self._connected_honest if other is not replica]
         self._delays = [step for step in self._delays if step.round <= self.round or step.senders]
         for step in self.schedule.steps:
             if isinstance(step, Delay) and step.until == DECISION:
-                self.at(0, partial(self._release, step))
+                self.at(0, partial(self._end_delay, step))
         self.at(0, self._restart_after_decision)
 
     def _restart_after_decision(self) -> None:
@@ -333,7 +333,7 @@ class ForkWorld(EngineWorld):
         steps = [step for step in self._restarts if step.round == DECISION]
         for step in steps:
             self._mark_played(step)
-        for replica in self._honest:
+        for replica in self._connected_honest:
             if any(replica.place in step.places for step in steps):
                 self._restart(replica)
 
@@ -346,11 +346,11 @@ class ForkWorld(EngineWorld):
         if any(claim.digest in self.decision.proof for claim in message.claims()):
             return True
         hidden = words + carried if self.schedule.hides else filter(self._is_proposal_or_vote, words)
-        return any(self._is_decided(subject_of(word)) for word in hidden)
+        return any(self._is_decided(block_hash_of(word)) for word in hidden)
 
     def _is_proposal_or_vote(self, word: Word) -> bool:
         """Return whether the word is a proposal, or a plain vote: used in fault-free rounds, and carrying no proof."""
-        return isinstance(word, BlockWord) or (word.kind in self._fault_free and len(word.claims()) == 1)
+        return isinstance(word, BlockWord) or (word.kind in self._fault_free_phases and len(word.claims()) == 1)
 
     def _is_decided(self, block_hash: bytes) -> bool:
         """Return whether this is the decided block, or a descendant."""

@@ -5,7 +5,7 @@ A *trial* is a seeded random test of one component; `trials.py` calls its `step`
 peer, without which the node would be isolated or lack a quorum, may be banned only for a proven fault.
 """
 
-from raclette.lab.hunt.catching_up.meetings.answers import DISAPPOINTMENTS
+from raclette.lab.hunt.catching_up.meetings.answers import NON_DELIVERY_REASONS
 from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
 from raclette.node.peers.scores import ScoreLimits, Scores
 from raclette.primitives.randomness import Random
@@ -16,7 +16,7 @@ _BANS = "bans"
 _LIMITS = ScoreLimits()
 _PEERS = (b"\x01" * 32, b"\xff" * 32)
 # Reasons for a penalty: those that an honest peer may cause at any rate, seldom, and never.
-_HARMLESS = (*DISAPPOINTMENTS, "not-yet", "unknown-parent", "conflicts-with-final", "pbft-kind")
+_HARMLESS = (*NON_DELIVERY_REASONS, "not-yet", "unknown-parent", "conflicts-with-final", "pbft-kind")
 _UNPROVEN = ("flood", "unasked-answer", "wrong-body", "bad-transaction")
 _PROVEN = ("bad-signature", "equivocation-commit")
 

@@ -36,7 +36,7 @@ def change_between(before: Mapping[int, int], seats: Mapping[int, int], at: int)
     return ValidatorChange(at, tuple(add), tuple(remove), weights=tuple(seats.items()))
 
 
-def any_seats(random: Random, nodes: Sequence[int]) -> dict[int, int]:
+def draw_any_seats(random: Random, nodes: Sequence[int]) -> dict[int, int]:
     """Draw some of these nodes, with weights."""
     members = sorted(random.sample(nodes, random.between(1, len(nodes))))
     return {node: random.choice((1, 1, 1, 2)) for node in members}
@@ -49,6 +49,6 @@ def _draw_seats(random: Random, config: SimConfig, before: Mapping[int, int]) ->
     the change and they never do.
     """
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
-    seats = any_seats(random, honest)
+    seats = draw_any_seats(random, honest)
     with_liars = seats | {node: 1 for node in before if node in config.liars}
     return seats if too_many_in_terms(config.protocol, config.liars, [with_liars]) else with_liars

@@ -15,8 +15,8 @@ from typing import Any
 
 from raclette.lab.hunt.ledger_seeds import ledgers_for
 from raclette.lab.hunt.nodes.engine_errors import draw_errors
-from raclette.lab.hunt.nodes.faults import MAKERS, SKEW_MAX_S, FaultPeriod
-from raclette.lab.hunt.nodes.machines import with_machines
+from raclette.lab.hunt.nodes.faults import FAULT_GENERATORS, SKEW_MAX_S, FaultPeriod
+from raclette.lab.hunt.nodes.machines import with_machine_faults
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.hunt.sizes import fitted_size
@@ -60,7 +60,7 @@ _LIARS_NEEDING_BANK = (private_chain.NAME,)
 # Limits of a payment's receivers, and of the attacks by clients (*tricks*) on a ledger other than the default, `bank`.
 _OUTPUTS_MAX, _TRICKS_MAX = 5, 8
 # Network sizes for stake-weighted protocols, which tolerate no Byzantine node in very small networks.
-_WEIGHED_SIZES = (4, 5, 7, 7, 8, 10)
+_STAKE_WEIGHTED_SIZES = (4, 5, 7, 7, 8, 10)
 # Network models from the slowest to the fastest, each with the delay (ms) that a slot must allow for.
 _HOP_MS = {"internet-2019": 330, "wan": 30, "lan": 0}
 # Least time to settle for a protocol whose rounds follow the clock, in multiples of its slots' `unit_ms`.
@@ -81,7 +81,7 @@ _FEATURES = (
 
 def draw_config(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed. Raises ConfigError for an unknown protocol."""
-    config = fitted_to_slots(_with_idle_blocks(with_machines(_with_haste(draw_network(protocol, seed)))))
+    config = fitted_to_slots(_with_idle_blocks(with_machine_faults(_with_hasty_clients(draw_network(protocol, seed)))))
     return NodeSchedule(config, draw_errors(config))
 
 
@@ -92,23 +92,23 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
     features = [feature for feature in _FEATURES if random.chance(1, 2)]
     rotates = adapter.rotates
     mines = entry.seals and not rotates
-    sizes = _WEIGHED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
+    sizes = _STAKE_WEIGHTED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
     nodes = random.choice([size for size in sizes if size <= _SMALL_NODES_MAX] if small else sizes)
     nodes = fitted_size(protocol, nodes)
-    end = random.between(*(ROTATING_PERIOD_NS if rotates else (PERIOD_MIN_NS, PERIOD_MAX_NS)))
+    fault_period_ns = random.between(*(ROTATING_PERIOD_NS if rotates else (PERIOD_MIN_NS, PERIOD_MAX_NS)))
     liars = _draw_liars(random, protocol, nodes)
     if small and random.chance(1, 2):
         liars = {}
-    # A wiped node loses what only it had executed; combined with other faults, that may be a payment.
+    # Erasing a disk loses the blocks that only this node had. Together with other faults, that could lose a payment.
     may_wipe = mines and not entry.enrolls and not liars and not small
-    period = FaultPeriod(random, nodes, end, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
+    period = FaultPeriod(random, nodes, fault_period_ns, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
     topology, degree = _draw_topology(random, nodes) if mines and "sparse" in features else ("full", 8)
-    if not is_joined(topology, degree, nodes, seed, liars):
+    if not are_honest_nodes_connected(topology, degree, nodes, seed, liars):
         topology, degree = "full", 8
     config = SimConfig(
         protocol=protocol,
         nodes=nodes,
-        observers=1 if "observers" in features and _may_observe(protocol, nodes, liars) else 0,
+        observers=1 if "observers" in features and _may_have_observer(protocol, nodes, liars) else 0,
         seed=seed,
         network=random.choice(("lan", "lan", "wan", "internet-2019")),
         topology=topology,
@@ -116,16 +116,16 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
         parameters=adapter.draw_node_parameters(random, plain="parameters" not in features),
         # With stake-weighted votes, node n stakes from account n, so each node needs an account.
         accounts=max(nodes if entry.enrolls else 0, random.choice((2, 5, 20))),
-        workload=_draw_workload(random, features, end, _SMALL_LOAD_MAX if small else _LOAD_MAX),
+        workload=_draw_workload(random, features, fault_period_ns, _SMALL_LOAD_MAX if small else _LOAD_MAX),
         faults=_draw_faults(period, _SMALL_FAULTS_MAX if small else FAULTS_MAX),
         liars=liars,
-        hash_shares=_draw_shares(random, nodes, liars) if mines and "uneven-power" in features else (),
-        duration=end,
+        hash_shares=_draw_hash_shares(random, nodes, liars) if mines and "uneven-power" in features else (),
+        duration=fault_period_ns,
         settle=(600 if entry.seals else 120) * SECOND,
         fsync_us=random.choice((0, 200, 200, 5_000)),
         cpu_us=random.choice((20, 500)) if "slow-machines" in features else 0,
     )
-    return _with_thin_relay(_with_ledger(_with_odd_parameters(adapter.fit_nodes(config))))
+    return _with_thin_relay(_with_ledger(_with_unusual_parameters(adapter.fit_nodes(config))))
 
 
 def _with_thin_relay(config: SimConfig) -> SimConfig:
@@ -135,7 +135,7 @@ def _with_thin_relay(config: SimConfig) -> SimConfig:
         return config
     # Only node 0 is named, since a tactic may reduce the number of nodes afterwards.
     thin = Setting("flood_max", 0, ALL_NODES)
-    mixed = (thin, Setting("flood_max", FLOOD_MAX, 0)), (Setting("flood_max", 0, 0),)
+    mixed = (thin, Setting("flood_max", FLOOD_MAX, node=0)), (Setting("flood_max", 0, node=0),)
     return replace(config, settings=(*config.settings, *((thin,) if random.chance(3, 4) else random.choice(mixed))))
 
 
@@ -160,7 +160,7 @@ def _limit_skew(fault: Fault) -> Fault:
     return replace(fault, skew=max(-SKEW_MAX_S * SECOND, min(fault.skew, SKEW_MAX_S * SECOND)))
 
 
-def _with_haste(config: SimConfig) -> SimConfig:
+def _with_hasty_clients(config: SimConfig) -> SimConfig:
     """Sometimes make clients hasty, and slow all but one link to a node, so that transactions overtake blocks.
 
     Hasty clients trust acknowledgements, so runs with a wiped disk are excluded.
@@ -171,7 +171,7 @@ def _with_haste(config: SimConfig) -> SimConfig:
         return config
     lagging, *slow_peers = random.sample(range(config.nodes), config.nodes - 1)
     delay_ns = random.between(100, 500) * MILLISECOND
-    links = tuple(SlowLink(0, other, lagging, config.duration, delay_ns) for other in slow_peers)
+    links = tuple(SlowLink(at=0, a=other, b=lagging, lasting=config.duration, extra=delay_ns) for other in slow_peers)
     return replace(config, workload=replace(config.workload, hasty=True), faults=(*config.faults, *links))
 
 
@@ -188,12 +188,12 @@ def _with_ledger(config: SimConfig) -> SimConfig:
         return config
     # Always include client tricks: on these ledgers they hide no other bugs.
     load = replace(config.workload, mischief=max(config.workload.mischief, random.between(1, _TRICKS_MAX)))
-    if SAMPLES[ledger].splits and config.accounts > 1:
+    if SAMPLES[ledger].splits and config.accounts > 1:  # a payment can have several receivers
         load = replace(load, outputs=(1, random.between(1, min(_OUTPUTS_MAX, config.accounts - 1))))
     return replace(config, ledger=ledger, workload=load)
 
 
-def _with_odd_parameters(config: SimConfig) -> SimConfig:
+def _with_unusual_parameters(config: SimConfig) -> SimConfig:
     """Sometimes give the run a few unusual parameters; idle blocks are drawn separately."""
     voters = config.nodes - config.observers
     parameters = varied(config.protocol, config.seed, config.parameters, voters, config.liars, without=_IDLE_PARAMETERS)
@@ -226,8 +226,8 @@ def with_faults(config: SimConfig) -> SimConfig:
     entry = find_protocol(config.protocol)
     liars = _draw_liars(random, config.protocol, config.nodes)
     duration = max(config.duration, PERIOD_MAX_NS)
-    wipes = entry.seals and not entry.enrolls and not find_adapter(config.protocol).rotates
-    period = FaultPeriod(random, config.nodes, duration, may_wipe=wipes)
+    may_wipe = entry.seals and not entry.enrolls and not find_adapter(config.protocol).rotates
+    period = FaultPeriod(random, config.nodes, duration, may_wipe=may_wipe)
     return replace(config, faults=_draw_faults(period), liars=liars, duration=duration)
 
 
@@ -236,7 +236,7 @@ def _is_custom(protocol: str) -> bool:
     return protocol not in PROTOCOLS and not find_protocol(protocol).has_mining_rule
 
 
-def _may_observe(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bool:
+def _may_have_observer(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bool:
     """Return whether the last node can be an observer with the Byzantine nodes still tolerated."""
     if _is_custom(protocol) and too_many(protocol, liars, nodes - 1, ()):
         return False
@@ -245,12 +245,12 @@ def _may_observe(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bo
 
 def _draw_faults(period: FaultPeriod, count_max: int = FAULTS_MAX) -> tuple[Fault, ...]:
     random = period.random
-    kinds = [kind for kind in MAKERS if random.chance(1, 2)]
+    kinds = [kind for kind in FAULT_GENERATORS if random.chance(1, 2)]
     if not kinds:
         return ()
     count = random.below(count_max + 1)
     period.may_wipe = period.may_wipe and count == 1
-    return tuple(MAKERS[random.choice(kinds)](period) for _ in range(count))
+    return tuple(FAULT_GENERATORS[random.choice(kinds)](period) for _ in range(count))
 
 
 def fitting_liars(protocol: str) -> list[LiarKind]:
@@ -262,20 +262,22 @@ def fitting_liars(protocol: str) -> list[LiarKind]:
 def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec]:
     """Draw Byzantine nodes: none in a third of the runs, and at most two kinds so that each has an effect."""
     kinds = random.sample(fitting_liars(protocol), 2)
-    bound = (nodes - 1) // 3
+    tolerated_liars = (nodes - 1) // 3
     if find_protocol(protocol).enrolls or _is_custom(protocol):
         # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
-        bound = max((count for count in range(nodes) if not too_many(protocol, range(count), nodes, ())), default=0)
-    if not bound or random.chance(1, 3):
+        tolerated_liars = max(
+            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, ())), default=0
+        )
+    if not tolerated_liars or random.chance(1, 3):
         return {}
-    chosen = random.sample(range(nodes), random.between(1, bound))
+    chosen = random.sample(range(nodes), random.between(1, tolerated_liars))
     if 0 not in chosen and random.chance(1, 3):
         chosen[0] = 0  # where leaders change only when one fails, the first leads longest
     honest = [node for node in range(nodes) if node not in chosen]
-    return {node: _draw_spec(random, random.choice(kinds), honest) for node in sorted(chosen)}
+    return {node: _draw_liar_spec(random, random.choice(kinds), honest) for node in sorted(chosen)}
 
 
-def _draw_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
+def _draw_liar_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
     """Draw a behaviour's parameters: mostly defaults, otherwise 1/4 to 4 times the default. Victims are honest."""
     overrides: dict[str, Any] = {}
     for name, parameter in kind.parameters.items():
@@ -295,7 +297,7 @@ def _draw_topology(random: Random, nodes: int) -> tuple[str, int]:
     return "regular", 2 if nodes < 5 else random.choice((2, 4))
 
 
-def is_joined(topology: str, degree: int, nodes: int, seed: int, liars: Container[int]) -> bool:
+def are_honest_nodes_connected(topology: str, degree: int, nodes: int, seed: int, liars: Container[int]) -> bool:
     """Return whether the honest nodes are connected without Byzantine ones, which all guarantees assume."""
     graph = make_topology(topology, nodes, seed, degree, internet_2019().degree_per_1000)
     honest = [node for node in range(nodes) if node not in liars]
@@ -305,7 +307,7 @@ def is_joined(topology: str, degree: int, nodes: int, seed: int, liars: Containe
     return len(reached) == len(honest)
 
 
-def _draw_shares(random: Random, nodes: int, liars: Mapping[int, LiarSpec]) -> tuple[int, ...]:
+def _draw_hash_shares(random: Random, nodes: int, liars: Mapping[int, LiarSpec]) -> tuple[int, ...]:
     """Draw uneven hash shares; the Byzantine nodes together stay below a third."""
     shares = [random.between(1, 10) for _ in range(nodes)]
     honest = sum(share for node, share in enumerate(shares) if node not in liars)
@@ -314,15 +316,15 @@ def _draw_shares(random: Random, nodes: int, liars: Mapping[int, LiarSpec]) -> t
     return tuple(shares)
 
 
-def _draw_workload(random: Random, features: list[str], end: int, count_max: int) -> Workload:
+def _draw_workload(random: Random, features: list[str], fault_period_ns: int, count_max: int) -> Workload:
     burst = "burst" in features
     count = min(count_max, random.choice((10, 25, _LOAD_MAX) if burst else (3, 10, 10, 25, _LOAD_MAX)))
-    start = end // 2 if "late-load" in features else SECOND // 4
+    start = fault_period_ns // 2 if "late-load" in features else SECOND // 4
     # Blocks of one transaction hide bugs between two transactions, so a burst sends all within one or a few blocks.
     spread = (count + 1) * (random.choice((20, 1_000)) if burst else 1)
     return Workload(
         count=count,
-        interval=max(MILLISECOND, (end - start) // spread),
+        interval=max(MILLISECOND, (fault_period_ns - start) // spread),
         start=start,
         patience=random.choice((1, 2, 3)) * SECOND,
         poisson="poisson" in features,

@@ -35,9 +35,9 @@ ERRORS_MAX = 3
 # An engine raises "before" or "after" it handles a peer's event, or after one that "decides" a block for the first
 # time: adopts or finalises it.
 TRANSIENT = ("before", "after", "decides")
-# A message of the culprit raises when the engine next decides: "buffered" with that message on the stack, "prepared"
-# without. Its votes do so for ever, also while liveness is checked. Its other messages do so for a while only: a block
-# that others have built on cannot be avoided by muting its author.
+# After a poison message, the engine raises when it next decides a block. With "buffered" the traceback contains that
+# message, and with "prepared" it does not. The culprit's votes stay poison for ever, also while liveness is checked.
+# Its other messages are poison only for `BLOCKS_RAISE_NS`, since muting cannot avoid a block that others have built on.
 LASTING = ("buffered", "prepared")
 BLOCKS_RAISE_NS = 10 * SECOND
 
@@ -114,11 +114,11 @@ class FailingEngines(Simulation):
         node: Any = super()._make_honest(index, store)
         if self._errors and index not in self.config.liars:
             make = node._make_engine
-            node._make_engine = lambda: self._inject(index, make())
-            self._inject(index, node.engine)
+            node._make_engine = lambda: self._make_failing(index, make())
+            self._make_failing(index, node.engine)
         return node  # type: ignore[no-any-return]
 
-    def _inject(self, index: int, engine: Any) -> Engine:
+    def _make_failing(self, index: int, engine: Any) -> Engine:
         """Wrap `handle` inside the wrappers of checkers, which must not see the effects of a failed event."""
         handle = engine.handle
         pending_poison: dict[EngineError, Received] = {}

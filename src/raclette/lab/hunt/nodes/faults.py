@@ -1,7 +1,7 @@
 """Fault period of a run of whole nodes, and a generator for each kind of fault.
 
-The hunt draws a simulated run's faults from `MAKERS`. All end within the *fault period*, from time 0 to `end`. A fault
-begins at `at` and has the duration `lasting`; times are virtual nanoseconds.
+The hunt draws a simulated run's faults from `FAULT_GENERATORS`. All end within the *fault period*, from time 0 to
+`end`. A fault begins at `at` and has the duration `lasting`; times are virtual nanoseconds.
 """
 
 from collections.abc import Callable, Mapping
@@ -25,7 +25,7 @@ from raclette.sim.faults import (
 )
 
 # Which unsynced writes a crash loses: none, all, or all but a random first few.
-MODES: tuple[Literal["clean", "lose", "tear"], ...] = ("clean", "lose", "tear")
+CRASH_MODES: tuple[Literal["clean", "lose", "tear"], ...] = ("clean", "lose", "tear")
 # Clock errors stay below what protocols allow a block to be ahead (15 s).
 SKEW_MAX_S = 6
 
@@ -38,20 +38,20 @@ class FaultPeriod:
         self.random, self.nodes, self.end, self.may_wipe = random, nodes, end, may_wipe
         self.longest = longest or end
 
-    def window(self) -> tuple[int, int]:
+    def draw_window(self) -> tuple[int, int]:
         """Draw (at, lasting) within the period."""
         at = SECOND // 4 + self.random.below(self.end - SECOND)
         return at, 50 * MILLISECOND + self.random.below(min(self.longest, self.end - at) - 50 * MILLISECOND)
 
-    def node(self) -> int:
+    def draw_node(self) -> int:
         """Draw a node."""
         return self.random.below(self.nodes)
 
-    def pair(self) -> list[int]:
+    def draw_pair(self) -> list[int]:
         """Draw two different nodes."""
         return self.random.sample(range(self.nodes), 2)
 
-    def groups(self) -> tuple[tuple[int, ...], ...]:
+    def draw_groups(self) -> tuple[tuple[int, ...], ...]:
         """Draw a split of all nodes into two groups."""
         shuffled = self.random.sample(range(self.nodes), self.nodes)
         cut = 1 + self.random.below(self.nodes - 1)
@@ -59,67 +59,67 @@ class FaultPeriod:
 
 
 def _crash(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    mode = period.random.choice(MODES)
-    return Crash(at, period.node(), mode, lasting, wipe=period.may_wipe and period.random.chance(1, 4))
+    at, lasting = period.draw_window()
+    mode = period.random.choice(CRASH_MODES)
+    return Crash(at, period.draw_node(), mode, lasting, wipe=period.may_wipe and period.random.chance(1, 4))
 
 
 def _churn(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return Churn(at, lasting, away_ns=200 * MILLISECOND + period.random.below(SECOND), nodes=(period.node(),))
+    at, lasting = period.draw_window()
+    return Churn(at, lasting, away_ns=200 * MILLISECOND + period.random.below(SECOND), nodes=(period.draw_node(),))
 
 
 def _partition(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return Partition(at, period.groups(), lasting, one_way=period.random.chance(1, 3))
+    at, lasting = period.draw_window()
+    return Partition(at, period.draw_groups(), lasting, one_way=period.random.chance(1, 3))
 
 
 def _impair(period: FaultPeriod) -> Fault:
     random = period.random
-    nodes = (period.node(),) if random.chance(1, 3) else ()
+    nodes = (period.draw_node(),) if random.chance(1, 3) else ()
     loss_ppm, duplicate_ppm, reorder_ppm = random.below(300_000), random.below(100_000), random.below(200_000)
-    return Impair(*period.window(), loss_ppm, duplicate_ppm, reorder_ppm, nodes=nodes)
+    return Impair(*period.draw_window(), loss_ppm, duplicate_ppm, reorder_ppm, nodes=nodes)
 
 
 def _cut_link(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    a, b = period.pair()
+    at, lasting = period.draw_window()
+    a, b = period.draw_pair()
     return CutLink(at, a, b, lasting)
 
 
 def _slow_link(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    a, b = period.pair()
+    at, lasting = period.draw_window()
+    a, b = period.draw_pair()
     return SlowLink(at, a, b, lasting, 50 * MILLISECOND + period.random.below(SECOND))
 
 
 def _pause(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return Pause(at, period.node(), lasting)
+    at, lasting = period.draw_window()
+    return Pause(at, period.draw_node(), lasting)
 
 
 def _skew_clock(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return SkewClock(at, period.node(), lasting, period.random.between(-SKEW_MAX_S, SKEW_MAX_S) * SECOND)
+    at, lasting = period.draw_window()
+    return SkewClock(at, period.draw_node(), lasting, period.random.between(-SKEW_MAX_S, SKEW_MAX_S) * SECOND)
 
 
 def _drift_clock(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return DriftClock(at, period.node(), lasting, drift_ppm=period.random.between(-200_000, 200_000))
+    at, lasting = period.draw_window()
+    return DriftClock(at, period.draw_node(), lasting, drift_ppm=period.random.between(-200_000, 200_000))
 
 
 def _slow_disk(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return SlowDisk(at, period.node(), lasting, period.random.choice((5, 50, 200)) * MILLISECOND)
+    at, lasting = period.draw_window()
+    return SlowDisk(at, period.draw_node(), lasting, period.random.choice((5, 50, 200)) * MILLISECOND)
 
 
 def _full_disk(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return FullDisk(at, period.node(), lasting)
+    at, lasting = period.draw_window()
+    return FullDisk(at, period.draw_node(), lasting)
 
 
 # The generator of each kind of fault. Their order determines what a seed draws.
-MAKERS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
+FAULT_GENERATORS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
     "crash": _crash,
     "churn": _churn,
     "partition": _partition,

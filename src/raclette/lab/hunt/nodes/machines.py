@@ -27,19 +27,19 @@ ABSENCE_ONE_IN = 50
 _SLOWNESS = (1, 1, 2, 5)
 # Maximum duration of a machine fault.
 _LONGEST_NS = 3 * SECOND
-# Range of the slowdown factor of a returning node, with which it can follow the chain, and not much more.
+# Range of the slowdown factor of a returning node. It leaves the node little more speed than the chain needs.
 _RETURN_SLOWDOWN = (5, 15)
 # Range of the length of an absence.
 _AWAY_S = (10, 20)
-# Transactions per second in a run with an absence. Without mining, each of them causes a block.
-_RATE = 5
+# The load of a run with an absence, unless blocks are mined. Each transaction causes a block.
+_TRANSACTIONS_PER_S = 5
 # Range of the length of an absence under proof of work, where about one block comes per second.
 _AWAY_MINING_S = (30, 60)
 # The smallest committee that makes progress with one node absent.
 _NODES = 4
 
 
-def with_machines(config: SimConfig) -> SimConfig:
+def with_machine_faults(config: SimConfig) -> SimConfig:
     """Add machine faults to the run, depending on its seed."""
     random = Random(config.seed, _STREAM)
     if random.chance(1, ABSENCE_ONE_IN):
@@ -51,30 +51,30 @@ def with_machines(config: SimConfig) -> SimConfig:
         # Where committees are elected by proof of work, a clock that is hours ahead makes mining cheap. With as few
         # seats as hunts draw, that node may elect itself before the others' next block; see "Clocks" in spec/hybrid.md.
         rotates = find_adapter(config.protocol).rotates
-        allowed = [kind for kind in TROUBLES if kind != CLOCK_STEP or not rotates]
+        allowed = [kind for kind in MACHINE_FAULTS if kind != CLOCK_STEP or not rotates]
         kinds = [random.choice(allowed) for _ in range(random.between(1, 2))]
-        config = replace(config, faults=(*config.faults, *(TROUBLES[kind](period) for kind in kinds)))
+        config = replace(config, faults=(*config.faults, *(MACHINE_FAULTS[kind](period) for kind in kinds)))
     return config
 
 
 def _slow_processor(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
-    return SlowProcessor(at, period.node(), lasting, times=period.random.between(2, 20))
+    at, lasting = period.draw_window()
+    return SlowProcessor(at, period.draw_node(), lasting, times=period.random.between(2, 20))
 
 
 def _standstill(period: FaultPeriod) -> Fault:
-    at, lasting = period.window()
+    at, lasting = period.draw_window()
     random = period.random
-    return Standstill(at, period.node(), lasting, suspended=random.chance(1, 2), cut=random.chance(1, 3))
+    return Standstill(at, period.draw_node(), lasting, suspended=random.chance(1, 2), cut=random.chance(1, 3))
 
 
 def _clock_step(period: FaultPeriod) -> Fault:
     """Step a clock by an hour, as after a dead battery or a time zone mix-up."""
-    at, lasting = period.window()
-    return SkewClock(at, period.node(), lasting, period.random.choice((-HOUR, HOUR)))
+    at, lasting = period.draw_window()
+    return SkewClock(at, period.draw_node(), lasting, period.random.choice((-HOUR, HOUR)))
 
 
-TROUBLES: Mapping[str, Callable[[FaultPeriod], Fault]] = {
+MACHINE_FAULTS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
     CLOCK_STEP: _clock_step,
     "slow-processor": _slow_processor,
     "standstill": _standstill,
@@ -86,7 +86,7 @@ def _long_absence(config: SimConfig, random: Random) -> SimConfig:
     mines = find_protocol(config.protocol).seals
     nodes = min(config.nodes, fitted_size(config.protocol, _NODES))
     away_ns = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
-    rate = 1 if mines else _RATE
+    rate = 1 if mines else _TRANSACTIONS_PER_S
     node, slowdown = random.below(nodes), random.between(*_RETURN_SLOWDOWN)
     # The load continues until the node must have caught up.
     end = 2 * SECOND + away_ns + time_to_level(away_ns) + 2 * SECOND

@@ -50,7 +50,7 @@ class NodeSchedule(Schedule):
         return {node: spec.name for node, spec in self.config.liars.items()}
 
     @property
-    def _is_procedure(self) -> bool:
+    def _has_operator_procedure(self) -> bool:
         """Whether an operator runs `db sign-again` or moves a node to another machine.
 
         Such a run is not shrunk, since a part of the procedure may fail even without a bug.
@@ -60,10 +60,10 @@ class NodeSchedule(Schedule):
     @property
     def parts(self) -> Sequence[Any]:
         """Faults, engine errors, then liars (as their numbers)."""
-        return () if self._is_procedure else (*self.config.faults, *self.errors, *sorted(self.config.liars))
+        return () if self._has_operator_procedure else (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
-        if self._is_procedure:
+        if self._has_operator_procedure:
             return self
         faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
@@ -78,10 +78,10 @@ class NodeSchedule(Schedule):
         return NodeSchedule(config, kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
-        if self._is_procedure:
+        if self._has_operator_procedure:
             return iter(())
         valid = (schedule for schedule in self._simpler_candidates() if is_valid(schedule.config))
-        # Without a renewal, a later loss may halt the chain for another reason than the finding's.
+        # Removing a renewal may let a later restore cost the quorum. That halt would not be the failure being shrunk.
         if self.config.restores and self.config.changes and survives_losses(self.config):
             return (schedule for schedule in valid if survives_losses(schedule.config))
         return valid
@@ -91,23 +91,25 @@ class NodeSchedule(Schedule):
         config, load = self.config, self.config.workload
         # Drop the last change, unless it may belong to a pair: a switch to unknown `rules` needs the reset after it.
         if config.changes and not any(change.rules for change in config.changes[-2:]):
-            yield self._with(changes=config.changes[:-1])
+            yield self._with_config(changes=config.changes[:-1])
         # The retention windows of pruning and snapshots depend on each other, so none of them is removed.
         windows = {setting for setting in config.settings if setting.name.startswith("limits.retention.")}
-        yield from (self._with(settings=rest) for rest in with_one_removed(config.settings) if windows <= {*rest})
-        yield from (self._with(usage=usage) for usage in config.usage.simpler())
+        yield from (
+            self._with_config(settings=rest) for rest in with_one_removed(config.settings) if windows <= {*rest}
+        )
+        yield from (self._with_config(usage=usage) for usage in config.usage.simpler())
         if load.mischief:
-            yield self._with(workload=replace(load, mischief=0))
+            yield self._with_config(workload=replace(load, mischief=0))
         if load.hasty:
-            yield self._with(workload=replace(load, hasty=False))
+            yield self._with_config(workload=replace(load, hasty=False))
         if load.count > 1:
-            yield self._with(workload=replace(load, count=load.count // 2))
+            yield self._with_config(workload=replace(load, count=load.count // 2))
         if load.poisson or load.values != "uniform":
-            yield self._with(workload=replace(load, poisson=False, values="uniform"))
+            yield self._with_config(workload=replace(load, poisson=False, values="uniform"))
         if load.outputs != ONE_OUTPUT:
-            yield self._with(workload=replace(load, outputs=ONE_OUTPUT))
+            yield self._with_config(workload=replace(load, outputs=ONE_OUTPUT))
         if config.ledger != DEFAULT_LEDGER and config.usage == NO_USAGE:
-            yield self._with(ledger=DEFAULT_LEDGER, workload=replace(load, outputs=ONE_OUTPUT))
+            yield self._with_config(ledger=DEFAULT_LEDGER, workload=replace(load, outputs=ONE_OUTPUT))
         for name, simplest in (
             ("network", "lan"),
             ("topology", "full"),
@@ -117,14 +119,16 @@ class NodeSchedule(Schedule):
             ("slowness", ()),
         ):
             if getattr(config, name) != simplest:
-                yield self._with(**{name: simplest})
+                yield self._with_config(**{name: simplest})
         yield from self._fewer_nodes()
         if config.duration > SECOND:
-            yield self._with(duration=config.duration // 2)
-        yield from (self._with(parameters=rest) for rest in with_one_key_removed(config.parameters))
-        yield from (self._with(faults=faults) for faults in with_one_replaced(config.faults, _shorter))
+            yield self._with_config(duration=config.duration // 2)
+        yield from (self._with_config(parameters=rest) for rest in with_one_key_removed(config.parameters))
+        yield from (
+            self._with_config(faults=faults) for faults in with_one_replaced(config.faults, _with_half_duration)
+        )
 
-    def _with(self, **changes: Any) -> "NodeSchedule":
+    def _with_config(self, **changes: Any) -> "NodeSchedule":
         return NodeSchedule(replace(self.config, **changes), self.errors)
 
     def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
@@ -133,12 +137,22 @@ class NodeSchedule(Schedule):
         if config.changes or config.core:
             return
         last = config.nodes - 1
-        named = {node for fault in config.faults for node in fault.involved} | {error.node for error in self.errors}
-        named |= {setting.node for setting in config.settings} | {restore.source for restore in config.restores}
+        referenced_nodes = {node for fault in config.faults for node in fault.involved} | {
+            error.node for error in self.errors
+        }
+        referenced_nodes |= {setting.node for setting in config.settings} | {
+            restore.source for restore in config.restores
+        }
         if config.observers:
-            yield self._with(observers=config.observers - 1)
-        if last >= 4 and last not in named and last not in config.liars and len(config.liars) <= (last - 1) // 3:
-            yield self._with(
+            yield self._with_config(observers=config.observers - 1)
+        # `last` is also the number of nodes that remain. They must be at least 4, and at least 3f + 1 for f liars.
+        if (
+            last >= 4
+            and last not in referenced_nodes
+            and last not in config.liars
+            and len(config.liars) <= (last - 1) // 3
+        ):
+            yield self._with_config(
                 nodes=last,
                 hash_shares=config.hash_shares[:last],
                 slowness=config.slowness[:last],
@@ -207,7 +221,9 @@ class NodeSchedule(Schedule):
         faults = tuple(
             fault_from_json(fault, f"{path}.faults.{index}", config.nodes) for index, fault in enumerate(raw_faults)
         )
-        liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
+        liars = {
+            _read_node_number(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()
+        }
         config = replace(config, faults=faults, liars=liars)
         config.validate()
         return cls(config, _read_errors(values.get("engine_errors", []), config.nodes, f"{path}.engine_errors"))
@@ -231,7 +247,7 @@ def _read_errors(values: Any, nodes: int, path: str) -> tuple[EngineError, ...]:
     return errors
 
 
-def _shorter(fault: Any) -> list[Any]:
+def _with_half_duration(fault: Any) -> list[Any]:
     return [replace(fault, lasting=fault.lasting // 2)] if fault.lasting > 2 * MILLISECOND else []
 
 
@@ -242,7 +258,7 @@ def _format_value(key: str, value: Any) -> Any:
     )
 
 
-def _node(key: str, path: str) -> int:
+def _read_node_number(key: str, path: str) -> int:
     if not key.isdecimal():
         raise ConfigError(f"{path}.liars.{key}: accepted are node numbers")
     return int(key)

@@ -25,10 +25,11 @@ from raclette.sim.usage.plan import ELECTION_VARIANTS, Attempt
 
 # Ledgers whose transactions have a sender, except `community`. `evm` is most likely: only it has the permission
 # `deploy`.
-_WITH_SENDERS = ("bank", "evm", "evm", "evm", "data", "data", "poll", "poll")
-_GROUPS_MAX = 2  # most groups of attempts, each a change of permissions with transactions of its subject
-# Most transactions of one sender in a mempool: so few that filling a nonce gap evicts an acknowledged transaction.
-_SHARE = 2
+_LEDGERS_WITH_SENDERS = ("bank", "evm", "evm", "evm", "data", "data", "poll", "poll")
+# The maximum number of groups of attempts. A group changes a member's permissions, and has transactions of that member.
+_GROUPS_MAX = 2
+# A mempool holds so few transactions of one sender that filling a nonce gap evicts an acknowledged transaction.
+_SENDER_POOL_LIMIT = 2
 
 
 def _with_ledger(config: SimConfig, ledger: str) -> SimConfig:
@@ -43,11 +44,11 @@ def with_lawless_proposer(config: SimConfig, random: Random) -> SimConfig:
     """Sometimes let the Byzantine nodes, or else the first validator, ignore permissions and the limits of blocks."""
     if not random.chance(1, 3):
         return config
-    liars = list(config.liars) or ([0] if _tolerates_first(config) else [])
+    liars = list(config.liars) or ([0] if _may_node_0_be_byzantine(config) else [])
     return replace(config, liars=dict.fromkeys(liars, LiarSpec.of(lawless.NAME)))
 
 
-def _tolerates_first(config: SimConfig) -> bool:
+def _may_node_0_be_byzantine(config: SimConfig) -> bool:
     """Return whether the first node may be Byzantine; only for fixed voters of equal weight in a full mesh."""
     is_plain = not (config.changes or config.hash_shares or {"validators", "weights"} & set(config.parameters))
     voters = config.nodes - config.observers
@@ -73,13 +74,13 @@ def _draw_revocation(config: SimConfig, random: Random, node: int) -> list[Attem
     Other transactions surround the revocation in its block. Afterwards the member tries to send again, also through
     Byzantine nodes, which may relay the forbidden transaction.
     """
-    at, member, (admin, other) = random.below(config.duration), random.choice(SENDERS), ADMINISTRATORS
+    at, member, (admin, other_admin) = random.below(config.duration), random.choice(SENDERS), ADMINISTRATORS
     # Offsets from the member's next nonce. A gap keeps a transaction pending; the second choice then fills the gap.
-    nonce_offsets = random.choice(((1,), (1, _SHARE, 0)))
+    nonce_offsets = random.choice(((1,), (1, _SENDER_POOL_LIMIT, 0)))
     attempts = [Attempt(at, node, member, "send", ahead=ahead) for ahead in nonce_offsets]
     at, node = at + random.choice((0, 100 * MILLISECOND)), random.below(config.nodes)
-    attempts += [Attempt(at, node, other, "send"), Attempt(at, node, admin, "revoke", SEND, (member,))]
-    attempts.append(Attempt(at, node, other, "send"))
+    attempts += [Attempt(at, node, other_admin, "send"), Attempt(at, node, admin, "revoke", SEND, (member,))]
+    attempts.append(Attempt(at, node, other_admin, "send"))
     return attempts + [Attempt(at + SECOND, receiver, member, "send") for receiver in (node, *config.liars)]
 
 
@@ -87,7 +88,7 @@ def _add_permissions(config: SimConfig, random: Random) -> SimConfig:
     """Restrict some permissions in genesis, and let members change and use them."""
     # Keep a ledger that has extra capabilities (`also`), or that the election needs.
     if not (traits_of(config.ledger).also or config.usage.election):
-        config = _with_ledger(config, random.choice(_WITH_SENDERS))
+        config = _with_ledger(config, random.choice(_LEDGERS_WITH_SENDERS))
     traits = traits_of(config.ledger)
     if traits.model == "outputs":  # transactions of a UTXO ledger have no sender
         return config
@@ -98,7 +99,9 @@ def _add_permissions(config: SimConfig, random: Random) -> SimConfig:
     if SEND in restricted and random.chance(2, 3):
         node = random.below(config.nodes)
         attempts += _draw_revocation(config, random, node)
-        config = replace(config, settings=(*config.settings, Setting("mempool.sender_count_max", _SHARE, node)))
+        config = replace(
+            config, settings=(*config.settings, Setting("mempool.sender_count_max", _SENDER_POOL_LIMIT, node))
+        )
     for _ in range(random.between(0 if attempts else 1, _GROUPS_MAX)):
         attempts += draw_attempts(random, restricted, random.below(config.duration), random.below(config.nodes))
     # With `by_alloc`, genesis permits all funded accounts instead of listing them.

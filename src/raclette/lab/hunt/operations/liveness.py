@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from itertools import combinations, pairwise
 
-from raclette.lab.hunt.nodes.draw import is_joined
+from raclette.lab.hunt.nodes.draw import are_honest_nodes_connected
 from raclette.lab.hunt.operations.use import Use
 from raclette.lab.hunt.operations.validators import seats_by_term
 from raclette.lab.tolerance import too_many, too_many_in_terms
@@ -25,15 +25,23 @@ from raclette.sim.faults import Crash, CutLink, Fault, Impair, LoseFrames, SkipT
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.network import MILLION
 
-# Jumps of all clocks. In this order, they exceed the lifetimes of a new validator's approval of a change, of gossip's
-# memory, of a pending transaction, of a ban and of an ordinary approval.
-_SKIPPED = (6 * MINUTE, 11 * MINUTE, 4 * HOUR, 25 * HOUR, 8 * 24 * HOUR)
-# Downtimes. They just exceed a new validator's wait for links, the vote relay's wait for links, and the longest
-# interval at which transactions are republished.
-_AWAY = (16 * SECOND, 31 * SECOND, 61 * SECOND)
+# Jumps of all clocks. Each exceeds the lifetime of what its comment names.
+_CLOCK_JUMPS_NS = (
+    6 * MINUTE,  # a new validator's approval of a change
+    11 * MINUTE,  # gossip's memory
+    4 * HOUR,  # a pending transaction
+    25 * HOUR,  # a ban
+    8 * 24 * HOUR,  # an ordinary approval
+)
+# Each downtime just exceeds the time that its comment names.
+_DOWNTIMES_NS = (
+    16 * SECOND,  # a new validator's wait for links
+    31 * SECOND,  # the vote relay's wait for links
+    61 * SECOND,  # the longest interval at which transactions are republished
+)
 
 
-def _with(config: SimConfig, *faults: Fault) -> SimConfig:
+def _with_faults(config: SimConfig, *faults: Fault) -> SimConfig:
     return replace(config, faults=(*config.faults, *faults))
 
 
@@ -43,14 +51,14 @@ def _add_lost_frames(config: SimConfig, random: Random) -> SimConfig:
     if config.changes and random.chance(2, 3):
         change = config.changes[-1]
         node = random.choice((node, *change.add))
-        return _with(config, LoseFrames(change.at, node, lasting, from_border=True))
+        return _with_faults(config, LoseFrames(change.at, node, lasting, from_border=True))
     followers = [node for node in config.honest if node not in _last_voters(config)]
     last_payment_at = max(config.workload.times(config.seed), default=0)
     # Lose frames until all else is over: a later block or reconnection would tell the node what it has missed.
     quiet_at = max(
         last_payment_at, config.duration, quiet_from(config.faults), *(change.at for change in config.changes)
     )
-    return _with(
+    return _with_faults(
         config,
         LoseFrames(
             last_payment_at, random.choice([node, *followers, *followers]), quiet_at - last_payment_at + lasting
@@ -78,35 +86,44 @@ def _add_outage(config: SimConfig, random: Random) -> SimConfig:
         at = random.choice(config.changes).at + random.below(500 * MILLISECOND)
     nodes = sorted(random.sample(range(config.nodes), random.choice((1, 1, config.nodes // 2, config.nodes))))
     if config.liars or random.chance(3, 4):
-        return _with(config, SkipTime(at, random.between(1, 3) * SECOND, random.choice(_SKIPPED), tuple(nodes)))
-    away = random.choice(_AWAY)
-    return _with(config, *(Crash(at, node, "lose", away) for node in nodes))
+        return _with_faults(
+            config, SkipTime(at, random.between(1, 3) * SECOND, random.choice(_CLOCK_JUMPS_NS), tuple(nodes))
+        )
+    downtime_ns = random.choice(_DOWNTIMES_NS)
+    return _with_faults(config, *(Crash(at, node, "lose", downtime_ns) for node in nodes))
 
 
-def _down(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
+def _crash_for_ever(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
     return [Crash(at, node)]
 
 
-def _deaf(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
+def _lose_incoming(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
     return [LoseFrames(at, node)]
 
 
-def _mute(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
+def _lose_outgoing(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
     return [Impair(at, lasting=0, loss_ppm=MILLION, link=(node, other)) for other in others]
 
 
-def _half_connected(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
+def _cut_some_links(at: int, node: int, others: list[int], random: Random) -> list[Fault]:
     return [CutLink(at, node, other, lasting=0) for other in random.sample(others, random.between(1, len(others) - 1))]
 
 
 # Ways to break a `node` outside the core for ever, from the time `at` on.
-_FATES: tuple[Callable[[int, int, list[int], Random], list[Fault]], ...] = (_down, _deaf, _mute, _half_connected)
+_PERMANENT_FAULTS: tuple[Callable[[int, int, list[int], Random], list[Fault]], ...] = (
+    _crash_for_ever,
+    _lose_incoming,
+    _lose_outgoing,
+    _cut_some_links,
+)
 
 
-def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
+def _can_progress_without(config: SimConfig, absent: Collection[int]) -> bool:
     """Return whether the remaining honest nodes are connected, and include a quorum and all newcomers of each term."""
     faulty, protocol, nodes = {*absent, *config.liars}, find_protocol(config.protocol), config.nodes
-    if nodes - len(faulty) < 2 or not is_joined(config.topology, config.degree, nodes, config.seed, faulty):
+    if nodes - len(faulty) < 2 or not are_honest_nodes_connected(
+        config.topology, config.degree, nodes, config.seed, faulty
+    ):
         return False
     if has_terms(protocol):
         seats = seats_by_term(config)
@@ -116,7 +133,7 @@ def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
     return not too_many(config.protocol, faulty, nodes - config.observers, power or (1,) * nodes, config.parameters)
 
 
-def bridged(config: SimConfig, random: Random) -> SimConfig | None:
+def with_single_bridge(config: SimConfig, random: Random) -> SimConfig | None:
     """Link the nodes only through one *bridge*, which loses frames for a while. Return None if no node can relay."""
     protocol, bridges = find_protocol(config.protocol), []
     if has_terms(protocol):
@@ -131,7 +148,7 @@ def bridged(config: SimConfig, random: Random) -> SimConfig | None:
     others = [node for node in range(config.nodes) if node != bridge]
     cuts = (CutLink(0, a, b, lasting=0) for a, b in combinations(others, 2))
     at = random.choice((0, random.below(config.duration)))
-    return _with(config, *cuts, LoseFrames(at, bridge, random.between(1, 10) * SECOND))
+    return _with_faults(config, *cuts, LoseFrames(at, bridge, random.between(1, 10) * SECOND))
 
 
 def _add_core(config: SimConfig, random: Random) -> SimConfig:
@@ -140,19 +157,19 @@ def _add_core(config: SimConfig, random: Random) -> SimConfig:
         # A reset replaces the validators without a vote. For that, operators must reach every surviving node to find
         # the highest final block, so no further node may break.
         return replace(config, core=tuple(config.honest))
-    if random.chance(1, 3) and (star := bridged(config, random)) is not None:
+    if random.chance(1, 3) and (star := with_single_bridge(config, random)) is not None:
         return replace(star, core=tuple(range(config.nodes)))
     absent: list[int] = []
     faults: list[Fault] = []
     for node in random.sample(config.honest, len(config.honest)):
-        if random.chance(2, 3) and _can_do_without(config, [*absent, node]):
+        if random.chance(2, 3) and _can_progress_without(config, [*absent, node]):
             absent.append(node)
             # A miner that is cut off would finalise a chain of its own.
-            fate = _down if find_protocol(config.protocol).seals else random.choice(_FATES)
+            make_faults = _crash_for_ever if find_protocol(config.protocol).seals else random.choice(_PERMANENT_FAULTS)
             others = [other for other in range(config.nodes) if other != node]
-            faults += fate(random.below(config.duration), node, others, random)
+            faults += make_faults(random.below(config.duration), node, others, random)
     core = tuple(node for node in config.honest if node not in absent)
-    return replace(_with(config, *faults), core=core)
+    return replace(_with_faults(config, *faults), core=core)
 
 
 LOST_FRAMES = Use("lost frames", _add_lost_frames)

@@ -22,12 +22,12 @@ from raclette.sim.usage.plan import PAYERS, Payment
 _PAYMENT_BYTES, _PAYMENT_GAS = 110, 21_000
 # An upper bound on the size of the workload's transactions and of those that test permissions.
 _LARGEST_BYTES = 400
-_PAUSE = 200 * MILLISECOND  # between the first batch of a stream and its remainder
+_PAUSE_NS = 200 * MILLISECOND  # between the first batch of a stream and its remainder
 # A protocol parameter. If this delay is short, several blocks are in flight.
-_PIPELINE_DELAY = "batch_delay_ms"
+_DELAY_PARAMETER = "batch_delay_ms"
 
 
-def _has_payments(config: SimConfig) -> bool:
+def _has_account_ledger(config: SimConfig) -> bool:
     return traits_of(config.ledger).model == "accounts"
 
 
@@ -42,7 +42,7 @@ def _draw_limits(config: SimConfig, random: Random) -> dict[str, int]:
         "mempool.held_max": random.between(1, 4),
         "mempool.held_sender_max": random.between(1, 3),
     }
-    has_small_transactions = _has_payments(config) and not config.usage.election
+    has_small_transactions = _has_account_ledger(config) and not config.usage.election
     if has_small_transactions:
         limits["limits.bytes_max"] = _LARGEST_BYTES + random.below(2 * _PAYMENT_BYTES)
         limits["mempool.bytes_max"] = 2 * _LARGEST_BYTES + random.below(_PAYMENT_BYTES)
@@ -73,7 +73,7 @@ def draw_burst(config: SimConfig, random: Random, payer: int, start: int) -> lis
 
 def _add_load(config: SimConfig, random: Random) -> SimConfig:
     usage, limits = config.usage, _draw_limits(config, random)
-    if _has_payments(config):
+    if _has_account_ledger(config):
         start = random.below(config.duration)
         payers = range(random.between(1, PAYERS))
         bursts = [payment for payer in payers for payment in draw_burst(config, random, payer, start)]
@@ -95,24 +95,24 @@ def _add_batching(config: SimConfig, random: Random) -> SimConfig:
     if not on_nodes(config.protocol).batches:
         return config
     # A node waits after a block with `many` transactions, until `enough` are pending. `gather` bounds that wait.
-    many = random.between(1, 3)
+    batching_threshold = random.between(1, 3)
     settings = [
-        Setting("batching.many", many),
-        Setting("batching.enough", random.choice((many + 1, many + 3, 100, 100))),
+        Setting("batching.many", batching_threshold),
+        Setting("batching.enough", random.choice((batching_threshold + 1, batching_threshold + 3, 100, 100))),
     ]
     if random.chance(3, 4):
         settings.append(Setting("gather", random.choice((0, 2, 3, 4, 4, 7, 7, 12)) * MILLISECOND))
     # Add no stream if the use `load` has added payments: its small pools would cause many retries.
-    has_stream = _has_payments(config) and not config.usage.payments
+    has_stream = _has_account_ledger(config) and not config.usage.payments
     payments, at, node = [], random.below(config.duration), random.below(config.nodes)
     for nonce in range(random.between(10, 16) if has_stream else 0):
-        # The first `many + 1` payments come at once. The pause after them leaves the chain idle, so that only `gather`
-        # bounds the next wait.
+        # The first `batching_threshold + 1` payments come at once. The pause after them leaves the chain idle, so that
+        # only `gather` bounds the next wait.
         gap = random.choice((0, 0, 500, 1_500, 3_000, 3_000, 4_000, 8_000)) * MICROSECOND
-        at += 0 if nonce <= many else _PAUSE if nonce == many + 1 else gap
+        at += 0 if nonce <= batching_threshold else _PAUSE_NS if nonce == batching_threshold + 1 else gap
         payments.append(Payment(at, node, payer=0, nonce=nonce))
-    if random.chance(1, 2) and _PIPELINE_DELAY in find_protocol(config.protocol).parameters.model_fields:
-        config = replace(config, parameters={**config.parameters, _PIPELINE_DELAY: random.between(1, 3)})
+    if random.chance(1, 2) and _DELAY_PARAMETER in find_protocol(config.protocol).parameters.model_fields:
+        config = replace(config, parameters={**config.parameters, _DELAY_PARAMETER: random.between(1, 3)})
     return replace(
         config,
         usage=replace(config.usage, payments=(*config.usage.payments, *payments)),

@@ -9,7 +9,7 @@ clients to it, in one run of `one_in` (`use.py`).
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.draw import draw_network
-from raclette.lab.hunt.nodes.faults import MODES
+from raclette.lab.hunt.nodes.faults import CRASH_MODES
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.ledgers import BALLOTS, PERMISSIONS
 from raclette.lab.hunt.operations.load import LOAD
@@ -42,7 +42,7 @@ USES = (
 def draw_one_node(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed: the clients of a small network, and a node that crashes once."""
     config, random = draw_network(protocol, seed, small=True), Random(seed, _STREAM)
-    crash = Crash(random.below(config.duration), node=0, mode=random.choice(MODES), lasting=SECOND // 10)
+    crash = Crash(random.below(config.duration), node=0, mode=random.choice(CRASH_MODES), lasting=SECOND // 10)
     config = replace(config, nodes=1, observers=0, topology="full", liars={}, hash_shares=(), balances=())
     # `plain` draws only the protocol parameters that keep the run short.
     parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)

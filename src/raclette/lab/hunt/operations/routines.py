@@ -1,6 +1,7 @@
 """Schedules of the hunt's tactic `routines`: events in the life of a small network, without other faults to hide them.
 
-Each run simulates one of `_ROUTINES`. Most matter when a quorum needs every remaining validator, so the runs have few.
+Each run simulates one of `_ROUTINES`. The runs have few validators, since most of these events matter only when a
+quorum needs every remaining validator.
 
 Times are virtual nanoseconds. `Crash(at, node, "lose", lasting)` loses the node's unsynced writes; without `lasting`,
 the node never restarts. If a config has a `core`, only those nodes must make progress and clients stop resending. With
@@ -13,7 +14,7 @@ from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.emergencies import with_emergency
-from raclette.lab.hunt.operations.liveness import bridged
+from raclette.lab.hunt.operations.liveness import with_single_bridge
 from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.lab.hunt.shares import turn_of
 from raclette.ledgers import traits_of
@@ -30,12 +31,12 @@ from raclette.sim.validator_changes import ValidatorChange
 
 _STREAM = 765  # selects this module's random sequence of a seed
 # Jumps of a clock. Most date the node's approval of a validator change so far ahead that the run ends before then.
-_SKEWS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
+_CLOCK_SKEWS_NS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
 # The interval of empty blocks on an idle chain; shorter than most timeouts of a view.
 _IDLE_MS = 300
 # The number of validators in a line topology: so many that each quorum has two that are three links apart.
-_LINE = 5
+_LINE_NODES = 5
 _POWER_CUTS, _SLOW_SYNC_US = 4, 10_000  # the number of cuts, and the time of one fsync
 
 
@@ -49,10 +50,10 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     )
     ledger = ledger_of_seed(seed)  # empty unless the hunt is restricted to one ledger
     if ledger and ELECTIONS in traits_of(ledger).capabilities:
-        config = replace(_with_deadline(config, random), ledger=ledger)
+        config = replace(_with_election_deadline(config, random), ledger=ledger)
     else:
-        # The routines take turns. `_with_deadline` sets its own ledger, so it does not suit a fixed one.
-        routines = [routine for routine in _ROUTINES if not (ledger and routine is _with_deadline)]
+        # The routines take turns. `_with_election_deadline` sets its own ledger, so it does not suit a fixed one.
+        routines = [routine for routine in _ROUTINES if not (ledger and routine is _with_election_deadline)]
         config = routines[turn_of("routines", seed) % len(routines)](config, random)
     return NodeSchedule(fitted_to_slots(config))  # adapts the timing if rounds follow the clock
 
@@ -64,41 +65,43 @@ def _with_payments(config: SimConfig, random: Random) -> SimConfig:
     return replace(config, workload=load, duration=end)
 
 
-def _span(random: Random) -> int:
+def _draw_span_ns(random: Random) -> int:
     """Draw a time that is mostly enough for a change of leader and a block."""
     return random.between(SECOND, 8 * SECOND)
 
 
-def _with_cut_site(config: SimConfig, random: Random) -> SimConfig:
+def _with_minority_partition(config: SimConfig, random: Random) -> SimConfig:
     """Cut a minority of the validators off with the followers, until these nodes must doubt that they are up to date.
 
     Meanwhile a node may restart, the majority may remove a cut-off validator, or that validator may be Byzantine.
     """
     validators, followers = random.choice((4, 4, 7)), random.between(1, 2)
-    nodes, at = validators + followers, SECOND + _span(random)
-    site = (*random.sample(range(validators), (validators - 1) // 3), *range(validators, nodes))
-    majority = tuple(node for node in range(nodes) if node not in site)
-    faults: list[Fault] = [Partition(at, (site, majority), random.between(55 * SECOND, 70 * SECOND))]
+    nodes, at = validators + followers, SECOND + _draw_span_ns(random)
+    minority = (*random.sample(range(validators), (validators - 1) // 3), *range(validators, nodes))
+    majority = tuple(node for node in range(nodes) if node not in minority)
+    faults: list[Fault] = [Partition(at, (minority, majority), random.between(55 * SECOND, 70 * SECOND))]
     if random.chance(1, 2):
-        faults.append(Crash(at + random.below(45 * SECOND), random.below(nodes), "lose", _span(random)))
+        faults.append(Crash(at + random.below(45 * SECOND), random.below(nodes), "lose", _draw_span_ns(random)))
     parameters = {**config.parameters, "idle_interval_ms": 0}  # no empty blocks
     config = replace(config, nodes=nodes, observers=followers, faults=tuple(faults), parameters=parameters)
     if random.chance(1, 3):
-        config = replace(config, changes=(ValidatorChange(at - SECOND + _span(random), remove=site[:1]),))
+        config = replace(config, changes=(ValidatorChange(at - SECOND + _draw_span_ns(random), remove=minority[:1]),))
     elif random.chance(1, 3):
-        config = replace(config, liars={site[0]: LiarSpec(random.choice(("silent", "equivocate")))})
+        config = replace(config, liars={minority[0]: LiarSpec(random.choice(("silent", "equivocate")))})
     # Run long enough after the partition for the checkers to notice a node that still doubts.
     return replace(_with_payments(config, random), duration=quiet_from(faults) + 20 * SECOND)
 
 
 def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
     """Remove a validator that may be dead, and perhaps add a node, while the clock of a remaining one is wrong."""
-    leaving, at = random.below(config.nodes), SECOND + _span(random)
+    leaving, at = random.below(config.nodes), SECOND + _draw_span_ns(random)
     added = (config.nodes,) if random.chance(1, 4) else ()
     parameters = {**config.parameters, "validators": config.nodes}
     config = replace(config, nodes=config.nodes + len(added), parameters=parameters)
     skewed = random.choice([node for node in range(config.nodes) if node != leaving])
-    faults: list[Fault] = [SkewClock(at - random.below(SECOND), skewed, _span(random), random.choice(_SKEWS))]
+    faults: list[Fault] = [
+        SkewClock(at - random.below(SECOND), skewed, _draw_span_ns(random), random.choice(_CLOCK_SKEWS_NS))
+    ]
     if random.chance(7, 8):
         faults.append(Crash(random.below(at), leaving))
     change = ValidatorChange(at, add=added, remove=(leaving,))
@@ -111,8 +114,8 @@ def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
     faults: list[Fault] = []
     for paid_at in load.times(config.seed)[:_POWER_CUTS]:
         at = paid_at + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
-        struck = random.sample(range(config.nodes), random.between(1, config.nodes))
-        faults += (Crash(at, node, "lose", SECOND // 10) for node in struck)
+        crashed_nodes = random.sample(range(config.nodes), random.between(1, config.nodes))
+        faults += (Crash(at, node, "lose", SECOND // 10) for node in crashed_nodes)
     parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)
     config = replace(config, network="lan", parameters=parameters, fsync_us=_SLOW_SYNC_US, new_databases=True)
     return replace(config, faults=tuple(faults), workload=load, duration=load.end(config.seed))
@@ -122,41 +125,44 @@ def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
     """Link the validators in a line or only through one, so that their votes must be relayed."""
     config = replace(config, workload=Workload(count=3, interval=SECOND), duration=3 * SECOND)
     if random.chance(1, 2):
-        line = random.sample(range(_LINE), _LINE)
+        line = random.sample(range(_LINE_NODES), _LINE_NODES)
         # Cut for the whole run.
         cuts = tuple(CutLink(0, a, b, lasting=0) for index, a in enumerate(line) for b in line[index + 2 :])
-        return replace(config, nodes=_LINE, network="lan", faults=cuts, core=tuple(range(_LINE)))
-    return replace(bridged(config, random) or config, core=tuple(range(config.nodes)))
+        return replace(config, nodes=_LINE_NODES, network="lan", faults=cuts, core=tuple(range(_LINE_NODES)))
+    return replace(with_single_bridge(config, random) or config, core=tuple(range(config.nodes)))
 
 
-def _with_deadline(config: SimConfig, random: Random) -> SimConfig:
+def _with_election_deadline(config: SimConfig, random: Random) -> SimConfig:
     """Hold an election that must close on an idle chain. Shortly before, all validators restart or the first dies."""
     at = (DEADLINE_S - 2) * SECOND
     config = replace(config, ledger="poll", network="lan", workload=Workload(count=0), duration=DEADLINE_S * SECOND)
     # Without `deadline_blocks`, the chain makes empty blocks until the deadline.
     config = replace(config, usage=Usage(election=TIMED_ELECTION, deadline_blocks=random.chance(1, 2)))
     if random.chance(1, 2):
-        return _without_first(config, at)
-    restarts = tuple(Crash(at, node, "lose", _span(random) // 2) for node in range(config.nodes))
+        return _with_node_0_dying(config, at)
+    restarts = tuple(Crash(at, node, "lose", _draw_span_ns(random) // 2) for node in range(config.nodes))
     return replace(config, faults=restarts if random.chance(1, 2) else ())
 
 
-def _with_relief(config: SimConfig, random: Random) -> SimConfig:
+def _with_quorum_of_returned_nodes(config: SimConfig, random: Random) -> SimConfig:
     """Let the first of four validators die, so that the quorum needs one that came late and one that has restarted."""
     late, restarted = random.sample(range(1, 4), 2)
     load = Workload(count=4, start=SECOND // 2, interval=SECOND)
     faults = Crash(0, late, "lose", 2 * SECOND), Crash(3 * SECOND, restarted, "lose", SECOND // 10)
     config = replace(config, faults=faults, workload=load, duration=4 * SECOND, new_databases=True)
-    return _without_first(config, 3 * SECOND + random.below(SECOND // 2))
+    return _with_node_0_dying(config, 3 * SECOND + random.below(SECOND // 2))
 
 
-def _without_first(config: SimConfig, at: int) -> SimConfig:
+def _with_node_0_dying(config: SimConfig, at: int) -> SimConfig:
     """Return the run with four validators, of which the first dies at that time."""
     return replace(config, nodes=4, faults=(*config.faults, Crash(at, node=0)), core=(1, 2, 3))
 
 
 def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
-    """Pay at one validator faster than blocks become final. The others lack room, and must request its transactions."""
+    """Pay at one validator faster than blocks become final.
+
+    The mempools of the others hold only one transaction, so these nodes must request the transactions of its blocks.
+    """
     interval = random.between(10, 40) * MILLISECOND
     stream = tuple(Payment(SECOND + nonce * interval, node=0, payer=0, nonce=nonce) for nonce in range(_PAYMENTS))
     small_pools = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
@@ -178,10 +184,10 @@ _ROUTINES = (
     _with_clock_step,
     _with_power_cuts,
     _with_bridge,
-    _with_deadline,
+    _with_election_deadline,
     _with_missing_transactions,
     _with_censor,
-    _with_relief,
+    _with_quorum_of_returned_nodes,
     with_emergency,
-    _with_cut_site,
+    _with_minority_partition,
 )

@@ -11,7 +11,7 @@ node that is too far behind. Times are virtual nanoseconds.
 from dataclasses import replace
 
 from raclette.lab.hunt.operations.use import Use
-from raclette.lab.hunt.operations.validators import founders
+from raclette.lab.hunt.operations.validators import genesis_seats
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
@@ -20,11 +20,11 @@ from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash, FullDisk, Join, Pause, SlowDisk
 from raclette.sim.settings import Setting
 
-_WINDOWS = "limits.retention."
-# Clients send so many transactions at least, far enough apart for a block each.
-_BLOCKS_MIN, _APART_NS = 12, 250 * MILLISECOND
-# Where blocks are mined, the least `keep_blocks` that the forks of a calm network do not exceed.
-_KEEP_MINED = 6
+_RETENTION_PREFIX = "limits.retention."
+# Clients send at least `_BLOCKS_MIN` transactions, with gaps so long that each gets a block of its own.
+_BLOCKS_MIN, _TRANSACTION_GAP_NS = 12, 250 * MILLISECOND
+# The `keep_blocks` of a mined chain: the smallest depth that forks do not exceed under `_MILD_FAULTS`.
+_MINED_KEEP_BLOCKS = 6
 # Pairs of (limit of a pruning step, value). A run lowers only one, so that no other limit ends the steps before it.
 _STEP_LIMITS = (
     ("step_blocks", 1),
@@ -33,7 +33,7 @@ _STEP_LIMITS = (
     ("step_bytes", 1),
     ("step_bytes", 200),
 )
-_CALM = (Crash, FullDisk, Pause, SlowDisk)  # the faults that a run with mined pruning may have
+_MILD_FAULTS = (Crash, FullDisk, Pause, SlowDisk)  # the faults that a run with mined pruning may have
 
 
 def _draw_windows(random: Random) -> dict[str, int]:
@@ -42,26 +42,26 @@ def _draw_windows(random: Random) -> dict[str, int]:
     They keep the relations of the defaults: a snapshot has the headers that its blocks need, and every node keeps
     those.
     """
-    below, blocks = random.between(1, 2), random.between(1, 3)
-    headers = below + blocks - random.below(2)
+    headers_below, snapshot_blocks = random.between(1, 2), random.between(1, 3)
+    snapshot_headers = headers_below + snapshot_blocks - random.below(2)
     step_limit, step_size = random.choice(_STEP_LIMITS)
     windows = {
-        "keep_min": max(2, headers),
-        "headers_below": below,
+        "keep_min": max(2, snapshot_headers),
+        "headers_below": headers_below,
         "round_blocks": random.between(1, 3),
         step_limit: step_size,
         "step_rows": random.choice((2, 5, 2048)),
-        "snapshot_headers": headers,
-        "snapshot_blocks": blocks,
+        "snapshot_headers": snapshot_headers,
+        "snapshot_blocks": snapshot_blocks,
         "snapshot_bytes": random.choice((500, 1 << 24, 1 << 24)),
     }
-    chain = {
+    chain_settings = {
         # Past blocks whose state stays readable.
         "history": random.choice((0, 1, windows["keep_min"], windows["keep_min"])),
         "limits.undo_depth": random.choice((1, 256)),
         "limits.flush_blocks": random.between(1, 3),
     }
-    return {_WINDOWS + name: value for name, value in windows.items()} | chain
+    return {_RETENTION_PREFIX + name: value for name, value in windows.items()} | chain_settings
 
 
 def _add_short_windows(config: SimConfig, random: Random) -> SimConfig:
@@ -70,15 +70,15 @@ def _add_short_windows(config: SimConfig, random: Random) -> SimConfig:
         return config
     values = _draw_windows(random)
     load = config.workload
-    load = replace(load, count=max(load.count, _BLOCKS_MIN), interval=max(load.interval, _APART_NS))
-    load = replace(load, interval=min(load.interval, 2 * _APART_NS), start=min(load.start, SECOND))
+    load = replace(load, count=max(load.count, _BLOCKS_MIN), interval=max(load.interval, _TRANSACTION_GAP_NS))
+    load = replace(load, interval=min(load.interval, 2 * _TRANSACTION_GAP_NS), start=min(load.start, SECOND))
     settings = (*config.settings, *(Setting(name, value) for name, value in values.items()))
     return replace(config, settings=settings, workload=load, duration=max(config.duration, load.end(config.seed)))
 
 
 def _keep_min(config: SimConfig) -> int:
     """Return the least `keep_blocks` of a run with short windows, else 0."""
-    return next((setting.value for setting in config.settings if setting.name == _WINDOWS + "keep_min"), 0)
+    return next((setting.value for setting in config.settings if setting.name == _RETENTION_PREFIX + "keep_min"), 0)
 
 
 def _add_pruning(config: SimConfig, random: Random) -> SimConfig:
@@ -86,26 +86,32 @@ def _add_pruning(config: SimConfig, random: Random) -> SimConfig:
     keep_min, honest, times = _keep_min(config), config.honest, config.workload.times(config.seed)
     if not keep_min or random.chance(1, 4):
         return config
-    pruning = random.sample(honest, random.choice((1, len(honest) - 1, len(honest) - 1, len(honest))) or 1)
-    keep_settings = [Setting("keep_blocks", keep_min + random.choice((0, 0, 1, 2)), node) for node in sorted(pruning)]
+    pruning_nodes = random.sample(honest, random.choice((1, len(honest) - 1, len(honest) - 1, len(honest))) or 1)
+    keep_settings = [
+        Setting("keep_blocks", keep_min + random.choice((0, 0, 1, 2)), node) for node in sorted(pruning_nodes)
+    ]
     at = random.choice(times[len(times) // 2 :]) + random.below(100 * MILLISECOND)
     # "lose" drops all unsynced writes, and "tear" only the later ones.
-    crash = Crash(at, random.choice(pruning), random.choice(("tear", "tear", "lose")), random.between(1, 2 * SECOND))
+    crash = Crash(
+        at, random.choice(pruning_nodes), random.choice(("tear", "tear", "lose")), random.between(1, 2 * SECOND)
+    )
     return replace(config, settings=(*config.settings, *keep_settings), faults=(*config.faults, crash), rejoins=True)
 
 
 def _add_mined_pruning(config: SimConfig, random: Random) -> SimConfig:
     """Let one node of a mined chain (`seals`) prune, if no fault can cause a fork below the blocks that it keeps."""
     protocol = find_protocol(config.protocol)
-    is_calm = all(isinstance(fault, _CALM) and 0 < fault.lasting <= _KEEP_MINED * SECOND for fault in config.faults)
+    has_only_mild_faults = all(
+        isinstance(fault, _MILD_FAULTS) and 0 < fault.lasting <= _MINED_KEEP_BLOCKS * SECOND for fault in config.faults
+    )
     # With a `core`, the other nodes may stay broken.
-    if not protocol.seals or config.liars or config.core or not is_calm:
+    if not protocol.seals or config.liars or config.core or not has_only_mild_faults:
         return config
-    values, node = _draw_windows(random) | {"keep_blocks": _KEEP_MINED}, random.below(config.nodes)
-    del values[_WINDOWS + "headers_below"]  # the rules of time and difficulty read further back
+    values, node = _draw_windows(random) | {"keep_blocks": _MINED_KEEP_BLOCKS}, random.below(config.nodes)
+    del values[_RETENTION_PREFIX + "headers_below"]  # the rules of time and difficulty read further back
     settings = (*config.settings, *(Setting(name, value, node) for name, value in values.items()))
     # `blocks` is the height that the run must reach.
-    return replace(config, settings=settings, network="lan", topology="full", blocks=2 * _KEEP_MINED + 4)
+    return replace(config, settings=settings, network="lan", topology="full", blocks=2 * _MINED_KEEP_BLOCKS + 4)
 
 
 def _with_join(config: SimConfig, random: Random, *, snapshot: bool, trust: bool) -> SimConfig:
@@ -116,7 +122,7 @@ def _with_join(config: SimConfig, random: Random, *, snapshot: bool, trust: bool
     at = random.choice((0, random.below(end // 2)))
     back_at = random.choice((random.between(end // 2, end), end + SECOND))
     # Prefer a node that is no validator in genesis, so that the chain grows during its absence.
-    followers = [node for node in honest if node not in founders(config)]
+    followers = [node for node in honest if node not in genesis_seats(config)]
     node = random.choice(followers if followers and random.chance(3, 4) else honest)
     return replace(config, faults=(*config.faults, Join(at, node, back_at - at, snapshot, trust)), rejoins=True)
 

@@ -8,8 +8,8 @@ nodes, and *observers* are the last nodes, which never vote. Times are virtual n
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from raclette.lab.hunt.nodes.changes import any_seats, change_between
-from raclette.lab.hunt.nodes.faults import MODES
+from raclette.lab.hunt.nodes.changes import change_between, draw_any_seats
+from raclette.lab.hunt.nodes.faults import CRASH_MODES
 from raclette.lab.hunt.nodes.schedule import is_valid
 from raclette.lab.hunt.operations.use import Use
 from raclette.lab.tolerance import too_many_in_terms
@@ -28,7 +28,7 @@ IDLE_RUN_NS = 12 * SECOND
 Seats = Mapping[int, int]  # a validator set: node index -> voting weight
 
 
-def founders(config: SimConfig) -> dict[int, int]:
+def genesis_seats(config: SimConfig) -> dict[int, int]:
     """Return the seats of genesis by node."""
     count = config.parameters.get("validators", config.nodes - config.observers)
     return dict(enumerate(config.parameters.get("weights") or (1,) * count))
@@ -36,7 +36,7 @@ def founders(config: SimConfig) -> dict[int, int]:
 
 def seats_by_term(config: SimConfig) -> list[Seats]:
     """Return the seats of genesis and after each change, without validating the config as a whole."""
-    terms: list[Seats] = [founders(config)]
+    terms: list[Seats] = [genesis_seats(config)]
     for change in config.changes:
         # "changes" is the key that an error would name.
         terms.append(change.apply(terms[-1], config.nodes - config.observers, "changes"))
@@ -55,17 +55,17 @@ def _add_few_validators(config: SimConfig, random: Random) -> SimConfig:
     return few if is_valid(few) else config
 
 
-def _one_more(random: Random, before: Seats, honest: list[int]) -> Seats:
+def _add_one(random: Random, before: Seats, honest: list[int]) -> Seats:
     others = [node for node in honest if node not in before]
-    return {**before, random.choice(others): 1} if others else _one_less(random, before, honest)
+    return {**before, random.choice(others): 1} if others else _remove_one(random, before, honest)
 
 
-def _one_less(random: Random, before: Seats, honest: list[int]) -> Seats:
+def _remove_one(random: Random, before: Seats, honest: list[int]) -> Seats:
     leaving = random.choice(list(before))
-    return {node: weight for node, weight in before.items() if node != leaving} or _all_new(random, before, honest)
+    return {node: weight for node, weight in before.items() if node != leaving} or _replace_all(random, before, honest)
 
 
-def _all_new(random: Random, before: Seats, honest: list[int]) -> Seats:
+def _replace_all(random: Random, before: Seats, honest: list[int]) -> Seats:
     others = [node for node in honest if node not in before] or honest
     return dict.fromkeys(sorted(random.sample(others, random.between(1, len(others)))), 1)
 
@@ -75,12 +75,12 @@ def _same_set(random: Random, before: Seats, honest: list[int]) -> Seats:
 
 
 # Ways to draw the next set from the current one and the honest nodes that may vote. A repeated entry is more likely.
-NEXT_SEATS: tuple[Callable[[Random, Seats, list[int]], Seats], ...] = (
-    _one_more,
-    _one_more,
-    _one_less,
-    _all_new,
-    lambda random, before, honest: any_seats(random, honest),
+NEXT_SEATS_DRAWS: tuple[Callable[[Random, Seats, list[int]], Seats], ...] = (
+    _add_one,
+    _add_one,
+    _remove_one,
+    _replace_all,
+    lambda random, before, honest: draw_any_seats(random, honest),
     _same_set,
 )
 
@@ -89,10 +89,10 @@ def _draw_times(config: SimConfig, random: Random) -> list[int]:
     """Draw when changes are due: under load, as a fault begins, on an idle chain, or with the previous change."""
     times: list[int] = []
     for _ in range(random.between(1, CHANGES_MAX)):
-        anywhere = random.below(config.duration)
-        idle = config.workload.end(config.seed) + SECOND // 2
-        at_fault = random.choice(config.faults).at if config.faults else anywhere
-        times.append(random.choice((anywhere, anywhere, at_fault, idle, times[-1] if times else 0)))
+        any_time = random.below(config.duration)
+        after_load = config.workload.end(config.seed) + SECOND // 2
+        at_fault = random.choice(config.faults).at if config.faults else any_time
+        times.append(random.choice((any_time, any_time, at_fault, after_load, times[-1] if times else 0)))
     return sorted(times)
 
 
@@ -101,9 +101,9 @@ def _add_changes(config: SimConfig, random: Random) -> SimConfig:
     if not has_terms(find_protocol(config.protocol)):
         return config
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
-    before: Seats = founders(config)
+    before: Seats = genesis_seats(config)
     for at in _draw_times(config, random):
-        seats = random.choice(NEXT_SEATS)(random, before, honest)
+        seats = random.choice(NEXT_SEATS_DRAWS)(random, before, honest)
         if too_many_in_terms(config.protocol, config.liars, [seats]):
             seats = {node: weight for node, weight in seats.items() if node not in config.liars}
         parameters = {}
@@ -112,7 +112,7 @@ def _add_changes(config: SimConfig, random: Random) -> SimConfig:
             parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=random.chance(1, 2))
         config = with_change(config, replace(change_between(before, seats, at), parameters=parameters))
         before = seats_by_term(config)[-1]
-    return with_aftermath(config, random) if config.changes else config
+    return with_stress_around_changes(config, random) if config.changes else config
 
 
 def with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
@@ -121,8 +121,8 @@ def with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
     return changed if is_valid(changed) else config
 
 
-def with_aftermath(config: SimConfig, random: Random) -> SimConfig:
-    """Sometimes add what tests the terms: payments in the last one, a restart in it, a node that misses borders."""
+def with_stress_around_changes(config: SimConfig, random: Random) -> SimConfig:
+    """Sometimes add payments and a restart after the last change, and a node that is down during all changes."""
     first_at, last_at, load = config.changes[0].at, config.changes[-1].at, config.workload
     if load.count > 1 and random.chance(2, 3):
         # Stretch the workload until 1.5 s after the last change.
@@ -130,15 +130,15 @@ def with_aftermath(config: SimConfig, random: Random) -> SimConfig:
     faults = list(config.faults)
     if random.chance(1, 2):
         at = last_at + random.below(3 * SECOND // 2)
-        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), lasting=SECOND // 10))
+        faults.append(Crash(at, random.below(config.nodes), random.choice(CRASH_MODES), lasting=SECOND // 10))
     if random.chance(1, 3):
         at = random.between(first_at // 2, first_at)
-        faults.append(Crash(at, random.below(config.nodes), random.choice(MODES), lasting=last_at - at + SECOND))
+        faults.append(Crash(at, random.below(config.nodes), random.choice(CRASH_MODES), lasting=last_at - at + SECOND))
     return replace(config, workload=load, faults=tuple(faults))
 
 
 def _add_idle_term(config: SimConfig, random: Random) -> SimConfig:
-    """Let the last change enable idle blocks, unless long faults would make them many."""
+    """Let the last change enable idle blocks, unless the faults last so long that the run would make many."""
     if not config.changes or config.changes[-1].reset or quiet_from(config.faults) > IDLE_RUN_NS:
         return config
     *earlier, last = config.changes

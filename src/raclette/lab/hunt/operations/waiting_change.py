@@ -8,7 +8,7 @@ spec/terms.md), which this use tests. Times are virtual nanoseconds.
 from dataclasses import replace
 
 from raclette.lab.hunt.operations.use import Use
-from raclette.lab.hunt.operations.validators import founders
+from raclette.lab.hunt.operations.validators import genesis_seats
 from raclette.node.consensus.term_handler import LINK_PATIENCE
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MINUTE, SECOND
@@ -22,7 +22,7 @@ from raclette.sim.validator_changes import ValidatorChange
 # Time for approvals to spread, and for the block that completes a change.
 STEP_NS = 2 * SECOND
 # A jump of all clocks, longer than a newcomer's approval lasts.
-SKIPPED_NS = 6 * MINUTE
+CLOCK_JUMP_NS = 6 * MINUTE
 
 
 def _add_waiting_change(config: SimConfig, random: Random) -> SimConfig:
@@ -31,7 +31,7 @@ def _add_waiting_change(config: SimConfig, random: Random) -> SimConfig:
     The set has `failing` and either a newcomer or `staying`. `failing` approves and then crashes. The `late` nodes,
     whose approvals are needed, are down until `approved_at`. The change must then wait for `failing` until `back_at`.
     """
-    seats = founders(config)  # the validators of genesis
+    seats = genesis_seats(config)
     if not has_terms(find_protocol(config.protocol)) or len(seats) < 4 or config.liars:
         return config
     failing, staying, *others = random.sample(list(seats), len(seats))
@@ -54,9 +54,9 @@ def _add_waiting_change(config: SimConfig, random: Random) -> SimConfig:
     crashes: list[Fault] = [Crash(at - SECOND, node, "clean", lasting=approved_at - at + SECOND) for node in late]
     crashes.append(Crash(at + STEP_NS, failing, "clean", lasting=back_at - at - STEP_NS))
     if followers and random.chance(1, 2):
-        crashes.append(SkipTime(back_at - STEP_NS, lasting=SECOND, by_ns=SKIPPED_NS, nodes=(staying,)))
-    pair = (failing, *(change.add or (staying,)))
-    change = replace(change, weights=tuple((node, 1) for node in pair))
+        crashes.append(SkipTime(back_at - STEP_NS, lasting=SECOND, by_ns=CLOCK_JUMP_NS, nodes=(staying,)))
+    new_validators = (failing, *(change.add or (staying,)))
+    change = replace(change, weights=tuple((node, 1) for node in new_validators))
     return replace(config, changes=(change,), faults=(*config.faults, *crashes))
 
 

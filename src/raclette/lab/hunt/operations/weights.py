@@ -8,7 +8,7 @@ in a row (TERM-9 in spec/terms.md).
 from dataclasses import replace
 
 from raclette.lab.hunt.operations.use import Use
-from raclette.lab.hunt.operations.validators import founders
+from raclette.lab.hunt.operations.validators import genesis_seats
 from raclette.lab.tolerance import too_many_in_terms
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
@@ -27,7 +27,7 @@ def _add_weights(config: SimConfig, random: Random) -> SimConfig:
     # Only protocols with terms have a changeable, weighted validator set.
     if not has_terms(find_protocol(config.protocol)) or not config.parameters.get("alternate", True):
         return config
-    equal = dict.fromkeys(founders(config), random.choice((3, 25, 128)))
+    equal = dict.fromkeys(genesis_seats(config), random.choice((3, 25, 128)))
     seats = random.choice((equal, {node: random.between(10, 30) for node in equal}))
     if too_many_in_terms(config.protocol, config.liars, [seats]):  # the Byzantine nodes would have too much weight
         seats = equal

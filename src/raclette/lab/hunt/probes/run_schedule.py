@@ -94,7 +94,7 @@ class _ReplayWorld(SteppedWorld):
         """Record the signatures of a message that an engine sends."""
         self._sent_signatures.update(effect.message.claims())
         if isinstance(effect.message, Word):
-            self.story.sign(sender.place, effect.message)
+            self.story.add_word(sender.place, effect.message)
         super().say(sender, effect)
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
@@ -102,7 +102,7 @@ class _ReplayWorld(SteppedWorld):
         self._sent.setdefault((sender.place, receiver.place, sender.engine.encode(message).hex()), self.now)
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        self.story.finalise(
+        self.story.add_final_block(
             replica.engine.round_of(block.header) - self.story.rounds_before, replica.place, block.header
         )
         super().on_finalize(replica, block, certificate)
@@ -111,11 +111,11 @@ class _ReplayWorld(SteppedWorld):
         """Add a restart or a liar's message to the story."""
         round = self[step.place].engine.round - self.story.rounds_before
         if event is None:
-            self.story.tell(round, "restart", step.place)
+            self.story.add_event(round, "restart", step.place)
         elif step.sender in self.liars and isinstance(event, Note):
-            self.story.send(round, step.sender, event)
+            self.story.add_liar_note(round, step.sender, event)
         elif step.sender in self.liars and isinstance(event, Word):
-            self.story.sign(self.ids.index(event.sender), event)
+            self.story.add_word(self.ids.index(event.sender), event)
 
     def _input_of(self, step: Step) -> Input:
         """Decode a step's input, which is None for a restart. Raises _Impossible or PeerFault."""

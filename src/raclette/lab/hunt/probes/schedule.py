@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.hunt.forks.schedule import NODES_MAX, committee_of, names
+from raclette.lab.hunt.forks.schedule import NODES_MAX, committee_of, format_replicas
 from raclette.lab.hunt.tactic import Schedule, with_one_removed
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
@@ -80,7 +80,7 @@ class ProbeSchedule(Schedule):
 
     def describe(self) -> list[str]:
         seats = f" with {', '.join(map(str, self.weights))} seats" if self.weights else ""
-        lines = [f"{self.nodes} {self.protocol} engines{seats}; liars: {names(self.liars) or 'none'}"]
+        lines = [f"{self.nodes} {self.protocol} engines{seats}; liars: {format_replicas(self.liars) or 'none'}"]
         if len(self.steps) > _LISTED_MAX:
             lines.append(f"the last {_LISTED_MAX} of {len(self.steps)} steps:")
         return [*lines, *map(str, self.steps[-_LISTED_MAX:])]

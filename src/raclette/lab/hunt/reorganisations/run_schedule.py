@@ -35,14 +35,14 @@ from raclette.sim.log import Entry
 
 # Ids of independent random streams of a seed.
 _STREAM, _STREAM_LONG, _STREAM_RELAY, _STREAM_EXAMINE = 110, 111, 132, 133
-# Sequences of one seed, each with a node of its own, and steps of one sequence.
+# A seed has SEQUENCES sequences of STEPS_MIN to STEPS_MAX steps. Each sequence starts with a new node.
 SEQUENCES, STEPS_MIN, STEPS_MAX = 2, 6, 16
 # One in LONG_ONE_IN seeds ends with two branches of about LONG_MIN to LONG_MAX blocks: deeper than most drawn limits.
 LONG_ONE_IN, LONG_MIN, LONG_MAX = 8, 12, 40
 # The number of transactions that a peer relays, and also how often it relays them.
 RELAYED = 6
 # The number of database checks in a run.
-EXAMINED = 2
+DATABASE_CHECKS = 2
 # The blocks of the two long branches are named from this number and from its double, above all other names.
 _LONG_NAME = 1_000
 
@@ -51,28 +51,27 @@ def draw_undo(protocol: str, seed: int) -> UndoSchedule:
     """Draw the schedule of this seed. Schedules of mining protocols have final blocks less often."""
     random = Random(seed, _STREAM)
     ledger = random.choice(ledgers_for(seed, sorted(SAMPLES)))
-    # Whether blocks have very little gas, and whether the base fee follows demand.
-    narrow, moving = random.chance(1, 3), random.chance(3, 4)
-    limits, pool = draw_limits(random)
-    transactions = len(fixture_of(ledger, narrow, moving).clients)
+    has_low_gas_limit, has_moving_fee = random.chance(1, 3), random.chance(3, 4)
+    limits, mempool_limits = draw_limits(random)
+    transaction_count = len(fixture_of(ledger, has_low_gas_limit, has_moving_fee).clients)
     finality = random.chance(1 if find_protocol(protocol).seals else 3, 4)
     steps: list[Step] = []
     for sequence in range(SEQUENCES):
         steps += [Compare()] * bool(sequence)
-        steps += draw_steps(random, random.between(STEPS_MIN, STEPS_MAX), transactions, finality=finality)
+        steps += draw_steps(random, random.between(STEPS_MIN, STEPS_MAX), transaction_count, finality=finality)
     relay_random = Random(seed, _STREAM_RELAY)
     if relay_random.chance(1, 2):
         # The same transactions are relayed repeatedly, so that they arrive both too early and in time.
-        numbers = tuple(relay_random.sample(range(transactions), min(transactions, RELAYED)))
+        numbers = tuple(relay_random.sample(range(transaction_count), min(transaction_count, RELAYED)))
         for _ in range(RELAYED):
             steps.insert(relay_random.below(len(steps) + 1), Relay(numbers))
     examine_random = Random(seed, _STREAM_EXAMINE)
-    for _ in range(EXAMINED):
+    for _ in range(DATABASE_CHECKS):
         steps.insert(examine_random.below(len(steps) + 1), Examine(examine_random.below(1 << 32)))
     long_random = Random(seed, _STREAM_LONG)
     if long_random.chance(1, LONG_ONE_IN):
         steps += [Compare(), *_draw_long_branches(long_random)]
-    return UndoSchedule(protocol, seed, ledger, narrow, moving, limits, pool, tuple(steps))
+    return UndoSchedule(protocol, seed, ledger, has_low_gas_limit, has_moving_fee, limits, mempool_limits, tuple(steps))
 
 
 def _draw_long_branches(random: Random) -> list[Step]:
@@ -84,6 +83,7 @@ def _draw_long_branches(random: Random) -> list[Step]:
     for first in (_LONG_NAME, 2 * _LONG_NAME):
         last = first + random.between(LONG_MIN, LONG_MAX)
         for name in range(first, last + 1):
+            # The second branch is `late`: its blocks reach the node only when `Adopt` needs them.
             steps.append(Make(name, name - 1 if name > first else fork, (name - first,), late=first > _LONG_NAME))
         steps.append(Adopt(last))
         tips.append(last)
@@ -97,18 +97,18 @@ def play(schedule: UndoSchedule, tactic: str, sink: Sink | None = None) -> Outco
 
     log_lines: list[str] = []
 
-    def note(step: int, what: str, detail: dict[str, Any]) -> None:
+    def log_step(step: int, what: str, detail: dict[str, Any]) -> None:
         log_lines.append(f"{step} {what} {detail}")
         if sink is not None:
-            sink(Entry(step * MILLISECOND, 0, what, detail))
+            sink(Entry(step * MILLISECOND, node=0, what=what, detail=detail))
 
     fixture = fixture_of(schedule.ledger, schedule.narrow, schedule.moving)
     make_node = partial(NodeSubject, fixture, schedule.limits, schedule.pool)
-    runner = ScenarioRunner(make_node, builder_of(fixture, schedule.limits), fixture.clients, note)
+    runner = ScenarioRunner(make_node, builder_of(fixture, schedule.limits), fixture.clients, log_step)
     breaches: tuple[Breach, ...] = ()
     try:
         runner.run(schedule.steps)
     except Mismatch as mismatch:
-        breaches = (Breach(f"undo-{mismatch.what}", str(mismatch), runner.step * MILLISECOND, 0),)
+        breaches = (Breach(f"undo-{mismatch.what}", str(mismatch), runner.step * MILLISECOND, node=0),)
     digest = keccak256("\n".join(log_lines).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, breaches, dict(sorted(runner.happened.items())), digest)

@@ -42,16 +42,16 @@ from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
 # The number of paying accounts, and of sets of accounts for adversarial transactions.
-ACCOUNTS, ATTACKS_PLAYED = 3, 2
+ACCOUNTS, ATTACK_ACCOUNT_SETS = 3, 2
 # Transactions in each workload. There is one workload for each of `PRICES`, and all spend the same money.
-COUNT = 8
+WORKLOAD_SIZE = 8
 PRICES = (7, 10, 1_000)
 # The largest payment, in wei. An account can afford its few payments of one workload, but hardly more.
 VALUE_MAX = 3 * SAMPLE_BALANCE // 10
 # The rule in genesis' `config.ledger` by which the base fee follows the demand.
-MOVES = "movingBaseFee"
+MOVING_FEE_KEY = "movingBaseFee"
 # A `narrow` block has gas for this many of the largest transactions.
-FEW = 2
+NARROW_BLOCK_TRANSACTIONS = 2
 # The peer that relays transactions.
 PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
 
@@ -77,7 +77,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     `narrow` gives blocks very little gas; `moving` lets the base fee follow demand, if the ledger supports that.
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
-    load = Workload(count=COUNT, mischief=ATTACKS_PLAYED)
+    load = Workload(count=WORKLOAD_SIZE, mischief=ATTACK_ACCOUNT_SETS)
     # Take a protocol whose blocks need only a nonce, since it restricts headers least. Its engine never runs here.
     protocol = next(name for name in PROTOCOLS if PROTOCOLS[name].declared.draft is not None)
     genesis = make_genesis(SimConfig(protocol=protocol, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
@@ -85,7 +85,9 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     if moving:
         genesis = _with_moving_fee(genesis)
     if narrow:
-        gas = FEW * max(transaction.gas for transaction in fixture_of(ledger, False, moving).clients)
+        gas = NARROW_BLOCK_TRANSACTIONS * max(
+            transaction.gas for transaction in fixture_of(ledger, False, moving).clients
+        )
         genesis = replace(genesis, gas_limit=gas)
     application = ledger_of(genesis)
     first, state = make_genesis_block(genesis, application, root_of_state)
@@ -101,7 +103,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
 
 def _with_moving_fee(genesis: Genesis) -> Genesis:
     """Return the genesis with a base fee that follows demand, or unchanged if its ledger lacks that rule."""
-    moving = replace(genesis, base_fee=GWEI, ledger_parameters={**genesis.ledger_parameters, MOVES: True})
+    moving = replace(genesis, base_fee=GWEI, ledger_parameters={**genesis.ledger_parameters, MOVING_FEE_KEY: True})
     try:
         ledger_of(moving)
     except ConfigError:
@@ -112,14 +114,16 @@ def _with_moving_fee(genesis: Genesis) -> Genesis:
 def _raw_transactions(genesis: Genesis) -> list[bytes]:
     """Return interleaved workloads that spend the same funds differently, and adversarial transactions."""
     workloads: list[Sequence[bytes]] = []
-    parameters = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVES}
+    parameters = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVING_FEE_KEY}
     for number, price in enumerate(PRICES):
         # With a moving base fee, the prices are about 7/9, 10/9 and 111 times its first value.
-        dearer = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=parameters)
-        workloads.append(sample_transactions(dearer, Demand(COUNT, number, ACCOUNTS, value_max=VALUE_MAX)))
+        priced_genesis = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=parameters)
+        workloads.append(
+            sample_transactions(priced_genesis, Demand(WORKLOAD_SIZE, number, ACCOUNTS, value_max=VALUE_MAX))
+        )
     raws = [raw for row in zip(*workloads, strict=True) for raw in row]
     for index, attack in enumerate(attacks_of(genesis.ledger)):
-        accounts = AttackAccounts(index % ATTACKS_PLAYED, ACCOUNTS, genesis.chain_id)
+        accounts = AttackAccounts(index % ATTACK_ACCOUNT_SETS, ACCOUNTS, genesis.chain_id)
         raws += [attempt.raw for attempt in attack(accounts, Random(index))]
     # An empty transfer to the validator registry removes the sender's node from it.
     deregister = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
@@ -130,12 +134,12 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
 class _ScriptedEngine:
     """Engine substitute that returns scripted effects when a block arrives.
 
-    `orders` are the effects to return for the next block; `refused` is the error of the last invalid block.
+    `next_effects` are the effects to return for the next block; `refused` is the error of the last invalid block.
     """
 
     def __init__(self, engine: Engine, chain: Chain) -> None:
         self._engine, self._chain = engine, chain
-        self.orders: tuple[Effect, ...] = ()
+        self.next_effects: tuple[Effect, ...] = ()
         self.refused: InvalidBlock | None = None
 
     def __getattr__(self, name: str) -> Any:
@@ -148,8 +152,8 @@ class _ScriptedEngine:
             self._chain.check(event.block)
         except InvalidBlock as refused:
             self.refused = refused
-        orders, self.orders = self.orders, ()
-        return orders
+        effects, self.next_effects = self.next_effects, ()
+        return effects
 
 
 class NodeSubject:
@@ -190,7 +194,7 @@ class NodeSubject:
 
     def relay(self, transactions: Sequence[Transaction]) -> None:
         self._now += MILLISECOND
-        parcel = Parcel("transactions", Transactions(tuple(transactions)), 0)
+        parcel = Parcel("transactions", Transactions(tuple(transactions)), size=0)
         self.node.handle(Delivered(self._now, PEER, parcel))
 
     def sweep(self) -> None:
@@ -223,7 +227,7 @@ class NodeSubject:
     def _deliver(self, block: Block, *effects: Effect) -> None:
         """Give the node a block, so that the scripted engine runs and answers with these effects."""
         self._now += MILLISECOND
-        self._script.orders = effects
+        self._script.next_effects = effects
         self.node.offer(self._now, block)
 
 

@@ -69,7 +69,7 @@ class _Builder(SwarmBuilder):
     def __init__(self, adapter: Adapter, seed: int) -> None:
         super().__init__(adapter, seed)
         self.random = random = Random(seed, _STREAM)
-        self._of_seals = Random(seed, _SEALS_STREAM)
+        self._seals_random = Random(seed, _SEALS_STREAM)
         self.nodes, self.observers = random.choice(NODES), 0
         self.liars = sorted(random.sample(range(self.nodes), random.between(0, min(2, adapter.liars_max(self.nodes)))))
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(1, 2)]
@@ -78,57 +78,57 @@ class _Builder(SwarmBuilder):
         self.features += [name for name in FEATURES if random.chance(2, 3)]
         self.changes: list[TermStep] = []
         # A node that is away until the network heals, and so joins no set.
-        self.asleep = -1
+        self.absent_node = -1
 
-    def has(self, feature: str, one_in: int = 1) -> bool:
+    def draws_feature(self, feature: str, one_in: int = 1) -> bool:
         """Return True with probability 1 / `one_in` if the seed has enabled the feature."""
         return feature in self.features and self.random.chance(1, one_in)
 
-    def seats(self, before: tuple[int, ...], *, with_liars: bool = True) -> tuple[int, ...]:
-        """Draw a set that is disjoint from `before`, close to it, or any, with tolerable Byzantine seats."""
+    def draw_seats(self, before: tuple[int, ...], *, with_liars: bool = True) -> tuple[int, ...]:
+        """Draw the seats that follow `before`. Each liar gets one seat, as far as the protocol tolerates that."""
         random = self.random
         honest = [
-            node for node in random.sample(range(self.nodes), self.nodes) if node not in (*self.liars, self.asleep)
+            node for node in random.sample(range(self.nodes), self.nodes) if node not in (*self.liars, self.absent_node)
         ]
         if direction := random.choice((-1, 0, 1)):  # -1 prefers the current validators, and 1 the other nodes
             honest.sort(key=lambda node: direction * bool(before[node]))
         members = honest[: max(1, random.choice(VALIDATORS) - with_liars * len(self.liars))]
-        weights = (1, 1, 2, 3) if self.has("weights", 2) else (1,)
+        weights = (1, 1, 2, 3) if self.draws_feature("weights", 2) else (1,)
         seats = [random.choice(weights) if node in members else 0 for node in range(self.nodes)]
         for liar in self.liars if with_liars else ():
             if sum(seats[other] for other in self.liars) < self.adapter.liars_max(sum(seats) + 1):
                 seats[liar] = 1
         return tuple(seats)
 
-    def change(self, before: tuple[int, ...], length: int) -> Change:
-        """Draw a change from the seats `before`, in the first quarter of a phase of this `length`."""
+    def draw_change(self, before: tuple[int, ...], phase_ms: int) -> Change:
+        """Draw a change from the seats `before`, in the first quarter of the phase."""
         random = self.random
         approvers = random.sample(range(self.nodes), self.nodes - random.choice((0, 0, 0, 0, 0, 1)))
-        parameters = self.adapter.draw_parameters(random) if self.has("parameters", 2) else {}
-        at, gap = self.now + random.below(length // 4), random.choice((0, 0, 3, 20))
-        shown = random.choice((tuple(range(self.places)), self.draw_subset()))
-        return Change(at, self.seats(before), tuple(approvers), parameters, shown, gap)
+        parameters = self.adapter.draw_parameters(random) if self.draws_feature("parameters", 2) else {}
+        at, gap = self.now + random.below(phase_ms // 4), random.choice((0, 0, 3, 20))
+        shown = random.choice((tuple(range(self.places)), self.draw_subset()))  # the receivers of the liars' approvals
+        return Change(at, self.draw_seats(before), tuple(approvers), parameters, shown, gap)
 
     def add_refused(self, before: tuple[int, ...]) -> Change | None:
         """Add a proposal with few approvers, an absent newcomer, a bad parameter, another chain or expiring approvals.
 
         In the last case, return the same change with the normal lifetime, so that it can be approved again.
         """
-        random, change = self.random, self.change(before, PHASE_MS)
-        few = change.approvers[: random.between(1, self.nodes)]
-        spoilt = replace(change, approvers=few), replace(change, absent=True), replace(change, foreign=True)
+        random, change = self.random, self.draw_change(before, PHASE_MS)
+        few_approvers = change.approvers[: random.between(1, self.nodes)]
+        flawed = replace(change, approvers=few_approvers), replace(change, absent=True), replace(change, foreign=True)
         # A leader proposes a border only if its approvals last another 20 s (TERM-20).
         expiring = replace(change, lifetime_s=random.choice((1, 1, 20, 21)), gap=random.choice((0, 150, 500)))
-        change = random.choice((*spoilt, spoilt[0], expiring, expiring, replace(change, parameters={"unknown": 1})))
+        change = random.choice((*flawed, flawed[0], expiring, expiring, replace(change, parameters={"unknown": 1})))
         self.changes.append(change)
         self.now += PHASE_MS + change.gap * self.nodes
         return replace(change, lifetime_s=LIFETIME_S, gap=0) if change is expiring else None
 
     def add_withdrawn(self, before: tuple[int, ...]) -> Change:
         """Add a proposal that some approvers withdraw, before or after it is complete. One of them may restart."""
-        random, change = self.random, self.change(before, PHASE_MS)
+        random, change = self.random, self.draw_change(before, PHASE_MS)
         withdrawers = tuple(random.sample(change.approvers, random.between(1, len(change.approvers))))
-        # Ms between approvals, and until a withdrawal.
+        # `gap` is the time between two approvals, and `regret` the time from an approval to its withdrawal.
         gap, regret = random.choice(((0, 5), (0, 50), (50, 10), (50, 100)))
         self.changes.append(replace(change, gap=gap, withdrawers=withdrawers, regret=regret))
         self.now = change.at + gap * self.nodes + 2 * regret + PHASE_MS
@@ -136,22 +136,21 @@ class _Builder(SwarmBuilder):
             self.steps.append(Crash(self.now - PHASE_MS // 2, lasting=PHASE_MS // 4, place=withdrawers[0]))
         return change
 
-    def add_border_faults(self, term: int, change: Change, length: int) -> None:
+    def add_border_faults(self, term: int, change: Change, phase_ms: int) -> None:
         """Add message losses, crashes and forgeries around the border that ends `term`."""
         random = self.random
-        if self.has("late-border", 2):
+        if self.draws_feature("late-border", 2):
             # Delay the border by losing one phase of its votes: mostly the last phase, which usually decides.
             kind = random.choice((self.adapter.phases[-1], random.choice(self.adapter.phases)))
             deaf = random.choice((tuple(range(self.places)), self.draw_all_but_few()))
-            self.changes.append(BorderLoss(change.at, 1 + random.below(length), (kind,), deaf))
-            # Let liars build false blocks above the border. They mostly get a turn as leader there only while it is
-            # late.
-            self.changes += [Marking(change.at, length, place, ABOVE_BORDER) for place in self.lying_places()]
-        if self.has("hush", 2):  # lose approvals, or the announcements of a final border
+            self.changes.append(BorderLoss(change.at, 1 + random.below(phase_ms), (kind,), deaf))
+            # Let liars build false blocks above the border. They seldom get to lead there unless the border is delayed.
+            self.changes += [Marking(change.at, phase_ms, place, ABOVE_BORDER) for place in self.lying_places()]
+        if self.draws_feature("hush", 2):  # lose approvals, or the announcements of a final border
             self.steps.append(
-                KindLoss(change.at, 1 + random.below(length), (random.choice(KINDS),), self.draw_all_but_few())
+                KindLoss(change.at, 1 + random.below(phase_ms), (random.choice(KINDS),), self.draw_all_but_few())
             )
-        if self.has("border-faults"):
+        if self.draws_feature("border-faults"):
             # The fault strikes when a replica sends complete approvals (APPROVED) or adopts the border (ENDS). The
             # place FIRST stands for the first honest replica that does so.
             moment, fault = random.choice((APPROVED, ENDS, ENDS)), random.choice((CRASH, CRASH, ISOLATE))
@@ -160,51 +159,54 @@ class _Builder(SwarmBuilder):
                 effects_until_crash = random.between(1, random.choice((4, 40)))
                 writes_kept = random.choice((0, 1, 2, 3, ALL_WRITES))
                 self.changes.append(
-                    BorderFault(term, moment, fault, place, 1 + random.below(length), effects_until_crash, writes_kept)
+                    BorderFault(
+                        term, moment, fault, place, 1 + random.below(phase_ms), effects_until_crash, writes_kept
+                    )
                 )
-        for name in random.sample(list(FORGERIES), 2) if self.has("forgeries") else ():
-            self.changes.append(Forgery(term, name, random.choice((0, 0, 10, 50))))
+        for name in random.sample(list(FORGERIES), 2) if self.draws_feature("forgeries") else ():
+            self.changes.append(Forgery(term, name, after=random.choice((0, 0, 10, 50))))
         for place in self.lying_places():
             if random.chance(1, 2):
-                self.changes.append(Marking(*self.draw_window(length), place, random.choice(MARKINGS)))
+                self.changes.append(Marking(*self.draw_window(phase_ms), place, random.choice(MARKINGS)))
 
     def add_lost_seals(self, before: tuple[int, ...], change: Change) -> None:
         """Let one validator finalise a block and the border above it without certificates (TERM-28)."""
         honest = [node for node, weight in enumerate(before) if weight and node not in self.liars]
-        if SEALS[0] in self.adapter.phases and len(honest) > 1 and self._of_seals.chance(3, 4):
-            self.steps.append(KindLoss(change.at, PHASE_MS // 2, SEALS, (self._of_seals.choice(honest),)))
+        if SEALS[0] in self.adapter.phases and len(honest) > 1 and self._seals_random.chance(3, 4):
+            self.steps.append(KindLoss(change.at, PHASE_MS // 2, SEALS, (self._seals_random.choice(honest),)))
             self.steps.append(Submit(change.at, self.submitted, tuple(range(self.places))))
             self.submitted += 1
 
     def draw(self, seed: int) -> TermSchedule:
+        """Draw the seats of genesis, perhaps an absent node, and then each phase with its proposals and faults."""
         random = self.random
-        seats = founders = self.seats((0,) * self.nodes)
-        if self.nodes > 2 and self.has("sleeper", 2):
-            sleeper = self.asleep = random.below(self.nodes)
+        seats = founders = self.draw_seats((0,) * self.nodes)
+        if self.nodes > 2 and self.draws_feature("sleeper", 2):
+            sleeper = self.absent_node = random.below(self.nodes)
             alone = tuple(int(place == sleeper) for place in range(self.places))
             # A duration of 0 lasts until the network heals.
             absences: tuple[Step, ...] = Crash(at=1, lasting=0, place=sleeper), Cut(at=1, lasting=0, groups=alone)
             self.steps.append(random.choice(absences))
         for term in range(random.between(1, CHANGES_MAX)):
-            expired = self.add_refused(seats) if self.has("refused", 2) else None
-            withdrawn = self.add_withdrawn(seats) if self.has("withdrawals", 3) else None
-            length = PHASE_MS + self.unit * random.choice((1, 2, 3))
-            change = self.change(seats, length)
-            if (again := expired or withdrawn) is not None and random.chance(2, 3):
-                change = replace(again, at=change.at)
+            expired = self.add_refused(seats) if self.draws_feature("refused", 2) else None
+            withdrawn = self.add_withdrawn(seats) if self.draws_feature("withdrawals", 3) else None
+            phase_ms = PHASE_MS + self.unit * random.choice((1, 2, 3))
+            change = self.draw_change(seats, phase_ms)
+            if (repeated := expired or withdrawn) is not None and random.chance(2, 3):
+                change = replace(repeated, at=change.at)
             self.changes.append(change)
-            if self.has("rivals", 3):  # a competing proposal for the same term
-                self.changes.append(replace(self.change(seats, length), at=change.at + random.below(20)))
-            self.add_faults(length)
-            self.add_border_faults(term, change, length)
+            if self.draws_feature("rivals", 3):  # a competing proposal for the same term
+                self.changes.append(replace(self.draw_change(seats, phase_ms), at=change.at + random.below(20)))
+            self.add_faults(phase_ms)
+            self.add_border_faults(term, change, phase_ms)
             self.add_lost_seals(seats, change)
-            if self.has("load"):
-                self.add_load(length)
+            if self.draws_feature("load"):
+                self.add_load(phase_ms)
                 for _ in range(random.below(4)):
                     self.steps.append(Submit(change.at + random.below(100), self.submitted, tuple(range(self.places))))
                     self.submitted += 1
-            seats, self.now = change.seats, self.now + length
-        self.asleep = -1
+            seats, self.now = change.seats, self.now + phase_ms
+        self.absent_node = -1
         return TermSchedule(
             self.adapter.protocol,
             seed,
@@ -216,7 +218,7 @@ class _Builder(SwarmBuilder):
             silent_end=random.chance(1, 2),  # whether the liars fall silent at the healing
             steps=tuple(self.steps),
             founders=founders,
-            last=self.seats(seats, with_liars=False),
+            last=self.draw_seats(seats, with_liars=False),
             changes=tuple(self.changes),
         )
 

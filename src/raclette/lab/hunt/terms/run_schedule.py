@@ -80,26 +80,26 @@ class TermRunner(StepRunner):
             sink=sink,
         )
         # Wrap the protocol's adversary (`trickster`), which forges the messages of liars, in one that knows terms.
-        outer: Any = copy(adapter)
-        outer.trickster = partial(TermAdversary, adapter.make_adversary)
-        super().__init__(world, outer, schedule.steps)
+        term_adapter: Any = copy(adapter)
+        term_adapter.trickster = partial(TermAdversary, adapter.make_adversary)
+        super().__init__(world, term_adapter, schedule.steps)
         world.protocol = find_protocol(schedule.protocol)
         first = self._scope_of(world.genesis, parameters)
         # The checker of the changes. Its `terms` lists the terms that have begun so far.
         self.changes = Changes(first, self._scope_of, model=world.protocol.parameters)
-        self._rules = ApprovalRules(self.changes.terms, self.changes.suffice)
-        world.checkers += self.changes, self._rules, BorderMessages(self.changes)
+        self._approval_checker = ApprovalRules(self.changes.terms, self.changes.suffice)
+        world.checkers += self.changes, self._approval_checker, BorderMessages(self.changes)
         world.before_event, world.on_verified = self._before_event, self.changes.verified
         world.after_effect, world.corrupt = self._after_effect, self._corrupt
         # Steps that a border triggers, and that have not started yet.
-        self._waiting = [step for step in schedule.changes if isinstance(step, BorderFault | Forgery)]
+        self._untriggered_steps = [step for step in schedule.changes if isinstance(step, BorderFault | Forgery)]
         self._markings = [step for step in schedule.changes if isinstance(step, Marking)]
         self._border_losses = [step for step in schedule.changes if isinstance(step, BorderLoss)]
         world.drops = self._drops
         # The date of each node's last approval, in seconds.
-        self._issued: dict[int, int] = {}
+        self._last_approval_s: dict[int, int] = {}
         # The operators' approvals of each record, by signer.
-        self._signed: dict[TermRecord, dict[bytes, Approval]] = {}
+        self._approvals_by_record: dict[TermRecord, dict[bytes, Approval]] = {}
         for step in schedule.changes:
             if isinstance(step, Change):
                 world.at(step.at * MILLISECOND, partial(self._unless_healed, partial(self._propose, step)))
@@ -111,7 +111,7 @@ class TermRunner(StepRunner):
 
     def _before_event(self, replica: Replica, event: Event) -> None:
         self.changes.before(replica, event)
-        self._rules.before(replica, event)
+        self._approval_checker.before(replica, event)
 
     def _unless_healed(self, action: Callable[[], None]) -> None:
         if not self.healed:
@@ -126,6 +126,7 @@ class TermRunner(StepRunner):
         term = next(known, None)
         if term is None:  # the only replica that had finalised the border has lost it in a crash
             return
+        # With `absent`, the record names one more validator, which does not run.
         seats = _seats_of(step.seats) | ({replica_id(len(step.seats)): 1} if step.absent else {})
         settings = encode_parameters({**self._schedule.parameters, **step.parameters})
         previous = sha256(term.id) if step.foreign else term.id  # a foreign record is one of another chain
@@ -146,10 +147,10 @@ class TermRunner(StepRunner):
             self._later(POLL_MS, partial(self._approve, replica, record, step))
             return
         # A Byzantine validator signs several records with one date; an honest operator's later approval counts.
-        issued = max(now, self._issued.get(replica.number, 0) + 1) if replica.honest else now
-        self._issued[replica.number] = issued
+        issued = max(now, self._last_approval_s.get(replica.number, 0) + 1) if replica.honest else now
+        self._last_approval_s[replica.number] = issued
         approvals = approve(record, world.signatures.signer(replica.node_id), issued, now + step.lifetime_s - issued)
-        self._signed.setdefault(record, {})[replica.node_id] = approvals.signed[0]
+        self._approvals_by_record.setdefault(record, {})[replica.node_id] = approvals.signed[0]
         self._submit(replica, approvals, step)
         if replica.place in step.withdrawers:
             self._later(step.regret, partial(self._withdraw, replica, record, step))
@@ -159,19 +160,19 @@ class TermRunner(StepRunner):
 
     def _withdraw(self, replica: Replica, record: TermRecord, step: Change) -> None:
         """Withdraw the replica's approval, and replay the record's approvals `step.regret` ms later."""
-        self._issued[replica.number] += 1
+        self._last_approval_s[replica.number] += 1
         self.tally["withdrawals"] += 1
         signer = self.world.signatures.signer(replica.node_id)
-        self._submit(replica, withdraw(record, signer, self._issued[replica.number]), step)
-        self._later(step.regret, partial(self._replay, record))
+        self._submit(replica, withdraw(record, signer, self._last_approval_s[replica.number]), step)
+        self._later(step.regret, partial(self._replay_approvals, record))
 
-    def _replay(self, record: TermRecord) -> None:
+    def _replay_approvals(self, record: TermRecord) -> None:
         """Send all approvals of the record, including withdrawn ones, to the running replicas."""
-        payload = APPROVALS + Approvals(record, tuple(self._signed[record].values())).encode()
+        payload = APPROVALS + Approvals(record, tuple(self._approvals_by_record[record].values())).encode()
         for victim in self.world.alive:
-            self._inject(victim, payload)
+            self._deliver_from_outsider(victim, payload)
 
-    def _inject(self, victim: Replica, payload: bytes, block: Block | None = None) -> None:
+    def _deliver_from_outsider(self, victim: Replica, payload: bytes, block: Block | None = None) -> None:
         """Deliver a frame of a non-validator."""
         if (message := self.world.decode(None, victim, payload, block)) is not None:
             victim.handle(Received(victim.clock, NON_VALIDATOR, message))
@@ -188,14 +189,13 @@ class TermRunner(StepRunner):
 
     # Borders
 
-    def _is_due(self, step: BorderLoss | Marking) -> bool:
-        """Return whether the step is in force now."""
+    def _is_in_force(self, step: BorderLoss | Marking) -> bool:
         return step.at <= self.world.elapsed_ms < step.at + (step.lasting or self._schedule.duration)
 
     def _drops(self, sender: Replica, receiver: Replica, message: Message) -> bool:
         """Return whether the network loses this message."""
         for loss in self._border_losses:
-            if message.kind in loss.kinds and receiver.place in loss.deaf and self._is_due(loss):
+            if message.kind in loss.kinds and receiver.place in loss.deaf and self._is_in_force(loss):
                 header = sender.chain.header(block_of(message))
                 if header is not None and header.nonce == BORDER:
                     return True
@@ -212,8 +212,9 @@ class TermRunner(StepRunner):
 
     def _on_moment(self, replica: Replica, moment: str, term: int) -> None:
         """Start the steps that wait for this moment of the border that ends `term`. "" means that it became final."""
-        for step in [step for step in self._waiting if step.term == term and not self.healed]:
+        for step in [step for step in self._untriggered_steps if step.term == term and not self.healed]:
             if isinstance(step, Forgery):
+                # A forgery waits until an honest replica has finalised the border.
                 if moment or not replica.honest:
                     continue
                 self.world.at(step.after * MILLISECOND, partial(self._forge, Forger(replica, self._random), step))
@@ -222,10 +223,18 @@ class TermRunner(StepRunner):
                 continue
             elif step.fault == CRASH:
                 self.tally["border-crashes"] += 1
-                self._begin(Crash(0, step.lasting, replica.place, max(1, step.within), step.kept))
+                self._begin(
+                    Crash(at=0, lasting=step.lasting, place=replica.place, within=max(1, step.within), kept=step.kept)
+                )
             else:  # partition the replica from all others
-                self._begin(Cut(0, step.lasting, tuple(int(other is replica) for other in self.world.instances)))
-            self._waiting.remove(step)
+                self._begin(
+                    Cut(
+                        at=0,
+                        lasting=step.lasting,
+                        groups=tuple(int(other is replica) for other in self.world.instances),
+                    )
+                )
+            self._untriggered_steps.remove(step)
 
     def _forge(self, forger: Forger, step: Forgery) -> None:
         """Give each running replica the step's forgeries: frames, or blocks with certificates as if from sync."""
@@ -236,14 +245,14 @@ class TermRunner(StepRunner):
                 if not payload and block is not None:
                     world.offer(None, victim, block, certificate)
                 else:
-                    self._inject(victim, payload, block)
+                    self._deliver_from_outsider(victim, payload, block)
 
     def _corrupt(self, replica: TermReplica, setup: EngineSetup) -> EngineSetup:
         """Return the setup of a Byzantine engine, which falsely marks its blocks while a `Marking` step is in force."""
 
         def marking() -> str:
             for step in self._markings:
-                if step.place == replica.place and self._is_due(step):
+                if step.place == replica.place and self._is_in_force(step):
                     self.tally[f"marking:{step.marking}"] = 1
                     return step.marking
             return ""
@@ -255,30 +264,32 @@ class TermRunner(StepRunner):
     def finish(self) -> None:
         """Check liveness: all honest nodes catch up, a change completes on the idle chain, and the chain goes on."""
         terms = self.changes.terms
-        self._await("after everything healed", len(terms))
+        self._await_progress("after everything healed", len(terms))
         terms_expected, proposals_before = len(terms) + 1, len(self.changes.proposed)
         self._propose(
             Change(at=0, seats=self._schedule.last, approvers=tuple(replica.place for replica in self.world.replicas))
         )
         is_repeated = len(self.changes.proposed) == proposals_before  # the same record was proposed before
-        self._await("after all honest validators approved a change", terms_expected, _BACK_OFF_MS if is_repeated else 0)
+        self._await_progress(
+            "after all honest validators approved a change", terms_expected, _BACK_OFF_MS if is_repeated else 0
+        )
         self.world.submit(LAST)  # one more transaction
-        self._await("after a transaction in the last term", terms_expected)
+        self._await_progress("after a transaction in the last term", terms_expected)
 
-    def _await(self, since: str, terms: int, pause_ms: int = 0) -> None:
-        """Run until `_lacking(terms)` is empty. Raise Violation after a deadline, which `pause_ms` extends."""
+    def _await_progress(self, since: str, term_count: int, pause_ms: int = 0) -> None:
+        """Run until no progress is missing. Raise Violation after a deadline, which `pause_ms` extends."""
         world, began = self.world, self.world.elapsed_ms
-        while lacking := self._lacking(terms):
+        while lacking := self._describe_missing_progress(term_count):
             # The protocol may need its time in the old term and in the new one; sync polls each peer in turn.
             timeout_ms = max(self.adapter.patience_ms(cast(EngineWorld, scope)) for scope in self.changes.terms)
             if (waited := world.elapsed_ms - began) >= pause_ms + 2 * (timeout_ms + POLL_MS * len(world.instances)):
                 raise Violation("liveness", f"{waited:,} ms {since}: {lacking}")
             world.run_for(PROGRESS_POLL_MS)
 
-    def _lacking(self, terms: int) -> str:
-        """Return what the honest nodes lack of `terms` terms, the last border and all transactions."""
+    def _describe_missing_progress(self, term_count: int) -> str:
+        """Return what is missing, or "" once `term_count` terms have begun and all honest nodes have caught up."""
         world, reached = self.world, self.changes.terms
-        if len(reached) < terms:
+        if len(reached) < term_count:
             missing = f"term {len(reached) - 1} has not ended"
         elif any(replica.height < reached[-1].base.number for replica in world.alive):
             missing = f"border {reached[-1].base.number} is not final everywhere"
@@ -286,7 +297,10 @@ class TermRunner(StepRunner):
             missing = "transactions are not executed everywhere"
         else:
             return ""
-        states = (f"{one.name} term {one.engine.terms.current.number} final {one.height}" for one in world.alive)
+        states = (
+            f"{replica.name} term {replica.engine.terms.current.number} final {replica.height}"
+            for replica in world.alive
+        )
         return f"{missing}: {', '.join(states)}"
 
 
@@ -305,7 +319,7 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         tally["changes-under-faults"] = len(changes.terms) - 1
         # Count the replicas that have missed at least two borders.
         tally["sleepers"] = sum(
-            one.height < scope.base.number for one in world.replicas for scope in changes.terms[-2:-1]
+            replica.height < scope.base.number for replica in world.replicas for scope in changes.terms[-2:-1]
         )
         # Record for the report under which relaxed conditions liveness is checked.
         world.excuses |= {HEALED, SILENCED} if schedule.silent_end and schedule.liars else {HEALED}

@@ -22,7 +22,7 @@ KINDS = ("approvals", "handover")
 # Moments that trigger a `BorderFault`: a replica sends complete approvals, or adopts the border to finalise it.
 APPROVED, ENDS = MOMENTS = ("approved", "ends")
 CRASH, ISOLATE = "crash", "isolate"
-FIRST = -1
+FIRST = -1  # as a place: the first honest replica that reaches the moment
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,8 @@ class Change:
 class BorderFault:
     """Fault of `place` (`FIRST`: the first honest one) when it reaches a `moment` of the border that ends `term`.
 
-    It crashes after `within` more effects and keeps `kept` unsynced writes, or is isolated, for `lasting` ms.
+    The fault lasts `lasting` ms. ISOLATE cuts the replica off. CRASH stops it after `within` more effects (outputs) of
+    its engine, and only the first `kept` unsynced writes survive.
     """
 
     term: int
@@ -65,7 +66,7 @@ class BorderFault:
 
 @dataclass(frozen=True, slots=True)
 class BorderLoss:
-    """Loss of the messages of these kinds that name a border, to the places in `deaf`; those of fillers pass."""
+    """The places in `deaf` lose the messages of these `kinds` that are about a border, but not those about fillers."""
 
     at: int
     lasting: int

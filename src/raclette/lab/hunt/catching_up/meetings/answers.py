@@ -2,7 +2,7 @@
 
 It runs after each *turn* (one call of sync) of a test against scripted peers. A `Turn` has sync's state before the
 call, and the call's effects. Sync's *queue* has a `Wanted` entry for each checked header whose block is not imported
-yet; `turn.wanted` is the queue before the call, and `turn.queued` lists the new entries.
+yet.
 
 A download *holds* headers back until a certificate proves them or they outweigh the node's branch, and then *releases*
 them to the queue. A download with a `target` is a *fetch* of a block that the engine wants. Test blocks carry their
@@ -22,7 +22,7 @@ from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.requests import Request
 
 # Reasons of penalties for slow or missing answers. This checker compares only the penalties for false answers.
-DISAPPOINTMENTS = ("stalled", "claim-unproven", "no-bodies", "headers-without-bodies")
+NON_DELIVERY_REASONS = ("stalled", "claim-unproven", "no-bodies", "headers-without-bodies")
 
 
 def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
@@ -30,28 +30,28 @@ def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     # The expected penalty: its reason ("" for none) and its peer.
     fault, blamed = "unasked-answer" if turn.is_unasked else "", turn.peer
     if isinstance(turn.answer, Headers) and turn.request is not None and turn.download is not None:
-        accepted, fault = _read_headers(node, turn, turn.answer, turn.request, turn.download)
+        accepted, fault = _judge_headers(node, turn, turn.answer, turn.request, turn.download)
         yield from _check_queued(node, turn, turn.download, [] if fault else accepted)
-    elif turn.queued:
+    elif turn.newly_queued:
         yield "headers are queued without an answer to a request"
     elif isinstance(turn.answer, Bodies) and turn.request is not None:
         fault = yield from _check_bodies(node, turn, turn.answer, turn.request)
     # The node has refused to import a block. If that is invalid, the sender of its header is to blame.
-    elif turn.what == "failed" and (wanted := turn.wanted.get(turn.block_hash)) is not None:
+    elif turn.event == "failed" and (wanted := turn.queue_before.get(turn.block_hash)) is not None:
         if kind_of(wanted.header) == INVALID:
             fault, blamed = "invalid-block", wanted.source
             node.condemned[turn.block_hash] = node.now
         if turn.block_hash in node.sync._queue._wanted:
             yield "a block that the node has refused stays queued"
-    penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in DISAPPOINTMENTS]
+    penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in NON_DELIVERY_REASONS]
     if penalties != ([(blamed, fault)] if fault else []):
         yield f"the penalties are {penalties}; expected is {fault or 'none'}"
-    if node.sync.useful_answers - turn.useful_answers != _is_useful(node, turn):
+    if node.sync.useful_answers - turn.useful_answers_before != _is_useful(node, turn):
         yield "the count of useful answers is wrong"
     yield from _check_imports(node, turn)
 
 
-def _read_headers(
+def _judge_headers(
     node: SyncingNode, turn: Turn, answer: Headers, request: Request, download: HeaderDownload
 ) -> tuple[list[tuple[Header, bytes]], str]:
     """Return the (header, certificate) pairs that sync must accept, and the reason of the expected penalty or ""."""
@@ -60,7 +60,7 @@ def _read_headers(
         return [], ""
     parent_hash, held = answer.items[0][0].parent_hash, {header.hash: header for header, _ in download.held}
     parent = held.get(parent_hash) or (
-        turn.wanted[parent_hash].header if parent_hash in turn.wanted else node.chain.header(parent_hash)
+        turn.queue_before[parent_hash].header if parent_hash in turn.queue_before else node.chain.header(parent_hash)
     )
     if parent is None:
         # The peer is not at fault if it continues from a block that the request has named.
@@ -70,48 +70,60 @@ def _read_headers(
     for header, certificate in answer.items:
         if header.parent_hash != parent.hash:
             return accepted, "headers-unlinked"
-        if header.hash not in turn.wanted and header.hash not in node.chain.blocks:
-            fault = _objection(node, header, certificate, parent, is_fetch=bool(download.target))
+        if header.hash not in turn.queue_before and header.hash not in node.chain.blocks:
+            fault = _header_fault(node, header, certificate, parent, is_fetch=bool(download.target))
             if fault is not None:
                 return accepted, fault
         accepted.append((header, certificate))
-        # An open end is the last block of a validator set (a *term*) that is not final here, so the headers above it
-        # cannot be checked yet. `rules.reset` is a block at which the operator has ended the term.
-        if node.rules.is_open_end(header) and (certificate or header.hash == node.rules.reset or not download.target):
+        # A *term* is the period of one validator set. Until its last block (the *border*) is final here, the headers
+        # above it cannot be checked. `rules.reset` is a block at which the operator has ended the term.
+        if node.rules.is_unfinalised_term_end(header) and (
+            certificate or header.hash == node.rules.reset or not download.target
+        ):
             break
         parent = header
     return accepted, ""
 
 
-def _objection(node: SyncingNode, header: Header, certificate: bytes, parent: Header, *, is_fetch: bool) -> str | None:
-    """Return the fault of a new header, "" if it cannot be judged, or None if it is acceptable."""
+def _header_fault(
+    node: SyncingNode, header: Header, certificate: bytes, parent: Header, *, is_fetch: bool
+) -> str | None:
+    """Return what sync must do with a new header.
+
+    None means that it accepts the header. A string means that it stops reading the answer here, and is the reason of
+    the penalty. The string is empty if the peer is not at fault, as when the header cannot be judged yet.
+    """
     rules, limits, kind = node.rules, node.sync.limits, kind_of(header)
     is_below_final = header.number <= node.chain.finalized.number
-    is_unjudged = rules.needs_certificate and not certificate and not is_fetch  # only a later certificate can prove it
-    is_remembered = header.hash in list(node.condemned)[-limits.bad_max :]  # it has failed in execution before
+    awaits_proof = rules.needs_certificate and not certificate and not is_fetch  # only a later certificate can prove it
+    # `condemned` has the time at which each invalid block failed in execution. Sync remembers the last `bad_max`.
+    is_known_bad = header.hash in list(node.condemned)[-limits.bad_max :]
     # Pairs of (condition, result); the first that applies decides.
-    objections = (
+    verdicts = (
         (is_fetch and is_below_final, ""),
-        (not is_unjudged and is_remembered and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
+        (not awaits_proof and is_known_bad and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
         (header.number != parent.number + 1, "header-number"),
-        (is_unjudged and (is_below_final or rules.ends_term is None), ""),
+        (awaits_proof and (is_below_final or rules.ends_term is None), ""),
         (is_below_final, "conflicts-with-final"),
-        (not is_unjudged and kind == UNSEALED, "bad-seal"),
-        (rules.is_open_end(parent) or (kind == EARLY and not rules.needs_certificate), ""),
+        (not awaits_proof and kind == UNSEALED, "bad-seal"),
+        (rules.is_unfinalised_term_end(parent) or (kind == EARLY and not rules.needs_certificate), ""),
         (bool(certificate) and kind == FORGED, "bad-certificate"),
     )
-    return next((fault for applies, fault in objections if applies), None)
+    return next((fault for applies, fault in verdicts if applies), None)
 
 
 def _check_queued(
     node: SyncingNode, turn: Turn, download: HeaderDownload, accepted: list[tuple[Header, bytes]]
 ) -> Iterator[str]:
-    """Check that the new blocks of the queue are valid, and proven or heavier unless the engine wants them."""
+    """Check that each newly queued header is valid, and that sync has a reason to download its block.
+
+    The reason is a certificate that proves the block, a branch that outweighs the node's, or a fetch.
+    """
     rules, queue = node.rules, node.sync._queue._wanted
-    proofs = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
-    node.proven = max([node.proven, *(header.number for header in proofs)])
+    proven_headers = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
+    node.proven = max([node.proven, *(header.number for header in proven_headers)])
     received = {header.hash: header for header, _ in (*download.held, *accepted)}
-    for header in (wanted.header for wanted in turn.queued):
+    for header in (wanted.header for wanted in turn.newly_queued):
         if header.hash not in received:
             yield f"header {header.number} is queued, although it is invalid or cannot be judged yet"
         elif rules.needs_certificate and not download.target and not _is_proven(node, header):
@@ -119,10 +131,12 @@ def _check_queued(
     for header, certificate in accepted if rules.ends_term is not None else ():
         if certificate and header.hash in queue and not queue[header.hash].certificate:
             yield f"the certificate of the queued block {header.number} is dropped"
-    is_border_queued = proofs and rules.is_open_end(proofs[-1]) and proofs[-1].hash in queue
+    is_border_queued = (
+        proven_headers and rules.is_unfinalised_term_end(proven_headers[-1]) and proven_headers[-1].hash in queue
+    )
     if is_border_queued and not node.awaits_border():
-        yield f"sync has not noticed that block {proofs[-1].number} ends the term"
-    if turn.queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
+        yield f"sync has not noticed that block {proven_headers[-1].number} ends the term"
+    if turn.newly_queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
         yield from _check_weight(node, download, accepted[-1][0], received)
 
 
@@ -134,15 +148,18 @@ def _check_weight(
     A fetch may bring a lighter branch unless that forks deeply. The check ends with the node's first reorganisation,
     which outdates the weight that a download has computed for the node's branch.
     """
-    # `gain` sums the weight of the peer's branch down to the common ancestor, and `own` that of the node's above it.
-    chain, queue, gain = node.chain, node.sync._queue._wanted, 0
+    # Weigh both branches above their common ancestor, at which the loop leaves `header`.
+    chain, queue, peer_weight = node.chain, node.sync._queue._wanted, 0
     while header is not chain.canonical(header.number):
-        gain, parent = gain + header.difficulty, header.parent_hash
+        peer_weight, parent = peer_weight + header.difficulty, header.parent_hash
         header = received.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
     is_deep = download.tip is None and header.number + LIGHT_FORK_MAX < chain.head.number
-    own = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
-    if gain <= own and (is_deep or not download.target) and not node.has_reorganised:
-        yield f"a branch is fetched that weighs {gain} above block {header.number}, where the node's weighs {own}"
+    own_weight = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
+    if peer_weight <= own_weight and (is_deep or not download.target) and not node.has_reorganised:
+        yield (
+            f"a branch is fetched that weighs {peer_weight} above block {header.number}, "
+            f"where the node's weighs {own_weight}"
+        )
 
 
 def _is_proven(node: SyncingNode, header: Header) -> bool:
@@ -156,8 +173,8 @@ def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Reques
         if block_hash not in asked:
             return "unasked-body"
         asked.remove(block_hash)
-        if block_hash in turn.lacking:  # the block was queued without a body
-            wanted = turn.wanted[block_hash]
+        if block_hash in turn.missing_bodies_before:
+            wanted = turn.queue_before[block_hash]
             if root_of(body) != wanted.header.transactions_root:
                 return "wrong-body"
             if wanted.body != body:
@@ -168,8 +185,10 @@ def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Reques
 def _is_useful(node: SyncingNode, turn: Turn) -> bool:
     """Return whether the turn has brought headers of a better chain, or a body that a proof or work vouches for."""
     if turn.download is not None:
-        return bool(turn.queued) and not turn.download.target
-    filled = (turn.wanted[block_hash] for block_hash in turn.lacking if turn.wanted[block_hash].body)
+        return bool(turn.newly_queued) and not turn.download.target
+    filled = (
+        turn.queue_before[block_hash] for block_hash in turn.missing_bodies_before if turn.queue_before[block_hash].body
+    )
     return any(wanted.proven or wanted.certificate or not node.rules.needs_certificate for wanted in filled)
 
 

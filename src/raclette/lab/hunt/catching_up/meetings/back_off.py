@@ -19,7 +19,7 @@ from dataclasses import dataclass
 
 from raclette.lab.hunt.catching_up.meetings.blocks import kind_of
 from raclette.lab.hunt.catching_up.meetings.schedule import INVALID
-from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have_body
 from raclette.node.sync import Bodies, GetBodies
 
 
@@ -44,11 +44,11 @@ class BackOff:
         """Yield what is wrong with the turn's requests, penalties and pauses."""
         self._record(node, turn)
         limits, main = node.sync.limits, node.sync._downloads.main
-        for peer, ask in turn.asks:
+        for peer, request in turn.sent_requests:
             history = self._peers[peer]
-            # The back-off applies to bodies and to a new main download (`turn.main` is the one before the call). It
-            # does not stop a running download, or the fetch of a `target` block that the engine wants.
-            if isinstance(ask, GetBodies) or (not ask.target and main is not turn.main):
+            # The back-off applies to requests for bodies and to a new main download. It does not stop a running
+            # download, or the fetch of a `target` block that the engine wants.
+            if isinstance(request, GetBodies) or (not request.target and main is not turn.main_before):
                 if node.now - history.failed_at < min(history.failed * limits.backoff_first, limits.backoff_max):
                     yield f"{peer!r} is asked again too soon after {history.failed} failed answers"
                 if history.declined_at == node.now:
@@ -58,31 +58,41 @@ class BackOff:
                 yield f"{peer!r} has had no pause during {history.barren} answers that prove nothing"
         if isinstance(turn.answer, Bodies) and turn.request is not None and not turn.answer.items:
             is_at_fault = any(
-                must_have(turn.peer, turn.wanted[one]) for one in turn.request.hashes if one in turn.wanted
+                must_have_body(turn.peer, turn.queue_before[block_hash])
+                for block_hash in turn.request.hashes
+                if block_hash in turn.queue_before
             )
-            if is_at_fault != ("no-bodies" in turn.reasons(turn.peer)):
+            if is_at_fault != ("no-bodies" in turn.penalty_reasons(turn.peer)):
                 yield f"{turn.peer!r} is not blamed for lacking bodies that it must have, or is blamed for others"
         for peer, state in node.sync._peers.items():
             # Until `doubted_until`, sync disbelieves a head that the peer has claimed and not delivered.
             if max(state.rest_until, state.doubted_until) > node.now + limits.backoff_max:
                 yield f"{peer!r} rests longer than the longest back-off"
             # A request is `late` if it has timed out, or if it was `overtaken`: repeated to a faster peer.
-            has_timed_out = any(one.peer == peer and one.late and not one.overtaken for one in turn.open.values())
+            has_timed_out = any(
+                sent.peer == peer and sent.late and not sent.overtaken for sent in turn.requests_before.values()
+            )
             if has_timed_out and state.rest_until <= node.now:
                 yield f"{peer!r} does not rest after a timeout"
-            # `turn.lacking` has the hashes of the queued blocks (`turn.wanted`) that had no body before the call.
-            has_delivered = peer == turn.peer and any(turn.wanted[one].body for one in turn.lacking)
+            # The entries of `queue_before` are shared with sync, so they show the bodies that this call has brought.
+            has_delivered = peer == turn.peer and any(
+                turn.queue_before[block_hash].body for block_hash in turn.missing_bodies_before
+            )
             # The short pause after a declined block (`untaken_rest`) may remain.
-            if has_delivered and not turn.reasons(peer) and state.rest_until > node.now + limits.untaken_rest:
+            if has_delivered and not turn.penalty_reasons(peer) and state.rest_until > node.now + limits.untaken_rest:
                 yield f"{peer!r} is still backed off after it has delivered a body"
 
     def _record(self, node: SyncingNode, turn: Turn) -> None:
         """Update the histories after an operator's "reset", a new link ("up"), a "failed" import or an answer."""
-        if turn.what == "reset":
+        if turn.event == "reset":
             self._peers.clear()
-        elif turn.what == "up":
+        elif turn.event == "up":
             self._peers.pop(turn.peer, None)
-        elif turn.what == "failed" and (entry := turn.wanted.get(turn.block_hash)) and kind_of(entry.header) != INVALID:
+        elif (
+            turn.event == "failed"
+            and (entry := turn.queue_before.get(turn.block_hash))
+            and kind_of(entry.header) != INVALID
+        ):
             self._peers[entry.source].declined_at = node.now
         if turn.answer is None or turn.request is None:
             return
@@ -90,9 +100,9 @@ class BackOff:
         if turn.answer.items or turn.request.late:
             history.failed = 0
         # Count a penalised answer as failed, unless it has several bodies: a true one may have preceded the false one.
-        if turn.reasons(turn.peer) and not (isinstance(turn.answer, Bodies) and len(turn.answer.items) > 1):
+        if turn.penalty_reasons(turn.peer) and not (isinstance(turn.answer, Bodies) and len(turn.answer.items) > 1):
             history.failed, history.failed_at = history.failed + 1, node.now
         if node.rules.needs_certificate and turn.download is not None and not turn.download.target:
             has_paused = node.now - history.barren_at >= node.sync.limits.backoff_first
-            history.barren = 0 if turn.queued or turn.imports or has_paused else history.barren + 1
+            history.barren = 0 if turn.newly_queued or turn.imports or has_paused else history.barren + 1
             history.barren_at = node.now

@@ -131,7 +131,7 @@ class HeaderRules:
     def _ends_term(self, header: Header) -> bool:
         return header.nonce == BORDER or header.hash == self.reset
 
-    def is_open_end(self, header: Header) -> bool:
+    def is_unfinalised_term_end(self, header: Header) -> bool:
         """Return whether the block ends a term and is not final here."""
         return self.ends_term is not None and header.number > self._chain.finalized.number and self._ends_term(header)
 
@@ -141,7 +141,7 @@ class HeaderRules:
             raise InvalidHeader("unknown-parent")
         if kind_of(header) == UNSEALED:
             raise InvalidHeader("bad-seal")
-        if header.timestamp * SECOND > now or self.is_open_end(parent):
+        if header.timestamp * SECOND > now or self.is_unfinalised_term_end(parent):
             raise NotYet("not-yet")
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[()]:

@@ -68,6 +68,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
 def draw_meeting(number: int, random: Random) -> Meeting:
     """Draw a meeting; consecutive numbers go through the themes."""
     rule, height = random.choice((TERMS, TERMS, TERMS, WORK, WORK, CERTIFICATES)), random.between(8, 22)
+    # `height` is that of the true chain. The node starts with the branch `own`, which is final up to `final`.
     final = random.choice((0, random.below(height // 2)))
     own = Branch(final + random.choice((0, 0, 1, 4)))
     if rule == WORK and random.chance(1, 2):
@@ -82,7 +83,9 @@ def draw_meeting(number: int, random: Random) -> Meeting:
     others = (Peer(Branch(random.choice((height, random.between(1, height))))) for _ in range(random.between(1, 3)))
     peers = (Peer(Branch(height)), *others)
     steps = tuple(Step(0, LINK, index) for index in random.sample(range(len(peers)), len(peers)))
-    meeting = Meeting(rule, own, _draw_branch(random, height, LIGHT), final, limits, peers, steps)
+    meeting = Meeting(
+        rule, own, side=_draw_branch(random, height, LIGHT), final=final, limits=limits, peers=peers, steps=steps
+    )
     meeting = THEMES[number % len(THEMES)](meeting, random)
     return replace(meeting, steps=tuple(sorted(meeting.steps, key=lambda step: step.after)))
 
@@ -112,7 +115,7 @@ def _with_late_honest_peer(meeting: Meeting, random: Random) -> Meeting:
     return replace(meeting, steps=(*steps, Step(random.choice((0, 4, 12, 30)), LINK)))
 
 
-def _calm(meeting: Meeting, random: Random) -> Meeting:
+def _no_faults(meeting: Meeting, random: Random) -> Meeting:
     """Add no fault. Under the rule TERMS, peers may send only every third certificate, or hardly any."""
     every = random.choice((1, 3, HEIGHT_MAX)) if meeting.rule == TERMS else 1
     return replace(meeting, peers=tuple(replace(peer, every=every) for peer in meeting.peers))
@@ -123,8 +126,10 @@ def _false_answers(meeting: Meeting, random: Random) -> Meeting:
     for index, peer in enumerate(meeting.peers[1:], 1):
         answers = random.sample(tuple(WAYS), random.between(1, 2))
         wrongs = (
-            FaultyResponse(kind, random.choice(WAYS[kind]), random.below(3), random.chance(1, 2)) for kind in answers
+            FaultyResponse(kind, random.choice(WAYS[kind]), place=random.below(3), lasting=random.chance(1, 2))
+            for kind in answers
         )
+        # `every` is the distance in blocks between the certificates that the peer sends.
         every = random.choice((1, 1, HEIGHT_MAX))
         meeting = _with_peer(meeting, index, replace(peer, every=every, wrongs=tuple(wrongs)))
     return _with_late_honest_peer(_with_steps(meeting, random, schedule.REPEAT, schedule.REPEAT), random)
@@ -155,6 +160,7 @@ def _slow_peers(meeting: Meeting, random: Random) -> Meeting:
 def _pruned_peers(meeting: Meeting, random: Random) -> Meeting:
     """Let peers prune near the node's head, claim more than they have, or leave."""
     for index, peer in enumerate(meeting.peers[1:], 1):
+        # `first` is the lowest height that the peer has not pruned.
         first = random.choice((meeting.final, meeting.own.height, random.below(peer.branch.height))) + random.below(4)
         meeting = _with_peer(meeting, index, replace(peer, first=first, boast=random.choice((0, 0, 0, 1, 2))))
     meeting = _with_steps(meeting, random, schedule.UNLINK, schedule.GOSSIP, schedule.GOSSIP, schedule.REPEAT)
@@ -164,10 +170,10 @@ def _pruned_peers(meeting: Meeting, random: Random) -> Meeting:
 def _busy_node(meeting: Meeting, random: Random) -> Meeting:
     """Let the node's chain change, or its engine refuse blocks, during the download."""
     kinds = (schedule.RESET, schedule.REFUSE, schedule.UNLINK, LINK, *[schedule.GOSSIP] * 3)
-    return _with_steps(_calm(meeting, random), random, *kinds)
+    return _with_steps(_no_faults(meeting, random), random, *kinds)
 
 
-def _long_runs(meeting: Meeting, random: Random) -> Meeting:
+def _long_header_runs(meeting: Meeting, random: Random) -> Meeting:
     """Let branches have more headers than sync can hold, so that it must download them twice.
 
     Around the start of that second pass, peers stall, corrupt their answers or switch to another branch.
@@ -183,15 +189,19 @@ def _long_runs(meeting: Meeting, random: Random) -> Meeting:
         height = random.between(BORDERS[0] + 4 * batch_size + 1, BORDERS[1])
         meeting = replace(meeting, limits=limits, own=Branch(BORDERS[0]), final=BORDERS[0])
     meeting = _with_peer(meeting, 0, Peer(Branch(height), every=HEIGHT_MAX if meeting.rule == TERMS else 1))
-    second_pass = (height - meeting.final) // batch_size  # the number of answers in the first pass
+    first_pass_answers = (height - meeting.final) // batch_size
     for index in range(1, len(meeting.peers)):
         way = random.choice(("blank", "blank", LATE, "older", "cut"))  # "blank" omits the certificates
-        fault = FaultyResponse("headers", way, random.between(second_pass // 2, second_pass + 2), way == "blank")
+        fault = FaultyResponse(
+            "headers", way, random.between(first_pass_answers // 2, first_pass_answers + 2), lasting=way == "blank"
+        )
         branch = random.choice((Branch(height), Branch(height), Branch(height + 3, LIGHT, meeting.final)))
         meeting = _with_peer(meeting, index, Peer(branch, every=HEIGHT_MAX, boast=random.below(2), wrongs=(fault,)))
-    switch = Step(second_pass + random.below(3), schedule.SWITCH, 1, _draw_branch(random, height, BODILESS))
+    switch = Step(first_pass_answers + random.below(3), schedule.SWITCH, 1, _draw_branch(random, height, BODILESS))
     steps = [step for step in meeting.steps if step.peer] + ([switch] if random.chance(1, 2) else [])
-    return replace(meeting, steps=(*steps, Step(random.choice((0, 3 * second_pass, 5 * second_pass)), LINK)))
+    return replace(
+        meeting, steps=(*steps, Step(random.choice((0, 3 * first_pass_answers, 5 * first_pass_answers)), LINK))
+    )
 
 
 def _fetches(meeting: Meeting, random: Random) -> Meeting:
@@ -203,8 +213,8 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
         meeting = _false_answers(meeting, random)
     if random.chance(1, 2):
         # Give the other peers no new blocks, so that only fetches cause downloads until peer 0 connects.
-        low = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)
-        peers = (meeting.peers[0], *(replace(peer, branch=low) for peer in meeting.peers[1:]))
+        known_branch = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)
+        peers = (meeting.peers[0], *(replace(peer, branch=known_branch) for peer in meeting.peers[1:]))
         meeting = _with_late_honest_peer(replace(meeting, peers=peers), random)
     for after in (0, random.below(6), random.below(12)):
         for _ in range(random.between(1, 4)):
@@ -219,6 +229,6 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
 
 
 THEMES: tuple[Theme, ...] = (
-    *(_false_answers, _false_branches, _long_runs, _fetches, _slow_peers),
-    *(_false_answers, _false_branches, _pruned_peers, _fetches, _busy_node, _calm),
+    *(_false_answers, _false_branches, _long_header_runs, _fetches, _slow_peers),
+    *(_false_answers, _false_branches, _pruned_peers, _fetches, _busy_node, _no_faults),
 )

@@ -3,9 +3,9 @@
 A *meeting* tests sync against scripted peers, and a *turn* is one call of sync. `Turn` has the state before the call
 and the call's effects. `SyncingNode` has the state after it, and computes which peers sync should choose.
 
-- The *queue* (`_wanted`) has the blocks whose headers are checked. Sync asks their `holders` for each body, and *gives
+- The *queue* (`_wanted`) has the blocks whose headers are checked. Sync asks its peers for each body, and *gives
   up* a block after `rounds_max` rounds. A block's `source` is the peer that sent its header.
-- The *main* download *follows* one of the `leaders`, the peers that claim a better chain. A download has `taken` some
+- The *main* download *follows* one of the peers that claim a better chain. A download has `taken` some
   number of headers, the last being its `tip`; the `held` ones are not queued yet.
 - A *fetch* downloads a `target` block that the engine wants. Its `owner` is the peer that named the block. Without room
   it is deferred (`put_off`), and the timer PUT_OFF later starts one deferred fetch in any case.
@@ -26,32 +26,33 @@ from raclette.node.sync.requests import LISTEN, Request
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's requests, deadlines and fetches."""
     # Sync gives up blocks last in a call, so the queue then differs from the one on which it based its requests.
-    for peer, ask in turn.asks if not turn.given_up else ():
+    for peer, ask in turn.sent_requests if not turn.given_up else ():
         request = node.sync._requests._open.get(ask.request)
         if isinstance(ask, GetBodies):
             yield from _check_bodies(node, turn, peer, ask)
         elif request is not None and request.download is not None:
             yield from _check_headers(node, turn, ask, request.download)
     for wanted in turn.given_up:
-        if node.holders(wanted) and wanted.rounds != node.sync.limits.rounds_max:
+        if node.body_holders(wanted) and wanted.rounds != node.sync.limits.rounds_max:
             yield f"block {wanted.header.number} is given up in round {wanted.rounds}"
-        if wanted.source in node.sync._peers and "headers-without-bodies" not in turn.reasons(wanted.source):
+        if wanted.source in node.sync._peers and "headers-without-bodies" not in turn.penalty_reasons(wanted.source):
             yield f"block {wanted.header.number} is given up, but its source is not noted"
-    if turn.what == LISTEN:  # the timer whose ticks measure the deadlines
-        for number, request in turn.open.items():
-            yield from _check_deadline(node, turn, number, request)
+    if turn.event == LISTEN:  # the timer whose ticks measure the deadlines
+        for request_id, request in turn.requests_before.items():
+            yield from _check_deadline(node, turn, request_id, request)
     yield from _check_fetches(node, turn)
 
 
 def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) -> Iterator[str]:
     """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
-    wanted = [queue._wanted[one] for one in ask.hashes]
+    wanted = [queue._wanted[block_hash] for block_hash in ask.hashes]
+    # `batch` is the peer's own limit of bodies in one request.
     if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].batch):
         yield f"{len(wanted)} bodies are requested at once"
-    elif peer not in node.first_choices(wanted[0]):
+    elif peer not in node.peers_to_ask(wanted[0]):
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
-    if any(peer in one.refused or one.body for one in wanted):
+    if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
     if node.is_busy(peer, sent=1):
         yield f"{peer!r} has too many open requests"
@@ -76,8 +77,11 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
     if (ask.locator, ask.target) != (locator, download.target):
         yield "the locator does not name the blocks that the node has, or the target is wrong"
     # Whether this request continues the download whose answer has just arrived.
-    is_answered = turn.download is not None and (turn.peer, turn.download.target) == (download.peer, download.target)
-    if is_answered and download.tip is not None:
+    continues_download = turn.download is not None and (turn.peer, turn.download.target) == (
+        download.peer,
+        download.target,
+    )
+    if continues_download and download.tip is not None:
         has_room = len(queued) + len(download.held) + limits.headers_per_request <= limits.headers_max
         if not has_room and len(queued) > limits.headers_max // 2:
             yield f"more headers are requested with {len(queued)} in the queue"
@@ -85,8 +89,8 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
             yield f"a fetch goes on after {download.taken} headers"
     elif not download.target and len(queued) > limits.headers_max // 2:
         yield f"a download starts or resumes with {len(queued)} headers in the queue"
-    elif not download.target and download is not turn.main:
-        if download.peer not in node.preferred(node.leaders()):
+    elif not download.target and download is not turn.main_before:
+        if download.peer not in node.ready_peers(node.peers_ahead()):
             yield f"{download.peer!r} is followed, although it lacks the next block, rests or is slow"
         if node.awaits_border():  # the last block of a validator set is queued
             yield "a download starts before the border is imported"
@@ -95,80 +99,90 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
             yield "a peer's turn does not begin with its download"
 
 
-def _check_deadline(node: SyncingNode, turn: Turn, number: int, request: Request) -> Iterator[str]:
-    """Check the request with this `number` after a tick.
+def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Request) -> Iterator[str]:
+    """Check, after a tick of the deadline timer, whether sync rightly treats the request as late or overtaken.
 
-    Up to `unheard_ticks` ticks are ignored while the peer is *unheard*: its frames wait in the node's input queue.
-    `node.ticks` counts the ignored ticks under `-number`, and the others under `number`.
+    Up to `unheard_ticks` ticks are ignored while the peer's frames wait in the node's input queue.
+    `node.ticks` counts the ignored ticks under `-request_id`, and the others under `request_id`.
     """
     limits, peer = node.sync.limits, request.peer
-    if peer in turn.unheard and node.ticks[-number] < limits.unheard_ticks:
-        node.ticks[-number] += 1
+    if peer in turn.backlogged_peers and node.ticks[-request_id] < limits.unheard_ticks:
+        node.ticks[-request_id] += 1
     else:
-        node.ticks[number] += 1
-    ticks = node.ticks[number]
+        node.ticks[request_id] += 1
+    ticks = node.ticks[request_id]
+    # `patience` multiplies the deadline for a peer that has answered late before.
     has_expired, is_slow = ticks > request.patience * (limits.deadline // limits.tick), ticks >= limits.overtake_ticks
     if has_expired != (request.late and not request.overtaken) or (request.overtaken and not is_slow):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
-    if request.late != (number in node.sync._requests._late) or (request.late and "stalled" not in turn.reasons(peer)):
+    if request.late != (request_id in node.sync._requests._late) or (
+        request.late and "stalled" not in turn.penalty_reasons(peer)
+    ):
         yield f"the late request to {peer!r} is not noted"
     if is_slow and not has_expired and node.sync._peers[peer].slow_until != node.now + limits.slow_rest:
         yield f"{peer!r} does not count as slow after {ticks} ticks"
     # Check overtaking only if no other request became late in this tick, since that changes which peers could answer.
-    if is_slow and not has_expired and sum(other.late for other in turn.open.values()) == request.overtaken:
-        others = _alternatives(node, turn, request)
+    if is_slow and not has_expired and sum(other.late for other in turn.requests_before.values()) == request.overtaken:
+        others = _alternative_peers(node, turn, request)
         if others is not None and request.overtaken != any(
             not node.is_slow(other) for other in others if other != peer
         ):
             yield f"after {ticks} ticks {peer!r} is overtaken without a faster peer, or the reverse"
 
 
-def _alternatives(node: SyncingNode, turn: Turn, request: Request) -> list[bytes] | None:
+def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[bytes] | None:
     """Return the peers that could have answered the request in this turn; None if the turn has changed that."""
     download, peers = request.download, node.sync._peers
-    front = next((turn.wanted[block_hash] for block_hash in request.hashes if block_hash in turn.wanted), None)
+    first_block = next(
+        (turn.queue_before[block_hash] for block_hash in request.hashes if block_hash in turn.queue_before), None
+    )
     # `doubted` is a claim of the peer that sync disbelieves for a while.
-    if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted.items()):
+    if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted_before.items()):
         return None
     if download is None:
-        return [] if front is None else node.preferred(node.holders(front))
+        return [] if first_block is None else node.ready_peers(node.body_holders(first_block))
     if not download.target:
-        return node.preferred(node.leaders())
-    return node.preferred({peer: state.rest_until for peer, state in peers.items() if peer not in download.tried})
+        return node.ready_peers(node.peers_ahead())
+    return node.ready_peers({peer: state.rest_until for peer, state in peers.items() if peer not in download.tried})
 
 
 def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Check the limits of fetches, and that none starts or ends without cause."""
     limits, downloads, peers = node.sync.limits, node.sync._downloads, node.sync._peers
-    if not (turn.fetches or turn.put_off or turn.what == "fetch"):
+    if not (turn.fetches_before or turn.deferred_before or turn.event == "fetch"):
         return
     owners = {**downloads.put_off, **{target: download.owner for target, download in downloads.fetches.items()}}
     if len(owners) > limits.fetches_max or max(Counter(owners.values()).values(), default=0) > limits.fetches_per_peer:
         yield f"sync keeps {len(owners)} fetches, more than its limits allow in all or for a peer"
-    started = [download for target, download in downloads.fetches.items() if download is not turn.fetches.get(target)]
+    started = [
+        download for target, download in downloads.fetches.items() if download is not turn.fetches_before.get(target)
+    ]
     # In both comparisons the Boolean counts as 1: the timer PUT_OFF may start one fetch regardless of room and rest.
-    if len(started) > (turn.what == PUT_OFF) and not turn.given_up:
+    if len(started) > (turn.event == PUT_OFF) and not turn.given_up:
         if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
             yield "a fetch starts although there is no room for it"
-        if sum(peers[download.peer].rest_until > node.now for download in started) > (turn.what == PUT_OFF):
+        if sum(peers[download.peer].rest_until > node.now for download in started) > (turn.event == PUT_OFF):
             yield "a fetch starts with a peer that rests"
     for target, download in downloads.fetches.items():
+        # `tried` has the peers that this fetch has asked in vain.
         if download.peer in download.tried or len(download.tried) >= limits.fetch_peers_max:
             yield f"a fetch asks {download.peer!r} again, or too many peers"
-        if download in started and _is_coming(node, target):
+        if download in started and _is_stored_or_queued(node, target):
             yield "a block is fetched that is here or queued"
-    for target, download in turn.fetches.items():
+    for target, download in turn.fetches_before.items():
         # A `deep` fetch forks far below the head, and may end because its branch is too light.
-        if target not in downloads.fetches and not (_is_coming(node, target) or download.deep or turn.given_up):
+        if target not in downloads.fetches and not (
+            _is_stored_or_queued(node, target) or download.deep or turn.given_up
+        ):
             untried = (
                 peer for peer, state in peers.items() if peer not in download.tried and state.rest_until <= node.now
             )
             if len(download.tried) < limits.fetch_peers_max and any(untried):
                 yield "a fetch is given up although another peer could be asked"
-    waited = [target for target in turn.put_off if not _is_coming(node, target)]
-    if turn.what == PUT_OFF and waited and all(target in downloads.put_off for target in waited):
+    still_needed = [target for target in turn.deferred_before if not _is_stored_or_queued(node, target)]
+    if turn.event == PUT_OFF and still_needed and all(target in downloads.put_off for target in still_needed):
         yield "no deferred fetch starts after the pause"
-    if turn.what == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.put_off.values()):
+    if turn.event == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.deferred_before.values()):
         yield from _check_admission(node, turn, owners)
 
 
@@ -179,27 +193,34 @@ def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) 
     owner. Non-validators rank worse than validators, and then peers with more fetches worse than those with fewer.
     """
     limits, validators = node.sync.limits, node.rules.validators()
-    before = {**turn.put_off, **{target: download.owner for target, download in turn.fetches.items()}}
-    if len(before) >= limits.fetches_max:
-        before = {
-            target: owner for target, owner in before.items() if target in turn.fetches or not _is_coming(node, target)
+    owners_before = {
+        **turn.deferred_before,
+        **{target: download.owner for target, download in turn.fetches_before.items()},
+    }
+    if len(owners_before) >= limits.fetches_max:
+        owners_before = {
+            target: owner
+            for target, owner in owners_before.items()
+            if target in turn.fetches_before or not _is_stored_or_queued(node, target)
         }
-    if turn.block_hash in before or _is_coming(node, turn.block_hash):
+    if turn.block_hash in owners_before or _is_stored_or_queued(node, turn.block_hash):
         return
-    shares = Counter([*before.values(), turn.peer])
-    ranks = {peer: (peer not in validators, share) for peer, share in shares.items()}
-    worst = max((ranks[owner] for target, owner in before.items() if target in turn.put_off), default=ranks[turn.peer])
-    has_room = len(before) < limits.fetches_max or worst > ranks[turn.peer]
-    if (turn.block_hash in owners) != (has_room and shares[turn.peer] <= limits.fetches_per_peer):
-        yield f"the fetch of {turn.peer!r} is wrongly taken or refused, with these shares: {dict(shares)}"
+    fetch_counts = Counter([*owners_before.values(), turn.peer])
+    ranks = {peer: (peer not in validators, fetch_count) for peer, fetch_count in fetch_counts.items()}
+    worst_rank = max(
+        (ranks[owner] for target, owner in owners_before.items() if target in turn.deferred_before),
+        default=ranks[turn.peer],
+    )
+    has_room = len(owners_before) < limits.fetches_max or worst_rank > ranks[turn.peer]
+    if (turn.block_hash in owners) != (has_room and fetch_counts[turn.peer] <= limits.fetches_per_peer):
+        yield f"the fetch of {turn.peer!r} is wrongly taken or refused, with these shares: {dict(fetch_counts)}"
     if any(
-        ranks[owner] != worst
-        for target, owner in before.items()
-        if target not in owners and not _is_coming(node, target)
+        ranks[owner] != worst_rank
+        for target, owner in owners_before.items()
+        if target not in owners and not _is_stored_or_queued(node, target)
     ):
         yield "the wrong fetch is dropped from a full table"
 
 
-def _is_coming(node: SyncingNode, block_hash: bytes) -> bool:
-    """Return whether the block is stored or queued, and so needs no fetch."""
+def _is_stored_or_queued(node: SyncingNode, block_hash: bytes) -> bool:
     return block_hash in node.chain.blocks or block_hash in node.sync._queue._wanted

@@ -2,7 +2,7 @@
 
 A *meeting* tests the sync state machine against scripted peers; `schedule.py` defines its steps and kinds of blocks.
 The peer `p0` has the true chain. A *turn* is one call of sync, after which all checkers run. `Turn(...)` copies the
-state before the call, so it must be evaluated first in `_call(Turn(...), self._sync...)`.
+state before the call, so it must be evaluated first in `_finish_turn(Turn(...), self._sync...)`.
 
 The *gate* is the part of a real node that decodes and verifies frames. A *term* is the period of one validator set. It
 ends at a *border* block, or at a *reset* that the operator orders (spec/terms.md). Times are nanoseconds.
@@ -48,17 +48,18 @@ CHECKS = {
     "sync-requests": check_requests,
 }
 _STREAM = 117
-# A late answer misses one deadline. Frames stay queued at the gate, and the engine refuses blocks, for these times.
-LATE_NS, QUEUED_NS, REFUSED_NS = 6 * SECOND, 3 * SECOND, 1_200 * MILLISECOND
-REPEAT_NS = 5 * SECOND  # interval at which p0 repeats its status
+LATE_NS = 6 * SECOND  # the delay of a late answer, which misses one deadline
+QUEUED_NS = 3 * SECOND  # how long the step QUEUE holds a peer's frames at the gate
+REFUSED_NS = 1_200 * MILLISECOND  # how long the step REFUSE makes the engine refuse blocks
+STATUS_INTERVAL_NS = 5 * SECOND  # interval at which p0 repeats its status
 # Time to catch up after the last step: a few of the longest back-offs.
-LEVEL_NS = 10 * MINUTE
+CATCH_UP_TIMEOUT_NS = 10 * MINUTE
 # Bound for livelocks: several times the events needed to request every block singly from each peer.
 EVENTS_MAX = 3_000
 
 
 class MeetingRun:
-    """One meeting in virtual time. `happened` counts its turns, and the penalties by reason."""
+    """One meeting in virtual time. `happened` counts its events, and the penalties by reason."""
 
     def __init__(self, meeting: Meeting) -> None:
         self.happened: Counter[str] = Counter()
@@ -74,7 +75,7 @@ class MeetingRun:
         # With certificates, the node's blocks above its final one are `bare`: stored, but not yet certified.
         self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
         self._events: list[tuple[int, int, Callable[[], None]]] = []  # a heap of (time, sequence number, action)
-        self._order = count()
+        self._sequence_numbers = count()
         self._checks = {**CHECKS, "sync-back-off": BackOff().check}
         self._imports: deque[Import] = deque()
         # The blocks that the engine has asked for; `_wanted` also has their ancestors.
@@ -88,42 +89,46 @@ class MeetingRun:
     def run(self) -> None:
         """Play the steps; the node must then catch up, and keep nothing once its peers are gone. Raises Violation."""
         node = self.node
-        self._call(Turn(node, "start"), self._sync.start(node.now, node.bare))
+        self._finish_turn(Turn(node, "start"), self._sync.start(node.now, node.bare))
         for step in self._meeting.steps:
-            while self.happened["events"] < step.after and self._advance():
+            while self.happened["events"] < step.after and self._run_next_event():
                 pass
-            self._take(step)
+            self._play_step(step)
         self._link(b"p0")
-        end, repeat_at = node.now + LEVEL_NS, node.now + REPEAT_NS
-        while not self._is_level():
-            if not self._advance():
+        end, repeat_at = node.now + CATCH_UP_TIMEOUT_NS, node.now + STATUS_INTERVAL_NS
+        while not self._has_caught_up():
+            if not self._run_next_event():
                 node.now = repeat_at
             if node.now >= repeat_at:
-                repeat_at = node.now + REPEAT_NS
-                self._tell_status(b"p0")
+                repeat_at = node.now + STATUS_INTERVAL_NS
+                self._send_status(b"p0")
             if node.now > end:
                 heights = f"height {self._chain.head.number} of {self._peers[b'p0'].chain.head.number}"
                 raise Violation("catching-up", f"the node stays at {heights}, although p0 is honest")
-        self._check_calm()
+        self._check_fault_free_efficiency()
         for peer in list(self._sync._peers):
             self._unlink(peer)
-        while self._advance():
+        while self._run_next_event():
             pass
         if left := {name: size for name, size in self._sync.stats().items() if size}:
             raise Violation("left-over", f"without peers the node still keeps {left}")
 
-    def _is_level(self) -> bool:
+    def _has_caught_up(self) -> bool:
         """Return whether the node has caught up with p0."""
-        theirs = self._peers[b"p0"].chain
+        true_chain = self._peers[b"p0"].chain
         if self._meeting.rule == WORK:
-            return self._chain.weight() >= theirs.weight()
-        return self._chain.finalized.number >= theirs.head.number
+            return self._chain.weight() >= true_chain.weight()
+        return self._chain.finalized.number >= true_chain.head.number
 
-    def _check_calm(self) -> None:
+    def _check_fault_free_efficiency(self) -> None:
         """Check that, in a meeting without faults, sync never backs off and downloads nothing needlessly often."""
         meeting = self._meeting
-        is_plain = all(peer == Peer(Branch(peer.branch.height), every=peer.every) for peer in meeting.peers)
-        if not is_plain or meeting.own.blocks != TRUE or any(step.what != schedule.LINK for step in meeting.steps):
+        are_peers_faultless = all(peer == Peer(Branch(peer.branch.height), every=peer.every) for peer in meeting.peers)
+        if (
+            not are_peers_faultless
+            or meeting.own.blocks != TRUE
+            or any(step.what != schedule.LINK for step in meeting.steps)
+        ):
             return
         if self.node.bare > meeting.final:
             return  # sync repeats requests from the final block until the bare blocks are final
@@ -139,10 +144,10 @@ class MeetingRun:
             # `report` raises the violation unless this hunt omits its checker.
             Violation("sync-requests", f"among quick and honest peers the node {detail}").report()
 
-    def _plan(self, delay: int, action: Callable[[], None]) -> None:
-        heappush(self._events, (self.node.now + delay, next(self._order), action))
+    def _schedule(self, delay: int, action: Callable[[], None]) -> None:
+        heappush(self._events, (self.node.now + delay, next(self._sequence_numbers), action))
 
-    def _advance(self) -> bool:
+    def _run_next_event(self) -> bool:
         """Run the next event; return False if there is none."""
         if not self._events:
             return False
@@ -155,7 +160,7 @@ class MeetingRun:
 
     # Steps
 
-    def _take(self, step: Step) -> None:
+    def _play_step(self, step: Step) -> None:
         node, name = self.node, b"p%d" % step.peer
         match step.what:
             case schedule.LINK:
@@ -164,9 +169,9 @@ class MeetingRun:
                 self._unlink(name)
             case schedule.SWITCH:
                 self._peers[name].switch(step.branch)
-                self._tell_status(name)
+                self._send_status(name)
             case schedule.REPEAT:
-                self._tell_status(name)
+                self._send_status(name)
             case schedule.QUEUE:
                 self._queued_until[name] = node.now + QUEUED_NS
             case schedule.REFUSE:
@@ -175,94 +180,98 @@ class MeetingRun:
                 blocks = blocks_of(step.branch)
                 self._targets.add(target := blocks[-1].hash)
                 self._wanted.update(block.hash for block in blocks)
-                self._call(Turn(node, "fetch", name, block_hash=target), self._sync.fetch(node.now, name, target))
+                self._finish_turn(
+                    Turn(node, "fetch", name, block_hash=target), self._sync.fetch(node.now, name, target)
+                )
             case schedule.GOSSIP:
                 block = blocks_of(Branch(self._chain.head.number + 1))[-1]
                 if block.parent_hash == self._chain.head.hash and self._store(block, is_decided=True):
-                    self._call(Turn(node, "imported"), self._sync.imported(node.now, block.hash))
+                    self._finish_turn(Turn(node, "imported"), self._sync.imported(node.now, block.hash))
             case schedule.RESET if self._meeting.rule == TERMS and step.branch.height not in BORDERS:
                 self._rules.reset, node.proven = blocks_of(Branch(step.branch.height))[-1].hash, 0
-                self._call(Turn(node, "reset"), self._sync.retry(node.now))
+                self._finish_turn(Turn(node, "reset"), self._sync.retry(node.now))
 
     def _link(self, name: bytes) -> None:
         if name not in self._sync._peers:
             self._peers[name].session += 1
-            self._call(Turn(self.node, "up", name), self._sync.up(self.node.now, name))
-            self._tell_status(name)
+            self._finish_turn(Turn(self.node, "up", name), self._sync.up(self.node.now, name))
+            self._send_status(name)
 
     def _unlink(self, name: bytes) -> None:
         self._peers[name].session += 1
-        self._call(Turn(self.node, "down", name), self._sync.down(self.node.now, name))
+        self._finish_turn(Turn(self.node, "down", name), self._sync.down(self.node.now, name))
 
-    def _tell_status(self, name: bytes) -> None:
+    def _send_status(self, name: bytes) -> None:
         status = self._peers[name].status()
-        self._call(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
+        self._finish_turn(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
         # `said` is the peer's last claim of its chain, and `first` its lowest unpruned height.
         if (known := self._sync._peers.get(name)) is not None and (*(known.said or ()), known.first) != status:
             Violation("sync-state", f"the status of {name!r} is not recorded").report()
 
     # Effects
 
-    def _call(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
+    def _finish_turn(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
         """Check a turn of sync, carry out its effects, and let the engine judge the imported blocks."""
-        self._carry(turn, effects)
+        self._check_and_apply(turn, effects)
         while self._imports:
             node, imports = self.node, list(self._imports)
             self._imports.clear()
-            for one in imports:
-                self._judge(one)
-            hashes = dict.fromkeys(one.block.hash for one in imports)
-            if taken := [one for one in hashes if one in self._chain.blocks]:
-                self._carry(Turn(node, "imported"), self._sync.imported(node.now, *taken))
-            for block in (one.block for one in imports if one.block.hash not in self._chain.blocks):
+            for offer in imports:
+                self._import_block(offer)
+            hashes = dict.fromkeys(offer.block.hash for offer in imports)
+            if stored_hashes := [block_hash for block_hash in hashes if block_hash in self._chain.blocks]:
+                self._check_and_apply(Turn(node, "imported"), self._sync.imported(node.now, *stored_hashes))
+            for block in (offer.block for offer in imports if offer.block.hash not in self._chain.blocks):
                 reason = "invalid-block" if kind_of(block.header) == INVALID else None
-                self._carry(
+                self._check_and_apply(
                     Turn(node, "failed", block_hash=block.hash), self._sync.failed(node.now, block.hash, reason)
                 )
 
-    def _carry(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
+    def _check_and_apply(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
         """Run the checkers on one call, schedule its timers and answers, and collect its imports."""
-        if turn.is_void and not effects:  # the call concerned an unknown peer or block
+        if turn.has_unknown_subject and not effects:  # the call concerned an unknown peer or block
             return
         node = self.node
-        turn.end(node, effects)
+        turn.record_effects(node, effects)
         # Keep count of the answers that each peer owes.
         node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked
-        node.owed.update(ask.peer for ask in turn.asks)
+        node.owed.update(ask.peer for ask in turn.sent_requests)
         for timer in (effect for effect in effects if isinstance(effect, SetTimer)):
             node.timers[timer.name] = node.now + timer.delay
-            self._plan(timer.delay, partial(self._fire, timer.name))
+            self._schedule(timer.delay, partial(self._fire_timer, timer.name))
         for name, check in self._checks.items():
             for problem in check(node, turn):
-                Violation(name, f"{problem} (turn `{turn.what}` at {node.now // MILLISECOND} ms)").report()
+                Violation(name, f"{problem} (turn `{turn.event}` at {node.now // MILLISECOND} ms)").report()
         self.happened.update(f"penalty:{penalty.reason}" for penalty in turn.penalties)
         self._imports.extend(turn.imports)
-        for ask in turn.asks:
-            self._ask(ask)
+        for ask in turn.sent_requests:
+            self._schedule_answer(ask)
 
-    def _fire(self, name: str) -> None:
+    def _fire_timer(self, name: str) -> None:
         """Fire a timer, unless sync has since set it to another time."""
         node = self.node
         if node.timers.get(name) == node.now:
             del node.timers[name]
             node.imported = 0 if name == GO_ON else node.imported  # GO_ON starts the next batch of imports
-            unheard = [peer for peer, until in self._queued_until.items() if until > node.now]
-            self._call(Turn(node, name, unheard=unheard), self._sync.fired(node.now, name, unheard))
+            backlogged_peers = [peer for peer, until in self._queued_until.items() if until > node.now]
+            self._finish_turn(
+                Turn(node, name, backlogged_peers=backlogged_peers), self._sync.fired(node.now, name, backlogged_peers)
+            )
 
-    def _ask(self, ask: Ask) -> None:
+    def _schedule_answer(self, ask: Ask) -> None:
         """Schedule a peer's answer. Its fault may delay, drop (SILENT) or duplicate it, or break the link (GONE)."""
         peer = self._peers[ask.peer]
         answer, fault = peer.answer(ask.request)
         delay = LATE_NS if fault == LATE else peer.plan.delay_ms * MILLISECOND
         delay = max(delay, self._queued_until[ask.peer] - self.node.now)
         if fault == GONE:
-            self._plan(delay, partial(self._unlink, ask.peer))
-            self._plan(delay + SECOND * (not self._is_level()), partial(self._relink, ask.peer))
+            self._schedule(delay, partial(self._unlink, ask.peer))
+            self._schedule(delay + SECOND * (not self._has_caught_up()), partial(self._relink, ask.peer))
         for _ in range({SILENT: 0, GONE: 0, TWICE: 2}.get(fault, 1)):
-            self._plan(delay, partial(self._deliver, ask.peer, peer.session, answer))
+            self._schedule(delay, partial(self._deliver, ask.peer, peer.session, answer))
 
     def _relink(self, name: bytes) -> None:
-        if not self._is_level():
+        if not self._has_caught_up():
             self._link(name)
 
     def _deliver(self, name: bytes, session: int, answer: Answer) -> None:
@@ -272,27 +281,27 @@ class MeetingRun:
         if isinstance(answer, Headers):
             answer = Headers(answer.request, tuple(takewhile(self._passes_gate, answer.items)))
             self._received.update(header.hash for header, _ in answer.items)
-            self._call(Turn(node, "headers", name, answer=answer), self._sync.headers(node.now, name, answer))
+            self._finish_turn(Turn(node, "headers", name, answer=answer), self._sync.headers(node.now, name, answer))
         else:
             self._received.update(answer.items)
-            self._call(Turn(node, "bodies", name, answer=answer), self._sync.bodies(node.now, name, answer))
+            self._finish_turn(Turn(node, "bodies", name, answer=answer), self._sync.bodies(node.now, name, answer))
 
     def _passes_gate(self, item: tuple[Header, bytes]) -> bool:
-        """Return False for a certificate of a term that the node does not know (TERM-35)."""
+        """Return False for a certificate above a border that is not final: its signers are unknown here (TERM-35)."""
         final, (header, certificate) = self._chain.finalized.number, item
         return not (certificate and self._meeting.rule == TERMS and any(final < at < header.number for at in BORDERS))
 
     # The engine
 
-    def _judge(self, offer: Import) -> None:
+    def _import_block(self, offer: Import) -> None:
         """Act as the engine: store an imported block if it is decided, mined or requested.
 
         A true block that the engine has requested becomes final, as if the engine already had the votes for it.
         """
         block, rules = offer.block, self._rules
         is_decided = bool(offer.certificate) or (offer.is_proven and block.hash == rules.reset)
-        is_welcome = is_decided or offer.is_proven or not rules.needs_certificate or block.hash in self._wanted
-        if is_welcome and self.node.now >= self._refuses_until:
+        is_acceptable = is_decided or offer.is_proven or not rules.needs_certificate or block.hash in self._wanted
+        if is_acceptable and self.node.now >= self._refuses_until:
             has_votes = block.hash in self._targets and kind_of(block.header) == TRUE
             self._store(block, is_decided=is_decided or has_votes)
 
@@ -303,7 +312,11 @@ class MeetingRun:
             return False
         path, final = chain.path_to(block.header), chain.finalized.number
         # Refuse a block that conflicts with the final one, or lies above a term's end that is not final yet.
-        if len(path) <= final or path[final] is not chain.finalized or any(map(self._rules.is_open_end, path[:-1])):
+        if (
+            len(path) <= final
+            or path[final] is not chain.finalized
+            or any(map(self._rules.is_unfinalised_term_end, path[:-1]))
+        ):
             return False
         chain.blocks[block.hash] = block
         if self._rules.needs_certificate:

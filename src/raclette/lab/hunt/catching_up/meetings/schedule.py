@@ -13,7 +13,8 @@ from raclette.lab.hunt.tactic import format_pairs, with_one_key_removed, with_on
 from raclette.node.sync import SyncLimits
 from raclette.primitives.errors import ConfigError
 
-# How blocks are decided: by weight, each by its own certificate, or also by a descendant's within a term.
+# How blocks are decided. Under WORK the heaviest branch wins, and under CERTIFICATES each block needs its own
+# certificate. Under TERMS, the certificate of a later block of the same term also suffices.
 WORK, CERTIFICATES, TERMS = RULES = ("work", "certificates", "terms")
 
 # Kinds of valid blocks. TRUE blocks form the honest chain, and only they have valid certificates. LIGHT and HEAVY
@@ -25,14 +26,14 @@ INVALID, BODILESS, UNSEALED, MISNUMBERED, FORGED = FALSE = ("invalid", "bodiless
 HEIGHT_MAX = 100
 
 # A peer connects, disconnects, changes to the step's branch, repeats its status, or has its frames queued at the gate.
-LINK, UNLINK, SWITCH, REPEAT, QUEUE = OF_PEERS = ("link", "unlink", "switch", "repeat", "queue")
+LINK, UNLINK, SWITCH, REPEAT, QUEUE = PEER_ACTIONS = ("link", "unlink", "switch", "repeat", "queue")
 # The engine wants the branch's last block from the peer, gets the next true block by gossip, or refuses blocks for a
 # while; the operator orders a reset at the branch's height.
-FETCH, GOSSIP, REFUSE, RESET = OF_NODE = ("fetch", "gossip", "refuse", "reset")
+FETCH, GOSSIP, REFUSE, RESET = NODE_ACTIONS = ("fetch", "gossip", "refuse", "reset")
 
-_ANY_ANSWER = (SILENT, GONE, LATE, TWICE, OLDER, "empty", "cut", "holed", "reversed", "repeated", "blank")
+_COMMON_WAYS = (SILENT, GONE, LATE, TWICE, OLDER, "empty", "cut", "holed", "reversed", "repeated", "blank")
 # For each kind of answer, the corruptions (see `faulty_responses`) that would pass a real gate.
-WAYS = {"headers": _ANY_ANSWER, "bodies": (*_ANY_ANSWER, "crossed", "renamed", "changed")}
+WAYS = {"headers": _COMMON_WAYS, "bodies": (*_COMMON_WAYS, "crossed", "renamed", "changed")}
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ class Peer:
     def __str__(self) -> str:
         non_default = {
             option.name: getattr(self, option.name)
-            for option in fields(self)[1:-1]
+            for option in fields(self)[1:-1]  # all but `branch` and `wrongs`
             if getattr(self, option.name) != option.default
         }
         return "; ".join(filter(None, (str(self.branch), format_pairs(non_default), *map(str, self.wrongs))))
@@ -70,7 +71,7 @@ class Peer:
 
 @dataclass(frozen=True)
 class Step:
-    """An action `what` of `OF_PEERS` or `OF_NODE`; `peer` is an index into `Meeting.peers`.
+    """An action `what` of `PEER_ACTIONS` or `NODE_ACTIONS`; `peer` is an index into `Meeting.peers`.
 
     It happens once the run has had `after` events (answers and timers), or earlier if no event is pending.
     """
@@ -125,7 +126,7 @@ class Meeting:
             _check_among(name, [one.name for one in fields(SyncLimits)], f"{path}.limits")
             _check_among(value, range(1, 1 << 62), f"{path}.limits.{name}")
         for index, step in enumerate(self.steps):
-            _check_among(step.what, (*OF_PEERS, *OF_NODE), f"{path}.steps.{index}.what")
+            _check_among(step.what, (*PEER_ACTIONS, *NODE_ACTIONS), f"{path}.steps.{index}.what")
             _check_among(step.peer, range(len(self.peers)), f"{path}.steps.{index}.peer")
         for index, peer in enumerate(self.peers):
             _check_among(peer.every, range(1, HEIGHT_MAX + 1), f"{path}.peers.{index}.every")

@@ -12,7 +12,7 @@ status, so two checks skip such turns.
 from collections import Counter
 from collections.abc import Iterator
 
-from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have_body
 from raclette.node.sync.download_scheduler import PUT_OFF
 from raclette.node.sync.machine import GO_ON, RETRY
 from raclette.node.sync.queue import State
@@ -24,7 +24,7 @@ def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
     yield from _check_queue(node)
     yield from _check_downloads(node, turn)
     yield from _check_queries(node)
-    if turn.what == "reset":
+    if turn.event == "reset":
         yield from _check_reset(node, turn)
     yield from _check_timers(node, turn)
 
@@ -33,6 +33,8 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
     """Check each queued block and the queue's counters. A body is first WAITING, then ASKED for, then HERE."""
     sync, queue = node.sync, node.sync._queue
     requested = {block_hash for request in sync._requests._open.values() for block_hash in request.hashes}
+    # Recount the bodies that are requested or have arrived (`ahead`), the requested ones alone (`asked`), the bytes
+    # that have arrived (`size`), and the blocks that are proven final (`decided`).
     ahead = asked = size = decided = 0
     for block_hash, wanted in queue._wanted.items():
         state, header = wanted.state, wanted.header
@@ -67,6 +69,7 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
         if (state.requests, state.owed, sync.is_owed(peer)) != (counts[peer], node.owed[peer], node.owed[peer] > 0):
             yield f"{peer!r} has {counts[peer]} open requests and owes {node.owed[peer]} answers, but other counts"
     active = [*([downloads.main] if downloads.main else []), *downloads.fetches.values()]
+    # A download needs an open request, unless it has paused because the queue is more than half full.
     for download in active if not turn.given_up else ():
         if download.request not in requests and not (download.paused and queued > limits.headers_max // 2):
             yield f"the download from {download.peer!r} waits for nothing"
@@ -90,7 +93,7 @@ def _check_reset(node: SyncingNode, turn: Turn) -> Iterator[str]:
     downloads = node.sync._downloads
     if node.sync._queue._wanted:
         yield "blocks stay queued after a reset"
-    if downloads.waiting or (turn.main is not None and downloads.main is turn.main):
+    if downloads.waiting or (turn.main_before is not None and downloads.main is turn.main_before):
         yield "a download continues after a reset"
 
 
@@ -108,17 +111,20 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
         yield f"at height {head.number} of {goal}, the progress is {progress} and the highest header {sync.highest()}"
     if queue and not sync.awaits(next(iter(queue.values())).header.parent_hash):
         yield "the parent of a queued block may be deleted"
-    better = {peer for peer, state in sync._peers.items() if node.is_better(state)}
+    claiming_more = {peer for peer, state in sync._peers.items() if node.claims_more(state)}
     validators = node.rules.validators()
     voters = [peer for peer in sync._peers if peer in validators]
-    counted = voters if len(voters) > 1 else list(sync._peers)
-    if sync.is_behind(validators) != (bool(queue) or len(better.intersection(counted)) > max(1, len(counted) // 2)):
-        yield f"`is_behind` is wrong where {sorted(better)} of {counted} claim more"
+    # The node is behind if blocks are queued, or if most of these peers, and at least two, claim a better chain.
+    counted_peers = voters if len(voters) > 1 else list(sync._peers)
+    if sync.is_behind(validators) != (
+        bool(queue) or len(claiming_more.intersection(counted_peers)) > max(1, len(counted_peers) // 2)
+    ):
+        yield f"`is_behind` is wrong where {sorted(claiming_more)} of {counted_peers} claim more"
     # A claim counts here only if the peer has had neither failed requests nor downloads without a result.
     if sync.may_be_shown_more() != any(
-        not (sync._peers[claimant].failures or sync._peers[claimant].fruitless) for claimant in better
+        not (sync._peers[claimant].failures or sync._peers[claimant].fruitless) for claimant in claiming_more
     ):
-        yield f"`may_be_shown_more` is wrong where {sorted(better)} claim more"
+        yield f"`may_be_shown_more` is wrong where {sorted(claiming_more)} claim more"
 
 
 def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
@@ -133,20 +139,22 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     has_room = len(queue._wanted) <= limits.headers_max // 2
     # If a main download could start: when each peer with a better chain may be followed.
     if sync._downloads.main is None and has_room and not node.awaits_border() and not turn.given_up:
-        wake_times += node.leaders().values()
+        wake_times += node.peers_ahead().values()
     # If the next body could be requested: when the back-off of each peer that may have it ends.
-    waiting = (queue._wanted[one] for one in queue._todo if one in queue._wanted)
-    front = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
+    waiting = (queue._wanted[block_hash] for block_hash in queue._todo if block_hash in queue._wanted)
+    next_block = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
     has_room = queue._ahead < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
-    if front is not None and (has_room or not queue._asked):
-        holders = node.holders(front)
+    if next_block is not None and (has_room or not queue._asked):
+        holders = node.body_holders(next_block)
         wake_times += [at for at in holders.values() if at > node.now]
-        ready = node.first_choices(front)
-        awaited = [one for one in holders if sync._peers[one].failures < 2 * limits.rounds_max]
+        ready = node.peers_to_ask(next_block)
+        awaited = [holder for holder in holders if sync._peers[holder].failures < 2 * limits.rounds_max]
         # The body may stay unrequested only if all eligible peers are busy or, if none is eligible now, while sync
         # waits for a peer that must have it and has not failed too often.
-        if not (all(map(node.is_busy, ready)) if ready else any(must_have(one, front) for one in awaited)):
-            yield f"the body of block {front.header.number} is neither requested nor given up"
+        if not (
+            all(map(node.is_busy, ready)) if ready else any(must_have_body(holder, next_block) for holder in awaited)
+        ):
+            yield f"the body of block {next_block.header.number} is neither requested nor given up"
     if wake_times and min(wake_times) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"
     elif wake_times and node.timers.get(RETRY, min(wake_times) + 1) > min(wake_times):

@@ -19,7 +19,7 @@ from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import Wanted
 
 
-def must_have(peer: bytes, wanted: Wanted) -> bool:
+def must_have_body(peer: bytes, wanted: Wanted) -> bool:
     """Return whether a peer is at fault if it lacks the body (REP-6)."""
     return wanted.source == peer or wanted.certificate != b"" or wanted.proven
 
@@ -47,26 +47,31 @@ class SyncingNode:
     imported: int = 0
     has_reorganised: bool = False
 
-    def is_better(self, known: SyncPeer) -> bool:
+    def claims_more(self, peer_state: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that the node lacks."""
-        chain, stored = self.chain, self.chain.header(known.head_hash)
-        # An open end is the last block of a term that is not final here.
-        lacks_proof = self.bare > chain.finalized.number or (stored is not None and self.rules.is_open_end(stored))
-        if lacks_proof and known.final > chain.finalized.number:
+        chain, stored = self.chain, self.chain.header(peer_state.head_hash)
+        lacks_proof = self.bare > chain.finalized.number or (
+            stored is not None and self.rules.is_unfinalised_term_end(stored)
+        )
+        if lacks_proof and peer_state.final > chain.finalized.number:
             return True
-        if not known.head_hash or stored is not None or known.head_hash in self.sync._queue._wanted:
+        if not peer_state.head_hash or stored is not None or peer_state.head_hash in self.sync._queue._wanted:
             return False
-        return known.height > chain.head.number if self.rules.needs_certificate else known.weight > chain.weight()
+        return (
+            peer_state.height > chain.head.number
+            if self.rules.needs_certificate
+            else peer_state.weight > chain.weight()
+        )
 
-    def leaders(self) -> dict[bytes, int]:
-        """Return the better peers that have not pruned the next block, each with the earliest time of a download."""
+    def peers_ahead(self) -> dict[bytes, int]:
+        """Return the peers that claim more and have not pruned the next block, each with its earliest download time."""
         return {
             peer: max(state.rest_until, state.follow_from)
             for peer, state in self.sync._peers.items()
-            if state.first <= self.chain.head.number + 1 and self.is_better(state)
+            if state.first <= self.chain.head.number + 1 and self.claims_more(state)
         }
 
-    def holders(self, wanted: Wanted) -> dict[bytes, int]:
+    def body_holders(self, wanted: Wanted) -> dict[bytes, int]:
         """Return the peers that may have the body and have not refused it, each with the end of its back-off."""
         return {
             peer: state.rest_until
@@ -75,14 +80,17 @@ class SyncingNode:
             if peer not in wanted.refused
         }
 
-    def preferred(self, peers: dict[bytes, int]) -> list[bytes]:
-        """Return the peers whose given time has passed, without the slow ones unless all of them are slow."""
+    def ready_peers(self, peers: dict[bytes, int]) -> list[bytes]:
+        """Return the peers that may be asked now, without the slow ones unless all of them are slow.
+
+        `peers` maps each candidate to the earliest time at which it may be asked.
+        """
         ready = [peer for peer, at in peers.items() if at <= self.now]
         return [peer for peer in ready if not self.is_slow(peer)] or ready
 
-    def first_choices(self, wanted: Wanted) -> list[bytes]:
+    def peers_to_ask(self, wanted: Wanted) -> list[bytes]:
         """Return the peers to ask for the body: after a refusal only its source, unless that rests or is slow."""
-        ready = self.preferred(self.holders(wanted))
+        ready = self.ready_peers(self.body_holders(wanted))
         is_source_next = wanted.refused and wanted.source in ready and not self.is_slow(wanted.source)
         return [wanted.source] if is_source_next else ready
 
@@ -92,9 +100,9 @@ class SyncingNode:
 
     def is_busy(self, peer: bytes, sent: int = 0) -> bool:
         """Return whether the peer has its limit of open requests, without the last `sent` ones."""
-        known = self.sync._peers[peer]
+        peer_state = self.sync._peers[peer]
         # `patience` multiplies the deadline of a peer that has answered late. Such a peer gets one request at a time.
-        return known.requests - sent >= (self.sync.limits.requests_per_peer if known.patience == 1 else 1)
+        return peer_state.requests - sent >= (self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1)
 
     def awaits_border(self) -> bool:
         """Return whether a proven end of a term is queued, above which no header can be checked."""
@@ -102,75 +110,86 @@ class SyncingNode:
 
 
 class Turn:
-    """One call of sync. Create it before the call, to copy the state, and pass the call's effects to `end`.
+    """One call of sync. Create it before the call, to copy the state, and pass the call's effects to `record_effects`.
 
-    `what` names the event, such as "headers", "down" (a lost link) or "failed" (an import), or the timer that fired.
-    `unheard` are the peers whose frames wait in the node's input queue.
+    `event` names the event, such as "headers", "down" (a lost link) or "failed" (an import), or the timer that fired.
+    `backlogged_peers` are the peers whose frames wait in the node's input queue.
     """
 
     def __init__(
         self,
         node: SyncingNode,
-        what: str,
+        event: str,
         peer: bytes = b"",
         *,
         answer: Headers | Bodies | None = None,
         block_hash: bytes = b"",
-        unheard: Container[bytes] = (),
+        backlogged_peers: Container[bytes] = (),
     ) -> None:
-        self.what, self.peer, self.answer, self.block_hash, self.unheard = what, peer, answer, block_hash, unheard
+        self.event, self.peer, self.answer, self.block_hash, self.backlogged_peers = (
+            event,
+            peer,
+            answer,
+            block_hash,
+            backlogged_peers,
+        )
         sync = node.sync
         # For every linked peer: its claim that sync disbelieves, or None.
-        self.doubted = {key: state.doubted for key, state in sync._peers.items()}
-        self.wanted = dict(sync._queue._wanted)  # by block hash; the entries are shared with sync, which changes them
-        self.lacking = {key for key, wanted in self.wanted.items() if not wanted.body}
-        self.open = dict(sync._requests._open)
-        self.main = sync._downloads.main  # the download of a peer's best chain
+        self.doubted_before = {key: state.doubted for key, state in sync._peers.items()}
+        # The keys are block hashes. The copy is shallow, so its entries do show what the call changes in them.
+        self.queue_before = dict(sync._queue._wanted)
+        self.missing_bodies_before = {key for key, wanted in self.queue_before.items() if not wanted.body}
+        self.requests_before = dict(sync._requests._open)
+        self.main_before = sync._downloads.main  # the download of a peer's best chain
         # The running and the deferred downloads of single blocks that the engine wants.
-        self.fetches, self.put_off = dict(sync._downloads.fetches), dict(sync._downloads.put_off)
-        self.useful_answers = sync.useful_answers
-        self.is_unasked = answer is not None and not node.owed[peer]
-        number = 0 if answer is None or self.is_unasked else answer.request
+        self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.put_off)
+        self.useful_answers_before = sync.useful_answers
+        self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
+        request_id = 0 if answer is None or self.is_unasked else answer.request
         # The request that is answered, unless it has been withdrawn.
-        self.request = self.open.get(number) or sync._requests._late.get(number)
+        self.request = self.requests_before.get(request_id) or sync._requests._late.get(request_id)
         # A copy of the download that the answer continues. An answer after its deadline starts a new download, unless
         # sync has kept the old one among the `waiting` downloads.
         self.download: HeaderDownload | None = None
         if self.request is not None and (download := self.request.download) is not None:
-            goes_on = not self.request.late or sync._downloads.waiting.get(peer) is download
+            continues = not self.request.late or sync._downloads.waiting.get(peer) is download
             # Copy the containers too, since the call changes them.
             copied = {"held": list(download.held), "marks": download.marks.copy(), "noted": list(download.noted)}
             self.download = (
-                HeaderDownload(**vars(download) | copied) if goes_on else HeaderDownload(peer, download.target)
+                HeaderDownload(**vars(download) | copied) if continues else HeaderDownload(peer, download.target)
             )
-        self.asks: list[Ask] = []
+        self.sent_requests: list[Ask] = []
         self.imports: list[Import] = []
         self.penalties: list[Penalise] = []
-        self.queued: list[Wanted] = []  # the entries that the call has added to the queue
+        self.newly_queued: list[Wanted] = []  # the entries that the call has added to the queue
         # The lowest block of each branch that sync has dropped for lack of a body. Sync does that last in a call, and
         # uses the freed room only when the next status arrives (REP-2).
         self.given_up: list[Wanted] = []
 
-    def end(self, node: SyncingNode, effects: tuple[SyncEffect, ...]) -> None:
+    def record_effects(self, node: SyncingNode, effects: tuple[SyncEffect, ...]) -> None:
         """Record what the call has done."""
-        self.asks = [effect for effect in effects if isinstance(effect, Ask)]
+        self.sent_requests = [effect for effect in effects if isinstance(effect, Ask)]
         self.imports = [effect for effect in effects if isinstance(effect, Import)]
         self.penalties = [effect for effect in effects if isinstance(effect, Penalise)]
         queue = node.sync._queue._wanted
-        self.queued = [wanted for block_hash, wanted in queue.items() if block_hash not in self.wanted]
-        if self.what != "reset":
-            gone = {block_hash: wanted for block_hash, wanted in self.wanted.items() if block_hash not in queue}
-            gone = {block_hash: wanted for block_hash, wanted in gone.items() if block_hash not in node.chain.blocks}
-            roots = (wanted for wanted in gone.values() if wanted.header.parent_hash not in gone)
+        self.newly_queued = [wanted for block_hash, wanted in queue.items() if block_hash not in self.queue_before]
+        if self.event != "reset":
+            removed = {
+                block_hash: wanted for block_hash, wanted in self.queue_before.items() if block_hash not in queue
+            }
+            removed = {
+                block_hash: wanted for block_hash, wanted in removed.items() if block_hash not in node.chain.blocks
+            }
+            roots = (wanted for wanted in removed.values() if wanted.header.parent_hash not in removed)
             self.given_up = [wanted for wanted in roots if wanted.header.hash != self.block_hash]
 
     @property
-    def is_void(self) -> bool:
+    def has_unknown_subject(self) -> bool:
         """Whether the call is about a peer or block that sync does not have, so that it need not act."""
-        if self.what == "failed":
-            return self.block_hash not in self.wanted
-        return self.what in ("status", "down") and self.peer not in self.doubted
+        if self.event == "failed":
+            return self.block_hash not in self.queue_before
+        return self.event in ("status", "down") and self.peer not in self.doubted_before
 
-    def reasons(self, peer: bytes) -> list[str]:
+    def penalty_reasons(self, peer: bytes) -> list[str]:
         """Return the reasons for which the peer was penalised."""
         return [penalty.reason for penalty in self.penalties if penalty.peer == peer]
