@@ -50,7 +50,7 @@ class LateNetwork:
         """Return the running instance of a node."""
         node = self.world.hosts[index].node
         if not isinstance(node, Node):
-            raise Misuse(f"node {index} is no whole node")
+            raise Misuse(f"node {index} is not running as a whole node")
         return node
 
     def advance(self, duration_ns: int = POLL_NS) -> None:

@@ -49,7 +49,7 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
     """Return the committee of these replicas. Raises ConfigError if the protocol refuses it."""
     model = find_protocol(protocol).parameters
     if not issubclass(model, Parameters):
-        raise ConfigError(f"{protocol} is not built on the kit; the tactic `forks` needs a protocol that is")
+        raise ConfigError(f"{protocol} is not built on the kit; the tactic `forks` works only with kit protocols")
     return parse_parameters(model, parameters_of(protocol, nodes, weights)).committee(0)
 
 
@@ -243,7 +243,7 @@ class ForkSchedule(Schedule):
     def _check_step(self, step: Step, path: str) -> None:
         messages = profile_of(find_protocol(self.protocol)).messages
         if not {*step.places, *(step.senders if isinstance(step, Delay) else ())} <= set(range(self.nodes)):
-            raise ConfigError(f"{path}: places are 0 to {self.nodes - 1}")
+            raise ConfigError(f"{path}: the step names an unknown replica; places are 0 to {self.nodes - 1}")
         if isinstance(step, Restart) and step.round == DECISION:
             return
         phases = list(messages) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
@@ -252,15 +252,18 @@ class ForkSchedule(Schedule):
                 raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
         if isinstance(step, Silence):
             if not self.lies:
-                raise ConfigError(f"{path}: only a liar can be silenced; name its place with the key `liar`")
+                raise ConfigError(f"{path}: only a liar can be silenced; set the key `liar` to a replica's number")
             for key, value in (("round", step.round), ("rounds", step.rounds)):
                 if value < 1:
                     raise ConfigError(f"{path}.{key}: {value}; accepted are 1 and more")
             if not set(step.places) - {self.liar}:
-                raise ConfigError(f"{path}.places: {list(step.places)}; accepted are the replicas that get no copies")
+                raise ConfigError(
+                    f"{path}.places: {list(step.places)} names no honest replica; "
+                    "list the replicas that get no copies of messages from the liar"
+                )
         if isinstance(step, Say):
             if not self.lies:
-                raise ConfigError(f"{path}: only a liar can say this; name its place with the key `liar`")
+                raise ConfigError(f"{path}: only a liar can say this; set the key `liar` to a replica's number")
             optional = {"round"} if issubclass(messages[step.phase], Word) else set()
             fields = [name for name in told(messages[step.phase]) if name not in optional]
             if set(step.fields) - optional != set(fields):

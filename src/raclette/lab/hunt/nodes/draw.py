@@ -221,7 +221,7 @@ def with_faults(config: SimConfig) -> SimConfig:
     Raises ConfigError for fewer than two nodes.
     """
     if config.nodes < 2:
-        raise ConfigError(f"nodes: {config.nodes}; accepted with faults are 2 and more")
+        raise ConfigError(f"nodes: {config.nodes} is too few for a run with faults; use at least 2 nodes")
     random = Random(config.seed, _STREAM + 1)
     entry = find_protocol(config.protocol)
     liars = _draw_liars(random, config.protocol, config.nodes)

@@ -210,14 +210,14 @@ class NodeSchedule(Schedule):
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
         if not isinstance(values, Mapping):
-            raise ConfigError(f"{path}: accepted is a JSON object")
+            raise ConfigError(f"{path}: must be a JSON object")
         plain = {key: value for key, value in values.items() if key not in ("faults", "liars", "engine_errors")}
         config = codec.read(SimConfig, plain, path)
         if config.protocol != protocol:
             raise ConfigError(f"{path}.protocol: {config.protocol!r}; accepted is {protocol!r}")
         raw_faults, raw_liars = values.get("faults", []), values.get("liars", {})
         if not isinstance(raw_faults, list) or not isinstance(raw_liars, Mapping):
-            raise ConfigError(f"{path}: faults are a list and liars an object")
+            raise ConfigError(f"{path}: `faults` must be a list, and `liars` must be a JSON object")
         faults = tuple(
             fault_from_json(fault, f"{path}.faults.{index}", config.nodes) for index, fault in enumerate(raw_faults)
         )
@@ -240,7 +240,7 @@ def is_valid(config: SimConfig) -> bool:
 
 def _read_errors(values: Any, nodes: int, path: str) -> tuple[EngineError, ...]:
     if not isinstance(values, list):
-        raise ConfigError(f"{path}: accepted is a list")
+        raise ConfigError(f"{path}: must be a list")
     errors = tuple(codec.read(EngineError, item, f"{path}.{index}") for index, item in enumerate(values))
     for index, error in enumerate(errors):
         error.check(nodes, f"{path}.{index}")
@@ -260,11 +260,11 @@ def _format_value(key: str, value: Any) -> Any:
 
 def _read_node_number(key: str, path: str) -> int:
     if not key.isdecimal():
-        raise ConfigError(f"{path}.liars.{key}: accepted are node numbers")
+        raise ConfigError(f"{path}.liars.{key}: the key must be a node number, such as 0")
     return int(key)
 
 
 def _read_liar(spec: Any, path: str) -> LiarSpec:
     if not isinstance(spec, Mapping) or not isinstance(spec.get("kind"), str):
-        raise ConfigError(f"{path}.kind: accepted is the name of a kind of liar")
+        raise ConfigError(f"{path}.kind: must be the name of a kind of liar, such as 'silent'")
     return LiarSpec.of(spec["kind"], **{key: value for key, value in spec.items() if key != "kind"})

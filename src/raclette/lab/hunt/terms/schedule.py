@@ -149,10 +149,10 @@ class TermSchedule(EngineSchedule):
                     raise ConfigError(f"{path}.changes.{number}.{key}: {name!r}; {accepted_are(name, accepted)}")
             places = (*step.approvers, *step.shown) if isinstance(step, Change) else (getattr(step, "place", 0),)
             if not all(FIRST <= place < self.places for place in places):
-                raise ConfigError(f"{path}.changes.{number}: places are 0 to {self.places - 1}")
+                raise ConfigError(f"{path}.changes.{number}: unknown replica; places are 0 to {self.places - 1}")
             if isinstance(step, Change):
                 sets[f"changes.{number}.seats"] = step.seats
         for key, seats in sets.items():
             if len(seats) != self.nodes or min(seats) < 0 or not any(seats):
-                accepted_seats = f"a weight from 0 for each of {self.nodes} nodes, not all 0"
-                raise ConfigError(f"{path}.{key}: {list(seats)}; accepted is {accepted_seats}")
+                accepted_seats = f"a weight of 0 or more for each of the {self.nodes} nodes, at least one above 0"
+                raise ConfigError(f"{path}.{key}: {list(seats)}; give {accepted_seats}")
