@@ -138,7 +138,7 @@ def test_protocol_name_in_a_genesis_runs_no_unrelated_module(here: Path) -> None
             r"mine\.py:1: ModuleNotFoundError: No module named 'nothing_like_it'",
         ),
         ("def make_engine(setup): ...", r"mine\.py has no Parameters: "),
-        ("def make_machine(setup): ...", r"mine\.py has no make_engine\(\), so it is no protocol; "),
+        ("def make_machine(setup): ...", r"mine\.py has no make_engine\(\), so it is not a protocol; "),
     ],
 )
 def test_broken_module_is_reported_with_file_and_cause(here: Path, text: str, said: str) -> None:

@@ -112,7 +112,7 @@ def test_invalid_votes_and_reveals_are_one_line_errors(shell: Shell, people: Wal
     assert "there are: dinner, board" in shell.refusal(5, "tally", "lunch")
     assert "accepted: raclette, fondue" in shell.refusal(5, "vote", "dinner", "pizza")
     people.keep("stranger", sample_key(77), "fondue")
-    assert "no voter of dinner" in shell.refusal(5, "vote", "dinner", "fondue", "--from", "stranger")
+    assert "not a voter of dinner" in shell.refusal(5, "vote", "dinner", "fondue", "--from", "stranger")
     assert "nothing to reveal: it is not a voter" in shell.refusal(5, "reveal", "board", "--from", "stranger")
     assert "nothing to reveal: it has not voted" in shell.refusal(5, "reveal", "board")
 
@@ -144,7 +144,7 @@ def test_an_organiser_opens_an_election(shell: Shell, booth: World) -> None:
     words = ("open-election", "lunch", "What for lunch?", "-c", "soup", "-c", "salad", "-v", "bob, sample-2")
     assert shell(*words, "--lasting", "2", "--json").json["succeeded"]
     assert shell("vote", "lunch", "soup", "--from", "bob").code == 0
-    assert "no voter of lunch" in shell.refusal(5, "vote", "lunch", "soup")
+    assert "not a voter of lunch" in shell.refusal(5, "vote", "lunch", "soup")
     assert shell("vote", "dinner", "fondue").code == 0
     found = shell("tally", "lunch", "--json").json
     assert (found["final"], found["winners"], found["enrolled"]) == (True, ["soup"], 2)

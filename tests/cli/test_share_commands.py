@@ -259,7 +259,7 @@ def test_get_follows_named_link_and_refuses_pipe(shell: Shell, node: World, scan
     entry = shell("share", str(scan), "--json").json["hash"]
     os.mkfifo("pipe")
     for more in ((), ("--force",)):
-        assert shell.refusal(2, "get", entry, "-o", "pipe", *more) == "pipe: is a pipe; accepted: a regular file"
+        assert shell.refusal(2, "get", entry, "-o", "pipe", *more) == "pipe: is a pipe, not a regular file"
     Path("mine").write_text("mine")
     Path("scan.dcm").symlink_to("mine")
     assert "is a link" in shell.refusal(2, "get", entry, "--force")

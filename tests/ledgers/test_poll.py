@@ -102,7 +102,7 @@ def test_mempool_refuses_failing_ballots_of_clients_but_takes_relayed_ones() -> 
     with pytest.raises(Refused, match="Invalid/duplicate vote"):
         pool.add(second, world.state)
     pool.add(second, world.state, relayed=True)
-    with pytest.raises(Refused, match="no voter of dinner"):
+    with pytest.raises(Refused, match="not a voter of dinner"):
         pool.add(world.ask(DAVE, Vote(b"dinner", 1)), world.state, relayed=True)
 
 
@@ -136,9 +136,9 @@ def test_a_ballot_paper_takes_every_script_whatever_the_version_of_python() -> N
 
 
 def test_older_chain_refuses_texts_that_need_every_script() -> None:
-    with pytest.raises(ConfigError, match="this chain does not take"):
+    with pytest.raises(ConfigError, match="this chain does not allow"):
         World({**DINNER, "question": SCRIPTS[0]})
-    with pytest.raises(Refused, match="this chain does not take"):
+    with pytest.raises(Refused, match="this chain does not allow"):
         World().ask(ALICE, opening(question=SCRIPTS[0].encode()))
 
 
@@ -382,7 +382,7 @@ def test_the_name_of_an_election_may_be_as_long_as_an_address() -> None:
     world = World({**DINNER, "id": "board-election-2026"})
     world.block(world.ask(BOB, Vote(b"board-election-2026", 0)), reward=50)
     assert world.poll.supply(world.state.entries.items()) == 3_050
-    with pytest.raises(InvalidBlock, match="is an election, and no account"):
+    with pytest.raises(InvalidBlock, match="is an election, not an account"):
         world.block(beneficiary=b"\x08board-election-2026", reward=50)
 
 

@@ -77,7 +77,7 @@ def test_respelled_genesis_accounts_open_the_same_chain(file: Path, with_chain: 
     data["config"]["protocol"]["block_interval_s"] = 7
     for changes in ({}, {"alloc": alloc}):
         file.write_text(json.dumps(data | changes))
-        with pytest.raises(StoreRefused, match="spelled otherwise can be another chain"):
+        with pytest.raises(StoreRefused, match="writing an account differently can create a different chain"):
             open_database(file, folder, with_chain=with_chain)
 
 

@@ -180,10 +180,10 @@ def mix(at: u64) -> u64:
 @pytest.mark.parametrize(
     ("body", "said"),
     [
-        ("return u64(a) + u256(a)", "256 bits where 64 belong"),
+        ("return u64(a) + u256(a)", "expected 64 bits, not 256"),
         ("return b", "b has no value yet"),
-        ("return a.size", "no field of a record"),
-        ("return 1.5", "no integer"),
+        ("return a.size", "not a field of a record"),
+        ("return 1.5", "not an integer"),
         ("return u64(u256(a) // 3)", "cannot divide 256 bits; at most 64"),
         ("pass", "ends without a result"),
         ("return [a for a in range(3)]", "is not supported"),
@@ -196,7 +196,10 @@ def mix(at: u64) -> u64:
         ("return u64(a > -1)", "unsigned comparison with a negative constant"),
         ("return u64((a < 3) + (a < 5))", "arithmetic on a bool"),
         ("return u64((a == 1) << 3)", "arithmetic on a bool"),
-        ("match u8(a):\n        case 256:\n            return 5\n    return 9", "no number of 8 bits"),
+        (
+            "match u8(a):\n        case 256:\n            return 5\n    return 9",
+            "does not fit an unsigned number of 8 bits",
+        ),
         ("b: u64 = 9\n    for b in unrolled(3):\n        a += b\n    return b", "has a value already"),
         ("b = c = a\n    return b", "one assignment at a time"),
         ("for b in range(1, 9, 2):\n        a += b\n    return a", "a for loop must iterate over"),

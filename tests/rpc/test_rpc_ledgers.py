@@ -113,7 +113,7 @@ def test_the_gas_of_a_ballot_is_estimated_and_what_is_none_is_refused(poll: Worl
     data = encode_action(Vote(b"sample-0", 1))
     fields = {"from": WHO, "to": "0x" + POLL_ADDRESS.hex(), "input": "0x" + data.hex()}
     assert int(call(poll, "eth_estimateGas", fields), 16) > 21_000
-    assert error(poll, "eth_estimateGas", fields | {"to": WHO}).startswith("the poll ledger has ballots only")
+    assert error(poll, "eth_estimateGas", fields | {"to": WHO}).startswith("the poll ledger has no payments")
     proof = call(poll, "eth_getProof", WHO, [], "latest")
     assert int(proof["balance"], 16) == BALANCE
 

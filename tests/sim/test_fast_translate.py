@@ -121,11 +121,11 @@ def named(number: Any) -> Any:
     [
         (mixed, (1, np.uint64(2)), "never mix"),
         (endless, (1,), "calls itself"),
-        (either, (1, 2), "say bool"),
+        (either, (1, 2), "use bool"),
         (named, (1,), "is not supported"),
-        (truncated, (1.5,), "a float where"),
+        (truncated, (1.5,), "an integer, not a float"),
         (mixed, (1,), "1 arguments for 2 parameters"),
-        (counted, (1,), "begin with int"),
+        (counted, (1,), "first value with int"),
         (parted, (2630319220627916591,), "integers are divided by //"),
         (bounded, (5,), "never mix"),
         (cleared, (np.frombuffer(bytes(16), dtype=np.int64),), "read-only"),
@@ -142,7 +142,7 @@ def test_arguments_of_another_kind_get_code_of_their_own_and_strange_ones_are_re
     assert first(np.array([250, 8], dtype=np.uint8)) == 250
     assert first(np.array([2**64 - 1], dtype=np.uint64)) == 2**64 - 1
     for strange in (np.arange(6)[::2], np.array([1], dtype=">i8"), np.array(["a"]), "text", [1]):
-        with pytest.raises(Misuse, match="knows no"):
+        with pytest.raises(Misuse, match="does not support this"):
             first(strange)
 
 
@@ -158,7 +158,7 @@ def test_call_releases_its_arrays_however_it_ends() -> None:
         add(row, 2**70, row)
     with pytest.raises(Misuse, match="read-only"):
         add(fixed, 2, row)
-    with pytest.raises(Misuse, match="knows no"):
+    with pytest.raises(Misuse, match="does not support this"):
         add(row, 2, np.array(["2026"], dtype="datetime64[Y]"))  # it has no buffer
     assert row.tolist() == [3]
     assert references == (sys.getrefcount(row), sys.getrefcount(fixed))

@@ -171,7 +171,7 @@ def test_no_writer_replaces_what_is_no_regular_file(kind, tmp_path):
     if "pipe" in kind:
         writers.append(lambda: Destination(target, overwrites=True))
     for write in writers:
-        with pytest.raises(OSError, match=r"is a (pipe|folder|link); accepted: a regular file"):
+        with pytest.raises(OSError, match=r"is a (pipe|folder|link), not a regular file"):
             write()
     assert (target.lstat().st_ino, other.read_text()) == (before.st_ino, "kept")
     assert sorted(each.name for each in tmp_path.iterdir()) == ["fifo", "other", "target"]

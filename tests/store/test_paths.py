@@ -36,8 +36,8 @@ def test_a_path_means_what_it_means_to_a_shell(home: Path) -> None:
         ("%NOWHERE%/x", "there is no variable %NOWHERE% here"),
         ("$(pwd)/x", "there is no variable"),
         ("data/~/x", "~ is the home folder only where a path begins with it"),
-        (r"C:\Users\anna\node.key", "is a path of Windows"),
-        ("file:///C:/Users/anna", "is a path of Windows"),
+        (r"C:\Users\anna\node.key", "is a Windows path"),
+        ("file:///C:/Users/anna", "is a Windows path"),
         ("keys\node.key", "holds a control character: within double quotes, TOML"),
         (r"a/b\c", r"has both / and \\"),
         ("https://example.org/genesis.json", "is an address on a network"),
@@ -59,7 +59,7 @@ def test_a_file_with_an_odd_name_is_itself_but_a_folder_called_tilde_is_a_mistak
     assert parse_path(str(quoted)) == quoted
     Path("~").mkdir()
     Path("~/node.key").touch()
-    with pytest.raises(ConfigError, match=r"here/~/node\.key: move that one there"):
+    with pytest.raises(ConfigError, match=r"move the existing .*here/~/node\.key there"):
         parse_path("~/node.key")
     (home / "node.key").touch()
     assert parse_path("~/node.key") == home / "node.key"

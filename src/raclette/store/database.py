@@ -52,8 +52,8 @@ def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: byt
         raise StoreRefused(f"{path}: holds chain {stored.chain_id}, not chain {chain_id}")
     elif stored.genesis_hash != genesis_hash:
         raise StoreRefused(
-            f"{path}: holds a chain with genesis {stored.genesis_hash.hex()}, not {genesis_hash.hex()}; take the "
-            "file that it began with (accounts that are spelled otherwise can be another chain)"
+            f"{path}: holds a chain with genesis {stored.genesis_hash.hex()}, not {genesis_hash.hex()}; use the "
+            "chain's original genesis file (writing an account differently can create a different chain)"
         )
 
 
@@ -71,7 +71,7 @@ def open_existing(
     try:
         identity = read_identity(store, path)
         if identity is None:
-            raise StoreRefused(f"{path}: an empty database, of no chain yet")
+            raise StoreRefused(f"{path}: the database is empty and holds no chain yet")
     except BaseException:
         store.close()
         raise

@@ -117,9 +117,8 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
         return f"{name!r} is unknown; {hint}{accepted_are(stem, known)}"
     file = next(_files(name), None)
     if file is not None:
-        return (
-            f"{name!r} is unknown; {file} has no {kind.maker}(), so it is no {kind.word}; {accepted_are(name, known)}"
-        )
+        cause = f"{file} has no {kind.maker}(), so it is not a {kind.word}"
+        return f"{name!r} is unknown; {cause}; {accepted_are(name, known)}"
     return f"{name!r} is unknown; {accepted_are(name, known)}, or a {name}.py of your own"
 
 
@@ -244,7 +243,7 @@ def _parsed(file: Path) -> ast.Module:
     with file.open("rb") as opened:
         source = opened.read(SOURCE_BYTES_MAX + 1)
     if len(source) > SOURCE_BYTES_MAX:
-        raise ConfigError(f"{file}: accepted is a module of at most {SOURCE_BYTES_MAX:,} bytes")
+        raise ConfigError(f"{file}: too large; a module may have at most {SOURCE_BYTES_MAX:,} bytes")
     try:
         return ast.parse(source, str(file))
     except (SyntaxError, ValueError, RecursionError, MemoryError) as error:

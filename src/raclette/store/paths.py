@@ -45,9 +45,9 @@ def parse_path(text: str, base: Path = _HERE) -> Path:
     if len(text) > 1 and text[0] + text[-1] in _QUOTES:
         text = text[1:-1].strip()
     if not bare(_without_scheme(text)):
-        raise ConfigError(f"the path {original!r} is empty; accepted: a file or folder (. is the current one)")
+        raise ConfigError(f"the path {original!r} is empty; name a file or folder (. is the current folder)")
     if any(character < " " for character in text):
-        cause = "holds a control character: within double quotes, TOML reads \\n and \\t so; write / instead of \\"
+        cause = "holds a control character: within double quotes, TOML treats \\n and \\t as escapes; write / for \\"
         raise ConfigError(f"{text!r} {cause}")
     literal = Path(text)
     literal_exists = _exists(base / literal)
@@ -56,7 +56,7 @@ def parse_path(text: str, base: Path = _HERE) -> Path:
     path = _with_home(_with_variables(_without_backslashes(_without_scheme(text), text), text), text)
     # The data lies under a literal name such as "~/node". Using the expanded path would silently abandon it.
     if literal_exists and not _exists(base / path):
-        raise ConfigError(f"{text!r} is {path}, but there is {(base / literal).absolute()}: move that one there")
+        raise ConfigError(f"{text!r} is now read as {path}; move the existing {(base / literal).absolute()} there")
     if "~" in Path(path).parts:
         raise ConfigError(f"{text!r}: ~ is the home folder only where a path begins with it")
     return Path(path)
@@ -73,7 +73,7 @@ def _without_scheme(text: str) -> str:
     """Convert a `file:` URL to a path, and return a plain path unchanged. Raises ConfigError for a remote URL."""
     if not text.lower().startswith("file:"):
         if _SCHEME.match(text):
-            raise ConfigError(f"{text!r} is an address on a network; accepted: a path on this machine")
+            raise ConfigError(f"{text!r} is an address on a network; give a path on this machine")
         return text
     rest = unquote(text[len("file:") :])
     if not rest.startswith("//"):
@@ -83,7 +83,7 @@ def _without_scheme(text: str) -> str:
     if host.startswith(("~", "$")) or host == ".":
         return host + slash + path
     if host not in ("", "localhost"):
-        raise ConfigError(f"{text!r} is on {host}; accepted: a path on this machine, as file:///folder/file")
+        raise ConfigError(f"{text!r} is on {host}; give a path on this machine, such as file:///folder/file")
     return slash + path
 
 
@@ -92,10 +92,10 @@ def _without_backslashes(path: str, text: str) -> str:
     if IS_WINDOWS:
         return path[1:] if _DRIVE.match(path, 1) and path[0] == "/" else path  # as in file:///C:/folder
     if _DRIVE.match(path.lstrip("/")) or path.startswith("\\\\"):
-        raise ConfigError(f"{text!r} is a path of Windows; accepted: a path on this machine, which has no such drives")
+        raise ConfigError(f"{text!r} is a Windows path, but this system is not Windows; give a path on this machine")
     path = _ESCAPED.sub(r"\1", path)
     if "\\" in path and "/" in path:
-        raise ConfigError(f"{text!r} has both / and \\; accepted: / alone")
+        raise ConfigError(f"{text!r} has both / and \\; use only /")
     return path.replace("\\", "/")
 
 
@@ -103,7 +103,7 @@ def _with_variables(path: str, text: str) -> str:
     def value(match: re.Match[str]) -> str:
         name = next(group for group in match.groups() if group is not None)
         if not os.environ.get(name):
-            raise ConfigError(f"{text!r}: there is no variable {match[0]} here; accepted: the path itself")
+            raise ConfigError(f"{text!r}: there is no variable {match[0]} here; set it, or write the full path")
         return os.environ[name]
 
     return _VARIABLE.sub(value, path)

@@ -46,7 +46,7 @@ def write_rows(file: BinaryIO, manifest: Mapping[str, Any], rows: Iterable[Row])
             packer = zlib.compressobj(strategy=zlib.Z_HUFFMAN_ONLY)  # at least one bit per byte
             packed = packer.compress(frame) + packer.flush()
         if (size := max(len(frame), len(packed))) > FRAME_BYTES_MAX:
-            raise StoreRefused(f"a record takes {size:,} bytes; accepted in a file of rows: {FRAME_BYTES_MAX:,}")
+            raise StoreRefused(f"a record takes {size:,} bytes; a backup or snapshot allows {FRAME_BYTES_MAX:,}")
         put(len(packed).to_bytes(4) + packed)
         put(digest.digest())
 
@@ -92,7 +92,7 @@ class RowReader:
         if file.read(len(MAGIC)) != MAGIC:
             raise StoreRefused(f"{name}: not a Raclette {kind}")
         if (version := int.from_bytes(self._read(4))) != FORMAT:
-            raise StoreRefused(f"{name}: has format {version}; this version reads {FORMAT}: install a newer one")
+            raise StoreRefused(f"{name}: has format {version}; this version reads {FORMAT}: upgrade Raclette")
         try:
             self.manifest: dict[str, Any] = json.loads(self._frame(MANIFEST_BYTES_MAX))
             found_kind = self.manifest["kind"]

@@ -37,7 +37,7 @@ def _workbook_as_csv(data: bytes) -> tuple[str, list[str]]:
     sheets = read_workbook(data)
     if len(sheets) > 1:
         names = listing(quoted(sheet.name) for sheet in sheets)
-        raise TextError(f"has the sheets {names}; accepted: one sheet with values, or CSV")
+        raise TextError(f"has the sheets {names}; keep only one sheet with values, or save that sheet as CSV")
     # Skip comments: rows with a single cell that begins with "# ".
     rows = [row for sheet in sheets for row in sheet.rows if len(row.cells) > 1 or not row.cells[0].startswith("# ")]
     text, line = io.StringIO(), 0

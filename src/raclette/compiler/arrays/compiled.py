@@ -86,7 +86,7 @@ def kind_of(value: Any) -> Kind:
         return Scalar.UNSIGNED if isinstance(value, np.unsignedinteger) else Scalar.SIGNED
     if isinstance(value, float):
         return Scalar.FLOAT
-    raise Misuse(f"compiled code knows no {type(value).__name__} like {value!r}")
+    raise Misuse(f"compiled code does not support this {type(value).__name__} as an argument: {value!r}")
 
 
 def _has_contiguous_rows(array: np.ndarray[Any, Any]) -> bool:

@@ -132,7 +132,7 @@ class Expressions(Flow[Value]):
     def _variable_type(self, value: Value) -> Scalar:
         """Return the type of a variable that is initialised with this value."""
         if not isinstance(value.kind, Scalar):
-            self._fail("a number belongs here")
+            self._fail("expected a number, not an array or a named tuple")
         return value.kind if value.kind in (Scalar.UNSIGNED, Scalar.FLOAT) else Scalar.SIGNED
 
     def _as(self, value: Value, kind: Kind) -> str:
@@ -144,7 +144,7 @@ class Expressions(Flow[Value]):
             return self._is_true(value)
         # A value without parts stands for the target type. This rejects a float as an integer, and mixed signedness.
         if self._common_type(value, Value(kind, ())) is not kind:
-            self._fail("a float where an integer belongs")
+            self._fail("expected an integer, not a float")
         if value.kind is Scalar.TRUTH:
             text = self._named(f"zext i1 {text} to i64")
         return self._named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
@@ -153,7 +153,7 @@ class Expressions(Flow[Value]):
         """Return the common type of the operands."""
         kinds = {self._variable_type(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
         if Scalar.UNSIGNED in kinds and len(kinds) > 1:
-            self._fail("signed and unsigned numbers never mix: say which by np.int64(…) or np.uint64(…)")
+            self._fail("signed and unsigned numbers never mix: convert one with np.int64(…) or np.uint64(…)")
         return Scalar.FLOAT if Scalar.FLOAT in kinds else kinds.pop() if kinds else Scalar.SIGNED
 
     def _values(self, node: ast.expr) -> list[Value]:
@@ -200,7 +200,7 @@ class Expressions(Flow[Value]):
         fields = owner.kind.fields if isinstance(owner.kind, Record) else ()
         names = [name for name, _ in fields]
         if node.attr not in names:
-            self._fail(f"{ast.unparse(node)!r} is no field")
+            self._fail(f"{ast.unparse(node)!r} is not a field of a named tuple")
         position = names.index(node.attr)
         parts = []
         # `index` counts the record's 8-byte slots, starting after the parts of all earlier fields.
@@ -335,7 +335,7 @@ class Expressions(Flow[Value]):
     def _require_bool(self, node: ast.expr) -> str:
         value = self._value(node)
         if value.kind is not Scalar.TRUTH:
-            self._fail(f"{ast.unparse(node)!r} is a number between and, or: say bool(…)")
+            self._fail(f"{ast.unparse(node)!r} is a number, but `and` and `or` need Booleans: use bool(…)")
         return value.parts[0]
 
     def _get_compare(self, node: ast.Compare) -> Value:

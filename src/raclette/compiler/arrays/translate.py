@@ -87,7 +87,7 @@ class _Function(Expressions):
         if self.results is None:
             self.results = tuple(self._variable_type(value) for value in values)
         if len(values) != len(self.results):
-            self._fail(f"{len(values)} results where {len(self.results)} were before")
+            self._fail(f"this return has {len(values)} results, but an earlier one has {len(self.results)}")
         operands = [self._as(value, kind) for value, kind in zip(values, self.results, strict=True)]
         return_type = result_type(self.results)
         if len(operands) > 1:
@@ -132,7 +132,7 @@ class _Function(Expressions):
             self._allocas += [f"  %{name}.at{index} = alloca {type_}" for index, type_ in enumerate(types_of(kind))]
         kind = self._variables[name]
         if kind is Scalar.TRUTH and value.kind is not kind and value.parts[0] not in ("0", "1"):
-            self._fail(f"{name} was true or false before, and would be a number now: begin with int(…)")
+            self._fail(f"{name} is a Boolean and cannot take a number: convert its first value with int(…)")
         parts = (self._as(value, kind),) if isinstance(kind, Scalar) else value.parts
         if not isinstance(kind, Scalar) and kind != value.kind:
             self._fail(f"{name} already has another type")
@@ -149,7 +149,7 @@ class _Function(Expressions):
         bounds = [self._as(self._value(argument), Scalar.SIGNED) for argument in call.args]
         start, stop, step = {1: ["0", *bounds, "1"], 2: [*bounds, "1"], 3: bounds}[len(bounds)]
         if step.startswith("%"):  # an IR name, so not known at compile time
-            self._fail("the step of a range is a constant")
+            self._fail("the step of a range must be a constant")
         slot = self._stack_slot(64)
         self._do(f"store i64 {start}, ptr {slot}")
         test, body, after = (self._new_name(label) for label in ("for", "body", "after"))

@@ -77,7 +77,7 @@ class Expressions(Writer):
 
     def _get_constant(self, node: ast.Constant) -> Value:
         if not isinstance(node.value, int):
-            self._fail(f"{node.value!r} is no integer")
+            self._fail(f"{node.value!r} is not an integer")
         return Value(str(int(node.value)), 0)
 
     def _get_name(self, node: ast.Name) -> Value:
@@ -94,7 +94,7 @@ class Expressions(Writer):
         """Return a record field's pointer, its width in bits, and the record type that it points to, if any."""
         owner = self._value(node.value)
         if owner.record is None or node.attr not in owner.record.fields:
-            self._fail(f"{ast.unparse(node)!r} is no field of a record")
+            self._fail(f"{ast.unparse(node)!r} is not a field of a record")
         field = owner.record.fields[node.attr]
         # `field.target` is the name of a record class, which is looked up in the module that defines the owner.
         target = None if field.target is None else getattr(inspect.getmodule(owner.record), field.target, None)
@@ -108,7 +108,7 @@ class Expressions(Writer):
         if not left.bits and not right.bits:
             return Value(str(_FOLDED[type(operator)](int(left.text), int(right.text))), 0)
         if type(operator) not in _ARITHMETIC:
-            self._fail(f"{type(operator).__name__} is for constants")
+            self._fail(f"{type(operator).__name__} is supported only between constants")
         opcode = _ARITHMETIC[type(operator)]
         bits = left.bits or right.bits
         if bits == 1 and opcode not in ("and", "or", "xor"):
@@ -140,7 +140,7 @@ class Expressions(Writer):
         if not right.bits:
             count = int(right.text)
             if count < 0:
-                self._fail(f"a shift by {count}")
+                self._fail(f"a shift by {count}: the count must not be negative")
             if count < bits:
                 return self._emit(f"{opcode} i{bits} {left.text}, {count}", bits)
             return self._emit(f"ashr i{bits} {left.text}, {bits - 1}", bits) if opcode == "ashr" else Value("0", bits)
@@ -241,7 +241,7 @@ class Expressions(Writer):
         name = node.value.id if isinstance(node.value, ast.Name) else ""
         index = self._constant_int(self._value(node.slice))
         if not 0 <= index < self._lists.get(name, 0):
-            self._fail(f"{ast.unparse(node)!r} is no place in a list")
+            self._fail(f"{ast.unparse(node)!r} is not an element of a list")
         return f"{name}.{index}"
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
@@ -250,7 +250,7 @@ class Expressions(Writer):
             return self._get_name(ast.Name(self._list_variable(node)))
         table = self._static(node.value)
         if not isinstance(table, tuple):
-            self._fail(f"{ast.unparse(node.value)!r} is no table")
+            self._fail(f"{ast.unparse(node.value)!r} is not a table (a module-level tuple of integers)")
         index = self._value(node.slice)
         if not index.bits:
             return Value(str(table[int(index.text)]), 0)

@@ -58,7 +58,7 @@ def translate(modules: Sequence[ModuleType]) -> str:
     # `shared.tables` now has the tables that are needed at run time, which are stored as 64-bit entries. A table that
     # is read only with constant indexes is not among them, and may hold any integers.
     if any(entry >> 64 for table in shared.tables for entry in table):
-        raise KernelError("a table has an entry of more than 64 bits, or below 0, and an index that is no constant")
+        raise KernelError("a table with an entry of more than 64 bits, or below 0, needs constant indexes")
     tables = [
         f"@{name} = internal constant [{len(table)} x i64] [{', '.join(f'i64 {entry}' for entry in table)}]"
         for table, name in shared.tables.items()
@@ -102,7 +102,7 @@ class _Function(Expressions):
         results = self._signature.results
         if node.value is None:
             if results:
-                self._fail(f"{len(results)} results belong here")
+                self._fail(f"this function must return {len(results)} results")
             self._do("ret void")
         elif len(results) == 1:
             value = self._as(self._value(node.value), results[0].bits)
@@ -110,7 +110,7 @@ class _Function(Expressions):
         else:
             parts = node.value.elts if isinstance(node.value, ast.Tuple) else []
             if len(parts) != len(results):
-                self._fail(f"{len(results)} results belong here")
+                self._fail(f"this function must return {len(results)} results")
             # Return several results as a struct, filled field by field. It has no width, so `_emit` gets 0.
             struct_type, struct = result_type(self._signature), "undef"
             for index, (part, kind) in enumerate(zip(parts, results, strict=True)):
@@ -121,10 +121,10 @@ class _Function(Expressions):
 
     def _do_annassign(self, node: ast.AnnAssign) -> None:
         if not isinstance(node.target, ast.Name) or node.value is None:
-            self._fail("a declaration names a variable and gives it a value")
+            self._fail("a declaration must name a variable and give it a value")
         kind = kind_of(self._module, node.annotation)
         if kind is None:
-            self._fail(f"{ast.unparse(node.annotation)!r} is no kernel type")
+            self._fail(f"{ast.unparse(node.annotation)!r} is not a kernel type")
         self._assign_name(node.target.id, self._value(node.value), kind)
 
     def _do_assign(self, node: ast.Assign) -> None:
@@ -159,7 +159,7 @@ class _Function(Expressions):
             values = [self._value(part) for part in source.elts]
         else:
             if not isinstance(source, ast.Call):
-                self._fail("several variables take the results of a call")
+                self._fail("an assignment to several variables needs a tuple or a call")
             values = self._call(source)
         if len(values) != len(target.elts):
             self._fail(f"{len(values)} values for {len(target.elts)} variables")
@@ -208,7 +208,7 @@ class _Function(Expressions):
     def _unroll(self, node: ast.For, name: str, count: int) -> None:
         """Translate `for name in unrolled(count)`: repeat the body, each time with `name` as another constant."""
         if name != "_" and (name in self._variables or self._static(node.target) is not None):
-            self._fail(f"{name} has a value already, and would have it again after the loop")
+            self._fail(f"{name} has a value already; give the unrolled loop's variable a new name")
         if name in self._constants:
             self._fail(f"{name} is a constant here")
         after = self._new_name("after")
@@ -257,7 +257,7 @@ class _Function(Expressions):
                 default_body = case.body
                 continue
             if (number := max(numbers, default=0)) >> subject.bits or min(numbers, default=0) < 0:
-                self._fail(f"a case for {number}, which no number of {subject.bits} bits is")
+                self._fail(f"the case for {number} does not fit an unsigned number of {subject.bits} bits")
             label = self._new_name("case")
             targets = dict.fromkeys(numbers, label) | targets  # an earlier case for the same number wins
             bodies.append((label, case.body))

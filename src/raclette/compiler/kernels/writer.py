@@ -141,7 +141,7 @@ class Writer(Flow[Value]):
 
     def _constant_int(self, value: Value) -> int:
         if value.bits:
-            self._fail("a constant belongs here")
+            self._fail("expected a constant")
         return int(value.text)
 
     def _as(self, value: Value, bits: int) -> Value:
@@ -149,7 +149,7 @@ class Writer(Flow[Value]):
         if value.bits == bits:
             return value
         if value.bits:
-            self._fail(f"{value.bits} bits where {bits} belong: convert it with u{bits}(…)")
+            self._fail(f"expected {bits} bits, not {value.bits}: convert it with u{bits}(…)")
         number = int(value.text)
         # A negative constant is allowed, and stands for its two's complement.
         if not -(1 << (bits - 1)) <= number < 1 << bits:

@@ -147,7 +147,7 @@ def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
 def _read_voters(item: Item) -> tuple[bytes, ...]:
     voters = tuple(as_bytes(voter, ADDRESS_BYTES) for voter in as_list(item))
     if len(voters) > VOTERS_PER_ACTION_MAX:
-        raise Refused("bad-action", f"poll: {len(voters)} voters; accepted are {VOTERS_PER_ACTION_MAX}")
+        raise Refused("bad-action", f"poll: {len(voters)} voters at once; accepted: up to {VOTERS_PER_ACTION_MAX}")
     if len(set(voters)) < len(voters):
         raise Refused("bad-action", "poll: a voter appears twice")
     return voters
@@ -161,7 +161,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
     if to == PERMISSIONS_ADDRESS:  # a grant or revocation of permissions
         return gas
     if to != POLL_ADDRESS:
-        raise Refused("no-money", f"the poll ledger has ballots only, for 0x{POLL_ADDRESS.hex()}")
+        raise Refused("no-money", f"the poll ledger has no payments; send ballots to 0x{POLL_ADDRESS.hex()}")
     action = decode_action(data, bytes(ADDRESS_BYTES))  # the gas does not depend on the sender
     if isinstance(action, SecretAction):
         return gas + secret_gas(action)

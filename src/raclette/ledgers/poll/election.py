@@ -92,9 +92,11 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
         check_choices(election.choices)
     unit, end_max = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
     if not 0 <= election.opens < election.closes <= end_max:
-        raise Refused("bad-election", f"it opens at {unit} {election.opens} and closes at {election.closes}")
+        rule = f"an election must close after it opens, and by {unit} {end_max}"
+        raise Refused("bad-election", f"it opens at {unit} {election.opens} and closes at {election.closes}; {rule}")
     if election.reveals and not election.closes < election.reveals <= end_max:
-        raise Refused("bad-election", f"it closes at {unit} {election.closes} and reveals end at {election.reveals}")
+        problem = f"it closes at {unit} {election.closes} and reveals end at {election.reveals}"
+        raise Refused("bad-election", f"{problem}; revealing must end after voting, and by {unit} {end_max}")
     return election
 
 
@@ -113,11 +115,11 @@ def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
 def check_text(text: bytes, most: int, what: str) -> None:
     """Raise Refused unless `text` is one line of UTF-8 with 1 to `most` bytes."""
     if not 0 < len(text) <= most:
-        raise Refused("bad-election", f"{what} has 1 to {most} bytes, not {len(text)}")
+        raise Refused("bad-election", f"{what} must have 1 to {most} bytes, not {len(text)}")
     decoded = text.decode(errors="replace")
     # `STEERING` matches control and bidirectional override characters. Invalid UTF-8 fails the round trip.
     if STEERING.search(decoded) or decoded.encode() != text:
-        raise Refused("bad-election", f"{what} is one line of text, not {decoded!r:.80}")
+        raise Refused("bad-election", f"{what} must be one line of text, not {decoded!r:.80}")
 
 
 def check_letters(election: Election) -> None:
@@ -128,7 +130,7 @@ def check_letters(election: Election) -> None:
     """
     for text in (election.question, *election.choices):
         if not text.decode().isprintable():
-            raise Refused("bad-election", f"{text.decode()!r} has characters that this chain does not take")
+            raise Refused("bad-election", f"{text.decode()!r} has characters that this chain does not allow")
 
 
 def commitment(chain_id: int, election: bytes, voter: bytes, choice: int, salt: bytes) -> bytes:

@@ -67,7 +67,7 @@ def find_obstacle(
         return _cannot_enrol(action, election, sender, state, position)
     ballot = read_ballot(election.name, sender, state)
     if ballot is None:
-        return "not-enrolled", f"{checksum_address(sender)} is no voter of {election.name.decode()}"
+        return "not-enrolled", f"{checksum_address(sender)} is not a voter of {election.name.decode()}"
     match action:
         case Vote() | Commit():
             return _cannot_vote(action, election, ballot, sender, position)
@@ -96,7 +96,7 @@ def _find_election(name: bytes, state: StateReader) -> Election | None:
     That key is one byte and the name, so with a name of 19 bytes it can equal an address. So can the key of the tally.
     """
     if is_in_address(name, state):
-        raise Refused("no-election", f"{quoted(name)} is a part of an account's address, and no election")
+        raise Refused("no-election", f"{quoted(name)} cannot name an election: it is part of an account's address")
     return read_election(name, state)
 
 
@@ -112,7 +112,7 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
         # From version 2 of the genesis parameter `rules`, a tally cannot overwrite an account, and the limit on
         # elections applies to each organiser instead of the whole chain.
         if is_tally_in_address(name, state):
-            return "no-election", f"an account stands where the tally of {quoted(name)} would be: choose another name"
+            return "no-election", f"the tally of {quoted(name)} would overwrite an account: choose another name"
         if count_unclosed(sender, height, state) >= ELECTIONS_MAX:
             message = (
                 f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, which is the limit"
@@ -144,7 +144,7 @@ def _cannot_reveal(
     if ballot.standing != COMMITTED:
         if ballot.standing == REVEALED:
             return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has revealed its vote in {name}"
-        return "nothing-to-reveal", f"{checksum_address(sender)} has committed to nothing in {name}"
+        return "nothing-to-reveal", f"{checksum_address(sender)} has no sealed vote to reveal in {name}"
     if action.choice >= len(election.choices):
         return "unknown-choice", f"{name} has no choice {action.choice}"
     if commitment(chain_id, election.name, sender, action.choice, action.salt) != ballot.held:
@@ -158,7 +158,7 @@ def _wrong_phase(election: Election, position: int, wanted: str) -> tuple[str, s
     if phase == wanted:
         return None
     if phase == PENDING:
-        return "election-pending", f"{election.name.decode()} opens at height {election.opens}; this is {position}"
+        return "election-pending", f"{election.name.decode()} opens at height {election.opens}; now it is {position}"
     if phase == CLOSED or wanted == VOTING:
         when = "" if election.is_timed else f" at height {position}"
         return ("election-closed", f"it is too late{when}: {election.name.decode()} is {phase}")

@@ -176,7 +176,9 @@ class Poll(Accounts):
     def read(self, detail: EthereumTransaction, sender: bytes) -> Action | SecretAction:
         """Decode a transaction's action. Raises Refused if it is malformed, or the chain's parameters forbid it."""
         if detail.to != POLL_ADDRESS:
-            raise Refused("no-money", f"the poll ledger has ballots only, for {checksum_address(POLL_ADDRESS)}")
+            raise Refused(
+                "no-money", f"the poll ledger has no payments; send ballots to {checksum_address(POLL_ADDRESS)}"
+            )
         action = decode_action(detail.data, sender)
         if isinstance(action, SecretAction) and not self._has_secret_ballots:
             raise Refused("bad-action", "poll: secret ballots need a genesis with secretBallots and rules 3")
@@ -326,7 +328,7 @@ class Poll(Accounts):
         """
         record = state.get(context.beneficiary) if context.reward else None
         if record is not None and is_of_election(context.beneficiary, record):
-            raise InvalidBlock("beneficiary", f"{checksum_address(context.beneficiary)} is an election, and no account")
+            raise InvalidBlock("beneficiary", f"{checksum_address(context.beneficiary)} is an election, not an account")
         super().reward(context, state)
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:

@@ -180,7 +180,7 @@ def text(item: Item) -> str:
     try:
         return as_bytes(item).decode()
     except UnicodeDecodeError:
-        raise DecodeError("text", f"{item!r:.60} is no UTF-8") from None
+        raise DecodeError("text", f"{item!r:.60} is not UTF-8") from None
 
 
 def _flag(item: Item) -> bool:
@@ -308,10 +308,10 @@ def _check_announcement(action: Announce) -> None:
         # check such an election, which opens at time 0, has no reveal phase (0) and no organiser (b"").
         check_election(Election(action.name, _utf8(question.text), answers, 0, action.closes, 0, b"", is_timed=True))
         # A voter selects `least` to `most` answers. `size` counts the answers, and the blank option if there is one.
-        _check_range(f"the most answers to {question.text!r}", question.most, 1, len(answers))
-        _check_range(f"the least answers to {question.text!r}", question.least, 0, question.most)
+        _check_range(f"the maximum number of answers to {question.text!r}", question.most, 1, len(answers))
+        _check_range(f"the minimum number of answers to {question.text!r}", question.least, 0, question.most)
     _check_range("the number of all answers", sum(question.size for question in action.questions), 2, CIPHERTEXTS_MAX)
-    _check_range("the minimum of ballots", action.minimum, 1, WEIGHT_MAX)
+    _check_range("the minimum number of ballots", action.minimum, 1, WEIGHT_MAX)
 
 
 def _check_trustees(threshold: int, trustees: Sequence[tuple[str, bytes]]) -> None:

@@ -152,7 +152,7 @@ def _examine_announcement(action: Announce, sender: bytes, state: StateReader) -
     if exists(action.name, state) or read_election(action.name, state) is not None:
         raise Refused("election-exists", f"there is an election {name} already")
     if action.closes <= (time := read_time(state)):
-        raise Refused("election-closed", f"{name} would close at time {action.closes}, and the chain's is {time}")
+        raise Refused("election-closed", f"{name} would close at time {action.closes}, but it is already {time}")
 
 
 def _examine_cancellation(records: Records) -> None:
@@ -164,7 +164,9 @@ def _examine_cancellation(records: Records) -> None:
 
 def _require_unused(account: bytes, records: Records) -> None:
     if _ballots_of(account, records):
-        raise Refused("link-used", f"{checksum_address(account)} has voted in {records.name.decode()}; its link stays")
+        raise Refused(
+            "link-used", f"{checksum_address(account)} has voted in {records.name.decode()}, so its link must stay"
+        )
 
 
 def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend, records: Records) -> None:
@@ -176,7 +178,7 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
         case Invite(_, voters):  # SEC-10
             new_links = [account for account, _ in voters]
             if (weight := progress.weight + sum(weight for _, weight in voters)) > WEIGHT_MAX:
-                raise Refused("too-much-weight", f"the weights of {name} would be {weight}; accepted: {WEIGHT_MAX}")
+                raise Refused("too-much-weight", f"{name} would have weight {weight}; the limit is {WEIGHT_MAX}")
         case Replace(_, links):  # SEC-11
             new_links = [account for _, account in links]
             for old, _ in links:
@@ -193,7 +195,7 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
                 raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
         case Close():  # SEC-17
             if progress.voted < (minimum := records.terms().announced.minimum):
-                raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots; it can close from {minimum}")
+                raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots, but needs {minimum} to close")
         case _:
             assert_never(action)
     for account in new_links:
@@ -205,7 +207,7 @@ def _ballots_of(account: bytes, records: Records) -> int:
     """Return how many ballots a link has cast. Raises Refused if the link is unknown, removed or replaced."""
     voter, name = records.voter(account), records.name.decode()
     if voter is None:
-        raise Refused("not-enrolled", f"{checksum_address(account)} is no voter of {name}")
+        raise Refused("not-enrolled", f"{checksum_address(account)} is not a voter of {name}")
     if voter.removed:
         raise Refused("link-removed", f"the organiser of {name} has removed the link {checksum_address(account)}")
     if not voter.weight:
@@ -225,10 +227,11 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
     _require_phase(records, CEREMONY)
     attempt, ceremony = records.committee().attempt, records.ceremony()
     if (action.attempt, action.round) != (attempt, ceremony.round):
-        detail = f"this is round {action.round} of attempt {action.attempt}; accepted: {ceremony.round} of {attempt}"
+        expected = f"round {ceremony.round} of attempt {attempt}"
+        detail = f"this message is for round {action.round} of attempt {action.attempt}; expected {expected}"
         raise Refused("wrong-round", detail)
     if ceremony.messages[action.round - 1][action.trustee - 1]:
-        raise Refused("wrong-round", f"trustee {action.trustee} has sent its message of round {action.round}")
+        raise Refused("wrong-round", f"trustee {action.trustee} has already sent its message of round {action.round}")
     if action.round > 1 and action.account != sender:
         raise Refused("bad-action", f"only round 1 changes a trustee's account, and this is round {action.round}")
     if action.message in ceremony.messages[action.round - 1]:
@@ -268,7 +271,7 @@ def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> Pro
     _require_trustee(action.trustee, sender, records)
     _require_phase(records, CLOSED)
     if records.get("decryption", action.trustee):
-        raise Refused("duplicate-decryption", f"trustee {action.trustee} has decrypted {action.name.decode()}")
+        raise Refused("duplicate-decryption", f"trustee {action.trustee} already decrypted {action.name.decode()}")
     key = verification_keys(records.ceremony())[action.trustee - 1]
     return ProofCheck(claims.decryption_holds, (records.get("election").decode(), records.get("sum"), key, action))
 
