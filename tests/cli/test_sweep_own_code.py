@@ -36,7 +36,7 @@ JOURNAL, PLAN = Path("sweep-mine/rows.jsonl"), Path("sweep-mine/sweep.json")
 
 def restart() -> None:
     """Forget the loaded code, as a new process would."""
-    for cached in (extensions._read, extensions._run):
+    for cached in (extensions._load_if_extension, extensions._run):
         cached.cache_clear()
     sys.modules.pop("own_helper", None)
     user_imports.reached.clear()

@@ -31,7 +31,7 @@ from raclette.ledgers.poll import (
 )
 from raclette.ledgers.poll.actions import decode_action, gas_for
 from raclette.ledgers.poll.limits import CHOICES_MAX, VOTERS_PER_ACTION_MAX
-from raclette.ledgers.poll.lookalikes import look_of
+from raclette.ledgers.poll.lookalikes import visual_form
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.rlp import encode
@@ -520,7 +520,7 @@ def test_choices_of_other_scripts_ligatures_and_signs_look_the_same() -> None:
         ("O\u2019Hara", "O'Hara"),
         ("\u217c", "l"),
     ):
-        assert look_of(one) == look_of(other)
+        assert visual_form(one) == visual_form(other)
 
 
 def test_poll_tells_choices_apart_that_look_different() -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
 from raclette.chain.transaction import sign_transaction
-from raclette.compiler.machine_code import SWITCH, MachineCode, disable_compiled_code, is_kept, why_unavailable
+from raclette.compiler.machine_code import SWITCH, MachineCode, disable_compiled_code, is_cached, why_unavailable
 from raclette.deploy.ports import free_port
 from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.bank.samples import sample_key
@@ -141,7 +141,7 @@ def test_disabled_code_is_not_loaded_from_the_cache(tmp_path: Path, monkeypatch:
     with pytest.raises(CodeUnavailable, match="disabled"):
         MachineCode("five", five, lambda: five, tmp_path)
     with pytest.raises(CodeUnavailable, match="disabled"):
-        is_kept("five", five, tmp_path)
+        is_cached("five", five, tmp_path)
 
 
 @pytest.mark.parametrize("value", ["t", "Y", " TRUE", "on", "1", "f", "n", "off", "0", '"false"'])

@@ -191,11 +191,11 @@ def first_of(row: Any) -> Any:
 def test_slow_work_notice_appears_once_and_only_after_a_delay(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(slow_work_notice, "_said", slow_work_notice.Event())
+    monkeypatch.setattr(slow_work_notice, "_silenced", slow_work_notice.Event())
     with slow_work_notice.explained("in a hurry"):
         pass
-    monkeypatch.setattr(slow_work_notice, "NOTICED_S", 0)
+    monkeypatch.setattr(slow_work_notice, "NOTICE_DELAY_S", 0)
     for _ in range(2):
         with slow_work_notice.explained("compiling"):
-            assert slow_work_notice._said.wait(20)
+            assert slow_work_notice._silenced.wait(20)
     assert capsys.readouterr() == ("", "raclette: compiling\n")

@@ -8,7 +8,7 @@ from threading import Thread
 import pytest
 
 from raclette.compiler.kernels.translate import identity
-from raclette.compiler.machine_code import MachineCode, is_kept
+from raclette.compiler.machine_code import MachineCode, is_cached
 from raclette.primitives.kernel import keccak
 
 FIVE = "define i64 @five() { ret i64 5 }"
@@ -31,10 +31,10 @@ def test_concurrent_start_waits_for_the_first_compilation_and_reuses_it(tmp_path
 
 def test_damaged_code_does_not_count_as_kept(tmp_path: Path) -> None:
     MachineCode("five", FIVE, lambda: FIVE, tmp_path)
-    assert is_kept("five", FIVE, tmp_path)
+    assert is_cached("five", FIVE, tmp_path)
     (kept,) = tmp_path.glob("five-*.o")
     kept.write_bytes(b"")
-    assert not is_kept("five", FIVE, tmp_path)
+    assert not is_cached("five", FIVE, tmp_path)
 
 
 def test_lock_ends_though_a_forked_process_has_its_file_open(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -78,7 +78,7 @@ def test_reader_keeps_files_that_the_writer_deletes(
     def refuse(*_: object) -> None:
         raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
 
-    monkeypatch.setattr(view, "_HELD", tmp_path / "absent")
+    monkeypatch.setattr(view, "_PROC_FDS", tmp_path / "absent")
     if "links" in lacks:
         monkeypatch.setattr(os, "link", refuse)
     for key in (b"a", b"b"):

@@ -8,27 +8,27 @@ library creates an object per hash.
 from raclette.chain import transaction, transfer_kernel
 from raclette.chain.trie import subtree_kernel
 from raclette.chain.trie import subtrees as subtrees
-from raclette.compiler.bytes_code import BytesFunction, Wanted, bytes_functions
+from raclette.compiler.bytes_code import BytesFunction, Export, bytes_functions
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
 
 # The kernel functions to compile: name, number of arguments, and the result's largest size in bytes if that is fixed.
 _WANTED = (
-    Wanted("keccak256", 1, most=32),
-    Wanted("read_transfer", 1, most=transfer_kernel.ANSWER_BYTES),
+    Export("keccak256", 1, most=32),
+    Export("read_transfer", 1, most=transfer_kernel.ANSWER_BYTES),
     # Operations on encoded subtrees of the state trie, in the order of the fields of `SubtreeOperations`.
-    Wanted("first_of", 1),
-    Wanted("kind_of", 1, most=1),
-    Wanted("ref_of", 1, most=33),
-    Wanted("encode_leaf", 2),
-    Wanted("kid_at", 2),
-    Wanted("put_value", 4),
-    Wanted("settle", 1),
-    Wanted("differing", 2, most=16),
-    Wanted("renewed", 2),
-    Wanted("ref_at", 2),
-    Wanted("put_ref", 3),
+    Export("first_of", 1),
+    Export("kind_of", 1, most=1),
+    Export("ref_of", 1, most=33),
+    Export("encode_leaf", 2),
+    Export("kid_at", 2),
+    Export("put_value", 4),
+    Export("settle", 1),
+    Export("differing", 2, most=16),
+    Export("renewed", 2),
+    Export("ref_at", 2),
+    Export("put_ref", 3),
 )
 
 

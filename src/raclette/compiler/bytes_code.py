@@ -16,7 +16,7 @@ from raclette.compiler.machine_code import MachineCode, load_llvm
 BytesFunction: TypeAlias = Callable[..., bytes]
 
 # Without a fixed maximum size, the result's buffer is this much larger than all arguments together.
-ROOM_BYTES = 32
+EXTRA_RESULT_BYTES = 32
 # The functions of Python's C API that the wrappers call.
 _DECLARED = {
     "PyBytes_AsString": "ptr (ptr)",
@@ -29,10 +29,10 @@ _DECLARED = {
 }
 
 
-class Wanted(NamedTuple):
+class Export(NamedTuple):
     """A kernel function to wrap: its name, its number of byte strings, and its maximum result size.
 
-    `most` is that size in bytes. If it is 0, the result may be ROOM_BYTES longer than all arguments together.
+    `most` is that size in bytes. If it is 0, the result may be EXTRA_RESULT_BYTES longer than all arguments together.
     """
 
     name: str
@@ -40,7 +40,7 @@ class Wanted(NamedTuple):
     most: int = 0
 
 
-def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Wanted]) -> list[BytesFunction]:
+def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Export]) -> list[BytesFunction]:
     """Return the wanted functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
     llvm, declarations = load_llvm(), []
     for function, signature in _DECLARED.items():
@@ -55,7 +55,7 @@ def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[W
     return [code.builtin(f"enter.{export.name}") for export in wanted]
 
 
-def _wrapper_ir(wanted: Wanted) -> str:
+def _wrapper_ir(wanted: Export) -> str:
     """Return the IR of a `METH_FASTCALL` wrapper that unpacks the arguments and builds the result.
 
     In the IR, `%given` is the array of the `%count` Python arguments, and `%answer` is the result object. The stack
@@ -83,7 +83,7 @@ def _wrapper_ir(wanted: Wanted) -> str:
             f"%address.{index} = ptrtoint ptr %text.{index} to i64",
         ]
     # Sum up the buffer's size, allocate it, call the kernel, and shrink the buffer to the result.
-    lines.append(f"%most.0 = add i64 {wanted.most or ROOM_BYTES}, 0")
+    lines.append(f"%most.0 = add i64 {wanted.most or EXTRA_RESULT_BYTES}, 0")
     for index in indexes:
         lines.append(f"%most.{index + 1} = add i64 %most.{index}, {0 if wanted.most else f'%size.{index}'}")
     arguments = ", ".join(f"i64 %address.{index}, i64 %size.{index}" for index in indexes)

@@ -36,7 +36,7 @@ from raclette.primitives.errors import StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Table
 from raclette.store.database import open_existing
-from raclette.store.failures import refusal_in
+from raclette.store.failures import system_cause
 from raclette.store.files import follow_link, make_folder, move_file, move_folder, private, temporary_in, visible
 from raclette.store.locks import folder_locked
 from raclette.store.rocks import RocksStore
@@ -195,8 +195,8 @@ def explain_os_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except (OSError, StoreRefused) as error:
-        # `refusal_in` returns the system's cause, such as a full disk, with advice; None for any other error.
-        cause = refusal_in(error) or (error.strerror if isinstance(error, OSError) else None)
+        # `system_cause` returns the system's cause, such as a full disk, with advice; None for any other error.
+        cause = system_cause(error) or (error.strerror if isinstance(error, OSError) else None)
         if cause is None:
             raise
         raise StoreRefused(f"{path}: {cause}; existing data is unchanged") from error

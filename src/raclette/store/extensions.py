@@ -78,7 +78,7 @@ def find(kind: Kind, name: str) -> ModuleType | None:
         # Prefer the program's own copy of the module, so that the file does not run twice.
         if module := _imported_by_program(kind, file, name):
             return module
-        if module := _read(kind, file, name):
+        if module := _load_if_extension(kind, file, name):
             _make_current(module)
             return module
     return None
@@ -276,7 +276,7 @@ def _imported_by_program(kind: Kind, file: Path, name: str) -> ModuleType | None
 
 
 @cache
-def _read(kind: Kind, file: Path, name: str) -> ModuleType | None:
+def _load_if_extension(kind: Kind, file: Path, name: str) -> ModuleType | None:
     """Load the module if it defines the factory function, else return None. Raises ConfigError."""
     return _run(file, name) if kind.maker in _top_level_names(file) else None
 

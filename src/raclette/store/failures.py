@@ -31,7 +31,7 @@ _UNHARMED = "The database is not damaged: keep it, and start again once the caus
 
 def store_failure(where: str, error: Exception | str) -> RacletteError:
     """Return StoreDamaged or StoreRefused for a RocksDB or system error at `where`."""
-    refusal = refusal_in(error)
+    refusal = system_cause(error)
     if refusal is not None:
         return StoreRefused(f"{where}: {refusal}. {_UNHARMED}", may_pass=True)
     text = str(error)
@@ -42,11 +42,11 @@ def store_failure(where: str, error: Exception | str) -> RacletteError:
 
 def refused_opening(database: Path, error: OSError) -> StoreRefused:
     """Return the error for a database whose folder the system does not let the process write."""
-    refusal = refusal_in(error)
+    refusal = system_cause(error)
     return StoreRefused(f"{database}: {refusal or error.strerror or error}", may_pass=refusal is not None)
 
 
-def refusal_in(error: Exception | str) -> str | None:
+def system_cause(error: Exception | str) -> str | None:
     """Return the operating-system cause of an error with advice, or None if it has none."""
     text = str(error)
     return next((advice for number, advice in _REFUSALS.items() if _mentions_errno(text, number)), None)

@@ -27,7 +27,7 @@ def manifest_of(folder: Path, current: bytes) -> Path:
     return folder / (os.fsdecode(current.strip(b"\0\n")) or "CURRENT")
 
 
-def wrong_length(manifest: bytes) -> int | None:
+def find_corrupt_length(manifest: bytes) -> int | None:
     """Return the offset of a complete record whose length reaches beyond the manifest, or None."""
     position, size = 0, len(manifest)
     while position + PIECE.size <= size:

@@ -1,7 +1,7 @@
 """The on-disk store: RocksDB through rocksdict, with one column family per table.
 
 `write` appends to the write-ahead log, and `sync` fsyncs it. Workarounds for rocksdict 0.3.29:
-- Its build for macOS lacks F_FULLFSYNC, so `SyncedNote.advance` empties the drive's cache.
+- Its build for macOS lacks F_FULLFSYNC, so `SyncNoteWriter.advance` empties the drive's cache.
 - `items()` stops silently at a damaged block, so scans use the raw iterator and check its status.
 - Snapshot iterators show later writes, so a snapshot creates its iterators up front.
 - Any reference to the database keeps it locked, so `close` releases every scan and snapshot.
@@ -23,11 +23,11 @@ from rocksdict import DbClosedError, Rdict, WriteBatch
 
 from raclette.primitives.errors import Misuse, RacletteError, StoreRefused
 from raclette.store.contract import Batch, Reader, Table
-from raclette.store.counts import CountsFile, KeptCounts, TableCounts, read_counts
+from raclette.store.counts import CountsFile, DatabaseCounts, TableCounts, read_counts
 from raclette.store.failures import refused_opening, store_failure
 from raclette.store.files import make_folder, make_private
 from raclette.store.recovery import open_to_read, open_to_write
-from raclette.store.synced import SyncedNote
+from raclette.store.synced import SyncNoteWriter
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.view import View
 
@@ -40,7 +40,7 @@ class RocksStore:
 
     `read_only` needs only read permission and works beside a writer, seeing its earlier writes. `options` apply to new
     files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` has each table's reads and
-    writes since this opening. The method `wrong` converts rocksdict's exceptions into Raclette's.
+    writes since this opening. The method `convert_error` converts rocksdict's exceptions into Raclette's.
 
     Raises StoreRefused (locked, written by a newer version, missing, or a system error), StoreDamaged.
     """
@@ -55,7 +55,7 @@ class RocksStore:
         # off to save time, and calls `save_counts` itself.
         self.sync_saves_counts = True
         self._view: View | None = None
-        self._note: SyncedNote | None = None
+        self._note: SyncNoteWriter | None = None
         self._counts_file: CountsFile | None = None
         self._db = self._open_to_read() if read_only else self._open_to_write()
         # rocksdict has two objects per column family: one for reading, and a handle that names it in a write batch.
@@ -79,7 +79,7 @@ class RocksStore:
             make_private(self.path)
             with _OPENING:
                 native, self.dropped_bytes = open_to_write(self.path, self.options)
-                self._note = SyncedNote(self.path, native.latest_sequence_number())
+                self._note = SyncNoteWriter(self.path, native.latest_sequence_number())
             self._counts_file = CountsFile(self.path, self.counts)
         except OSError as error:
             raise refused_opening(self.path, error) from error
@@ -89,7 +89,7 @@ class RocksStore:
         try:
             value: bytes | None = self._tables[table].get(key)
         except Exception as error:
-            raise self.wrong(error, table, key) from error
+            raise self.convert_error(error, table, key) from error
         # `TableCounts.count_read` is inlined here, since the call would add 5 % to a lookup.
         counts = self.counts[table]
         counts.reads += 1
@@ -104,7 +104,7 @@ class RocksStore:
         try:
             values: list[bytes | None] = self._tables[table].get(keys)
         except Exception as error:
-            raise self.wrong(error, table) from error
+            raise self.convert_error(error, table) from error
         self.counts[table].count_reads(values)
         return values
 
@@ -118,7 +118,7 @@ class RocksStore:
         try:
             cursor = _Cursor(self, table, self._tables[table].iter())
         except Exception as error:
-            raise self.wrong(error, table) from error
+            raise self.convert_error(error, table) from error
         self._readers.add(cursor)
         return cursor
 
@@ -145,7 +145,7 @@ class RocksStore:
         try:
             self._db.write(native)
         except Exception as error:
-            raise self.wrong(error) from error
+            raise self.convert_error(error) from error
         for table, writes, deletes, size in runs:
             self.counts[table].count_writes(writes, deletes, size)
 
@@ -157,7 +157,7 @@ class RocksStore:
             if self._note is not None:
                 self._note.advance(last)
         except Exception as error:
-            raise self.wrong(error) from error
+            raise self.convert_error(error) from error
         if self.sync_saves_counts:
             self.save_counts()
 
@@ -171,17 +171,17 @@ class RocksStore:
         try:
             self._tables[table].compact_range(start, stop)
         except Exception as error:
-            raise self.wrong(error, table) from error
+            raise self.convert_error(error, table) from error
 
     def save_counts(self) -> None:
         """Write the counters for `raclette db stats`, as `sync` and `close` do. Thread-safe."""
         if self._counts_file is not None:
             self._counts_file.save()
 
-    def counted(self) -> KeptCounts | None:
+    def counted(self) -> DatabaseCounts | None:
         """Return this store's counters or, if read-only, those of the last writer; None if unknown."""
         if self._counts_file is not None:
-            return KeptCounts(self._counts_file.since, self.counts)
+            return DatabaseCounts(self._counts_file.since, self.counts)
         return read_counts(self.path)
 
     @property
@@ -194,7 +194,7 @@ class RocksStore:
         try:
             sources = {table: source.snapshot() for table, source in self._tables.items()}
         except Exception as error:
-            raise self.wrong(error) from error
+            raise self.convert_error(error) from error
         snapshot = _Snapshot(self, sources, {table: self.cursor(table) for table in Table})
         self._readers.add(snapshot)
         return snapshot
@@ -219,8 +219,8 @@ class RocksStore:
         if self._counts_file is not None:
             self._counts_file.save()
             self._counts_file.close()
-        # Convert the error before setting `_closed`, after which `wrong` reports only that the store is closed.
-        first_error = self.wrong(errors[0]) if errors else None
+        # Convert the error before setting `_closed`, after which `convert_error` reports only that the store is closed.
+        first_error = self.convert_error(errors[0]) if errors else None
         self._closed = True
         if first_error is not None and not failed_earlier:
             raise first_error from errors[0]
@@ -229,7 +229,7 @@ class RocksStore:
         """Return a table's RocksDB property, or an empty string."""
         return self._tables[table].property_value(name) or ""
 
-    def wrong(self, error: Exception, table: Table | None = None, key: bytes | None = None) -> RacletteError:
+    def convert_error(self, error: Exception, table: Table | None = None, key: bytes | None = None) -> RacletteError:
         """Convert a rocksdict exception into a Raclette error with path, table and key."""
         where = str(self.path) if table is None else f"{self.path}, table {table.value}"
         if key is not None:
@@ -317,7 +317,7 @@ class _Scan:
         try:
             native.status()
         except Exception as error:
-            raise self._cursor.store.wrong(error, self._cursor.table) from error
+            raise self._cursor.store.convert_error(error, self._cursor.table) from error
 
 
 class _Snapshot:
@@ -335,7 +335,7 @@ class _Snapshot:
             if str(error) == "key not found":
                 self._store.counts[table].count_read(None)
                 return None
-            raise self._store.wrong(error, table, key) from error
+            raise self._store.convert_error(error, table, key) from error
         self._store.counts[table].count_read(value)
         return value
 

@@ -53,7 +53,7 @@ def number_of(log: Path) -> int:
     return int(log.stem)
 
 
-def follow(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> LogEnd:
+def find_log_end(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> LogEnd:
     """Return where the consecutive records of `logs` (at least one file, oldest first) end.
 
     `before` is the sequence number that precedes the first record, if known. Reading also stops at a record that begins
@@ -102,25 +102,25 @@ def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
         position = end
 
 
-def kept_parts(logs: Sequence[Path], ending: LogEnd) -> Mapping[Path, int | None]:
+def bytes_to_keep(logs: Sequence[Path], ending: LogEnd) -> Mapping[Path, int | None]:
     """Return the bytes to keep of each log up to `ending` (None: all), omitting later logs."""
     last = number_of(ending.log)
     return {log: ending.offset if log == ending.log else None for log in logs if number_of(log) <= last}
 
 
-def torn(data: bytes) -> bytes:
+def with_torn_record(data: bytes) -> bytes:
     """Append an unfinished record to log data, so that RocksDB sees a truncation and checks its tables against it."""
     left = BLOCK_BYTES - len(data) % BLOCK_BYTES
     # Pad the block if no header fits, then add a header that announces 0xFFFF bytes, of which none follow.
     return data + bytes(left if left < PIECE.size else 0) + PIECE.pack(0, 0xFFFF, _FULL)
 
 
-def cut(logs: Sequence[Path], ending: LogEnd) -> int:
+def truncate_logs(logs: Sequence[Path], ending: LogEnd) -> int:
     """Truncate the logs at `ending`, and return the number of dropped bytes.
 
     The newest logs are deleted first, so that a crash in between leaves no gap.
     """
-    kept, dropped_bytes = kept_parts(logs, ending), 0
+    kept, dropped_bytes = bytes_to_keep(logs, ending), 0
     for log in reversed(logs):
         size = log.stat().st_size
         if log not in kept:

@@ -100,8 +100,8 @@ def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[An
 
     def write_ir() -> str:
         program = Program()
-        # `add` translates the function and its callees; `whole_program` adds the wrapper that Python calls.
-        return entry.whole_program(program, program.add(function, kinds, is_inner=False), kinds)
+        # `add` translates the function and its callees; `program_ir` adds the wrapper that Python calls.
+        return entry.program_ir(program, program.add(function, kinds, is_internal=False), kinds)
 
     llvm = load_llvm()
     # Give LLVM the addresses of the C API functions that the wrapper calls, and of the integer types that it checks

@@ -61,7 +61,7 @@ class Value(NamedTuple):
     parts: tuple[str, ...]
 
 
-class Made(NamedTuple):
+class Translated(NamedTuple):
     """A function that has been translated: its name in the IR, and the types of its results."""
 
     name: str
@@ -72,7 +72,7 @@ _FLOAT_OPCODES = {ast.Add: "fadd", ast.Sub: "fsub", ast.Mult: "fmul", ast.Div: "
 _PREDICATES = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge"}
 
 
-def types_of(kind: Kind) -> list[str]:
+def llvm_types(kind: Kind) -> list[str]:
     """Return the LLVM types of a value's parts."""
     if isinstance(kind, Array):
         return ["ptr", *["i64"] * max(2 * kind.dimensions - 1, 0)]
@@ -81,7 +81,7 @@ def types_of(kind: Kind) -> list[str]:
 
 def result_type(results: tuple[Scalar, ...]) -> str:
     """Return the LLVM return type for these results."""
-    parts = [types_of(kind)[0] for kind in results]
+    parts = [llvm_types(kind)[0] for kind in results]
     if len(parts) < 2:
         return parts[0] if parts else "void"
     return "{ " + ", ".join(parts) + " }"
@@ -96,7 +96,7 @@ class Functions(Protocol):
 
     writes: bool
 
-    def add(self, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Made:
+    def add(self, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Translated:
         """Return the function translated for these argument types. Raises KernelError."""
         ...
 
@@ -104,7 +104,7 @@ class Functions(Protocol):
 class Expressions(Flow[Value]):
     """The expression translator. Each `_get_…` handles one kind of AST node.
 
-    From the base classes: `_do` emits an instruction, `_named` also returns its result's name, and `_get` dispatches on
+    From the base classes: `_emit_named` emits an instruction and returns its result's name, and `_get` dispatches on
     the node's type. Part `i` of a variable `x` is in the stack slot `%x.at<i>`. `_short_circuit` joins conditions as
     `or` does (`stop_at=True`) or as `and` does, and `_all_of` joins those of a chained comparison.
     """
@@ -135,7 +135,7 @@ class Expressions(Flow[Value]):
             self._fail("expected a number, not an array or a named tuple")
         return value.kind if value.kind in (Scalar.UNSIGNED, Scalar.FLOAT) else Scalar.SIGNED
 
-    def _as(self, value: Value, kind: Kind) -> str:
+    def _coerce(self, value: Value, kind: Kind) -> str:
         """Convert a scalar to `kind` and return its IR text."""
         text = value.parts[0]
         if value.kind is kind:
@@ -146,8 +146,8 @@ class Expressions(Flow[Value]):
         if self._common_type(value, Value(kind, ())) is not kind:
             self._fail("expected an integer, not a float")
         if value.kind is Scalar.TRUTH:
-            text = self._named(f"zext i1 {text} to i64")
-        return self._named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
+            text = self._emit_named(f"zext i1 {text} to i64")
+        return self._emit_named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
 
     def _common_type(self, *values: Value) -> Scalar:
         """Return the common type of the operands."""
@@ -163,7 +163,7 @@ class Expressions(Flow[Value]):
         return self._call(node) if isinstance(node, ast.Call) else [self._value(node)]
 
     def _value(self, node: ast.expr) -> Value:
-        constant = self._static(node)
+        constant = self._resolve(node)
         if isinstance(constant, float):
             # The IR takes an exact double as its bit pattern in hexadecimal.
             return Value(Scalar.FLOAT, (f"0x{struct.pack('>d', constant).hex()}",))
@@ -177,21 +177,23 @@ class Expressions(Flow[Value]):
             return Value(kind, (str(as_signed),))
         return self._get(node)
 
-    def _static(self, node: ast.expr) -> Any:
+    def _resolve(self, node: ast.expr) -> Any:
         """Return the compile-time value of an expression, or None."""
         if isinstance(node, ast.Constant):
             return node.value
         if isinstance(node, ast.Name) and node.id not in self._variables:
             return self._function.__globals__.get(node.id, getattr(builtins, node.id, None))
         if isinstance(node, ast.Attribute):
-            return getattr(self._static(node.value), node.attr, None)
+            return getattr(self._resolve(node.value), node.attr, None)
         return None
 
     def _get_name(self, node: ast.Name) -> Value:
         if node.id not in self._variables:
             self._fail(f"{node.id} has no value yet")
         kind = self._variables[node.id]
-        parts = [self._named(f"load {type_}, ptr %{node.id}.at{index}") for index, type_ in enumerate(types_of(kind))]
+        parts = [
+            self._emit_named(f"load {type_}, ptr %{node.id}.at{index}") for index, type_ in enumerate(llvm_types(kind))
+        ]
         return Value(kind, tuple(parts))
 
     def _get_attribute(self, node: ast.Attribute) -> Value:
@@ -205,20 +207,20 @@ class Expressions(Flow[Value]):
         parts = []
         # `index` counts the record's 8-byte slots, starting after the parts of all earlier fields.
         for index, type_ in enumerate(
-            types_of(fields[position][1]), sum(len(types_of(kind)) for _, kind in fields[:position])
+            llvm_types(fields[position][1]), sum(len(llvm_types(kind)) for _, kind in fields[:position])
         ):
-            address = self._named(f"getelementptr inbounds i64, ptr {owner.parts[0]}, i64 {index}")
-            parts.append(self._named(f"load {type_}, ptr {address}, align 8, !invariant.load !0"))
+            address = self._emit_named(f"getelementptr inbounds i64, ptr {owner.parts[0]}, i64 {index}")
+            parts.append(self._emit_named(f"load {type_}, ptr {address}, align 8, !invariant.load !0"))
         return Value(fields[position][1], tuple(parts))
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
         if isinstance(node.value, ast.Attribute) and node.value.attr == "shape":
             # `array.shape[i]`: the lengths follow the address among the array's parts.
-            index = self._static(node.slice)
+            index = self._resolve(node.slice)
             return Value(Scalar.SIGNED, (self._value(node.value.value).parts[1 + index],))
-        return self._load(self._item(node))
+        return self._load(self._element(node))
 
-    def _item(self, node: ast.Subscript) -> Value:
+    def _element(self, node: ast.Subscript) -> Value:
         """Return an indexed element as an array of the remaining dimensions, possibly zero."""
         array = self._value(node.value)
         indexes = node.slice.elts if isinstance(node.slice, ast.Tuple) else [node.slice]
@@ -228,39 +230,39 @@ class Expressions(Flow[Value]):
         address, lengths, strides = array.parts[0], array.parts[1 : rank + 1], array.parts[rank + 1 :]
         for part, stride in zip(indexes, (*strides, str(array.kind.item_bytes)), strict=False):
             index = self._value(part)
-            offset = self._named(f"mul nsw i64 {self._as(index, self._common_type(index))}, {stride}")
-            address = self._named(f"getelementptr inbounds i8, ptr {address}, i64 {offset}")
+            offset = self._emit_named(f"mul nsw i64 {self._coerce(index, self._common_type(index))}, {stride}")
+            address = self._emit_named(f"getelementptr inbounds i8, ptr {address}, i64 {offset}")
         remaining = array.kind._replace(dimensions=rank - indexed)
         return Value(remaining, (address, *lengths[indexed:], *strides[indexed:]))
 
     def _load(self, item: Value) -> Value:
-        """Load the element that `_item` has addressed, widened to 64 bits. A row is returned as it is."""
+        """Load the element that `_element` has addressed, widened to 64 bits. A row is returned as it is."""
         kind = item.kind
         if not isinstance(kind, Array) or kind.dimensions:
             return item
-        loaded = self._named(f"load {kind.item}, ptr {item.parts[0]}")
+        loaded = self._emit_named(f"load {kind.item}, ptr {item.parts[0]}")
         if kind.item == "double":
             return Value(Scalar.FLOAT, (loaded,))
         if kind.item != "i64":
-            loaded = self._named(f"{'sext' if kind.is_signed else 'zext'} {kind.item} {loaded} to i64")
+            loaded = self._emit_named(f"{'sext' if kind.is_signed else 'zext'} {kind.item} {loaded} to i64")
         # Narrower unsigned elements fit into a signed 64-bit integer, and become one.
         is_unsigned = kind.item == "i64" and not kind.is_signed
         return Value(Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED, (loaded,))
 
     def _store(self, item: Value, value: Value) -> None:
-        """Store a scalar in the element that `_item` has addressed, narrowed to the element's type."""
+        """Store a scalar in the element that `_element` has addressed, narrowed to the element's type."""
         if not isinstance(item.kind, Array) or item.kind.dimensions:
             self._fail("a single item can be assigned to, not a row")
         item_type = item.kind.item
         is_unsigned = value.kind is Scalar.UNSIGNED
         scalar = Scalar.FLOAT if item_type == "double" else Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED
-        operand = self._as(value, scalar)
+        operand = self._coerce(value, scalar)
         self._program.writes = True
         if item.kind.format == _BOOL_FORMAT:
-            operand = self._named(f"zext i1 {self._named(f'icmp ne i64 {operand}, 0')} to i8")
+            operand = self._emit_named(f"zext i1 {self._emit_named(f'icmp ne i64 {operand}, 0')} to i8")
         elif item_type not in ("i64", "double"):
-            operand = self._named(f"trunc i64 {operand} to {item_type}")
-        self._do(f"store {item_type} {operand}, ptr {item.parts[0]}")
+            operand = self._emit_named(f"trunc i64 {operand} to {item_type}")
+        self._emit_line(f"store {item_type} {operand}, ptr {item.parts[0]}")
 
     def _get_binop(self, node: ast.BinOp) -> Value:
         return self._binary(node.op, self._value(node.left), self._value(node.right))
@@ -269,9 +271,9 @@ class Expressions(Flow[Value]):
         kind = Scalar.FLOAT if isinstance(operator, ast.Div) else self._common_type(left, right)
         if isinstance(operator, ast.Div) and Scalar.FLOAT not in (left.kind, right.kind):
             self._fail("integers are divided by //; / is for floats, since it would round large integers first")
-        a, b = self._as(left, kind), self._as(right, kind)
+        a, b = self._coerce(left, kind), self._coerce(right, kind)
         if kind is Scalar.FLOAT and type(operator) in _FLOAT_OPCODES:
-            return Value(kind, (self._named(f"{_FLOAT_OPCODES[type(operator)]} double {a}, {b}"),))
+            return Value(kind, (self._emit_named(f"{_FLOAT_OPCODES[type(operator)]} double {a}, {b}"),))
         if kind is not Scalar.FLOAT and isinstance(operator, (ast.FloorDiv, ast.Mod)):
             return Value(kind, (self._divide(a, b, kind, is_modulo=isinstance(operator, ast.Mod)),))
         opcode = ARITHMETIC.get(type(operator))
@@ -279,30 +281,32 @@ class Expressions(Flow[Value]):
             opcode = "lshr" if kind is Scalar.UNSIGNED else "ashr"
         if opcode is None or kind is Scalar.FLOAT:
             self._fail(f"{type(operator).__name__} is not supported")
-        return Value(kind, (self._named(f"{opcode} i64 {a}, {b}"),))
+        return Value(kind, (self._emit_named(f"{opcode} i64 {a}, {b}"),))
 
     def _divide(self, a: str, b: str, kind: Scalar, *, is_modulo: bool) -> str:
         """Emit floor division or modulo as in Python; processors truncate towards 0."""
         if kind is Scalar.UNSIGNED:
-            return self._named(f"{'urem' if is_modulo else 'udiv'} i64 {a}, {b}")
+            return self._emit_named(f"{'urem' if is_modulo else 'udiv'} i64 {a}, {b}")
         if b.startswith("%"):
             # The divisor is known only at run time. Dividing -2**63 by -1 overflows, which traps on some processors, so
             # compute a // -1 as -a // 1, and a % -1 as a % 1.
-            is_minus_one = self._named(f"icmp eq i64 {b}, -1")
-            b = self._named(f"select i1 {is_minus_one}, i64 1, i64 {b}")
+            is_minus_one = self._emit_named(f"icmp eq i64 {b}, -1")
+            b = self._emit_named(f"select i1 {is_minus_one}, i64 1, i64 {b}")
             if not is_modulo:
-                a = self._named(f"select i1 {is_minus_one}, i64 {self._named(f'sub i64 0, {a}')}, i64 {a}")
-        remainder = self._named(f"srem i64 {a}, {b}")
+                a = self._emit_named(f"select i1 {is_minus_one}, i64 {self._emit_named(f'sub i64 0, {a}')}, i64 {a}")
+        remainder = self._emit_named(f"srem i64 {a}, {b}")
         # The truncated quotient is one too high if the remainder is not zero and its sign differs from the divisor's.
-        signs_differ = self._named(f"icmp slt i64 {self._named(f'xor i64 {remainder}, {b}')}, 0")
-        adjust = self._named(f"and i1 {signs_differ}, {self._named(f'icmp ne i64 {remainder}, 0')}")
+        signs_differ = self._emit_named(f"icmp slt i64 {self._emit_named(f'xor i64 {remainder}, {b}')}, 0")
+        adjust = self._emit_named(f"and i1 {signs_differ}, {self._emit_named(f'icmp ne i64 {remainder}, 0')}")
         if is_modulo:
-            return self._named(f"add i64 {remainder}, {self._named(f'select i1 {adjust}, i64 {b}, i64 0')}")
-        return self._named(f"sub i64 {self._named(f'sdiv i64 {a}, {b}')}, {self._named(f'zext i1 {adjust} to i64')}")
+            return self._emit_named(f"add i64 {remainder}, {self._emit_named(f'select i1 {adjust}, i64 {b}, i64 0')}")
+        return self._emit_named(
+            f"sub i64 {self._emit_named(f'sdiv i64 {a}, {b}')}, {self._emit_named(f'zext i1 {adjust} to i64')}"
+        )
 
     def _get_unaryop(self, node: ast.UnaryOp) -> Value:
         if isinstance(node.op, ast.Not):
-            return Value(Scalar.TRUTH, (self._named(f"xor i1 {self._truth(node.operand)}, 1"),))
+            return Value(Scalar.TRUTH, (self._emit_named(f"xor i1 {self._truth(node.operand)}, 1"),))
         value = self._value(node.operand)
         if isinstance(node.op, ast.USub) and value.kind is Scalar.NUMBER:
             return Value(Scalar.NUMBER, (str(-int(value.parts[0])),))
@@ -357,7 +361,7 @@ class Expressions(Flow[Value]):
             instruction = f"icmp {predicate} i64"
         else:
             instruction = f"icmp {'u' if kind is Scalar.UNSIGNED else 's'}{predicate} i64"
-        return self._named(f"{instruction} {self._as(left, kind)}, {self._as(right, kind)}")
+        return self._emit_named(f"{instruction} {self._coerce(left, kind)}, {self._coerce(right, kind)}")
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
         """Evaluate only the chosen side, since the other may read invalid memory."""
@@ -371,23 +375,23 @@ class Expressions(Flow[Value]):
             kind = self._common_type(*values)
             if kind is Scalar.FLOAT and values[0].kind is not kind:
                 self._fail("one branch is an integer, the other a float")
-            self._do(f"store {types_of(kind)[0]} {self._as(values[-1], kind)}, ptr {slot}")
+            self._emit_line(f"store {llvm_types(kind)[0]} {self._coerce(values[-1], kind)}, ptr {slot}")
             self._branch(after)
         self._begin_block(after)
-        return Value(kind, (self._named(f"load {types_of(kind)[0]}, ptr {slot}"),))
+        return Value(kind, (self._emit_named(f"load {llvm_types(kind)[0]}, ptr {slot}"),))
 
     # Calls
 
     def _call(self, node: ast.Call) -> list[Value]:
-        target = self._static(node.func)
+        target = self._resolve(node.func)
         if target is bool:
             return [Value(Scalar.TRUTH, (self._truth(node.args[0]),))]
         arguments = [self._value(argument) for argument in node.args]
         if target in (np.uint64, np.int64, int):
             kind = Scalar.UNSIGNED if target is np.uint64 else Scalar.SIGNED
-            # A cast keeps the 64 bits and changes only the type. `_as` widens a Boolean and rejects a float.
+            # A cast keeps the 64 bits and changes only the type. `_coerce` widens a Boolean and rejects a float.
             is_unsigned = arguments[0].kind is Scalar.UNSIGNED
-            return [Value(kind, (self._as(arguments[0], Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED),))]
+            return [Value(kind, (self._coerce(arguments[0], Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED),))]
         if target is len:
             return [Value(Scalar.SIGNED, (arguments[0].parts[1],))]
         if target in (min, max):
@@ -399,12 +403,12 @@ class Expressions(Flow[Value]):
 
     def _min_or_max(self, predicate: str, values: list[Value]) -> Value:
         kind = self._common_type(*values)
-        best = Value(kind, (self._as(values[0], kind),))
+        best = Value(kind, (self._coerce(values[0], kind),))
         for value in values[1:]:
-            operand = self._as(value, kind)
+            operand = self._coerce(value, kind)
             better = self._compare(predicate, Value(kind, (operand,)), best)
-            type_ = types_of(kind)[0]
-            best = Value(kind, (self._named(f"select i1 {better}, {type_} {operand}, {type_} {best.parts[0]}"),))
+            type_ = llvm_types(kind)[0]
+            best = Value(kind, (self._emit_named(f"select i1 {better}, {type_} {operand}, {type_} {best.parts[0]}"),))
         return best
 
     def _call_function(self, function: Callable[..., Any], arguments: list[Value]) -> list[Value]:
@@ -412,19 +416,19 @@ class Expressions(Flow[Value]):
         operands: list[str] = []
         for value in arguments:
             kind = value.kind if isinstance(value.kind, (Array, Record)) else self._variable_type(value)
-            parts = (self._as(value, kind),) if isinstance(kind, Scalar) else value.parts
+            parts = (self._coerce(value, kind),) if isinstance(kind, Scalar) else value.parts
             kinds.append(kind)
-            operands += [f"{type_} {part}" for type_, part in zip(types_of(kind), parts, strict=True)]
+            operands += [f"{type_} {part}" for type_, part in zip(llvm_types(kind), parts, strict=True)]
         callee = self._program.add(function, tuple(kinds))
         return_type = result_type(callee.results)
         call = f"call {return_type} @{callee.name}({', '.join(operands)})"
         if not callee.results:
-            self._do(call)
+            self._emit_line(call)
             return []
-        returned = self._named(call)
+        returned = self._emit_named(call)
         if len(callee.results) == 1:
             return [Value(callee.results[0], (returned,))]
         return [
-            Value(kind, (self._named(f"extractvalue {return_type} {returned}, {index}"),))
+            Value(kind, (self._emit_named(f"extractvalue {return_type} {returned}, {index}"),))
             for index, kind in enumerate(callee.results)
         ]

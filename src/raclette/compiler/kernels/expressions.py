@@ -7,8 +7,8 @@ An expression becomes a `Value`: its `text` is an IR name (`%…`) or a literal,
 marks an untyped constant, which is folded here or takes the other operand's width. A variable `x` is in the slot
 `%x.at`.
 
-From the base classes: `_do` emits an instruction, and `_emit` also returns its result; `_as` requires a width, and
-`_cast` converts to one; `_static` resolves a name at compile time; `_fail` raises KernelError. The second argument of
+From the base classes: `_emit` emits an instruction and returns its result; `_coerce` requires a width, and
+`_cast` converts to one; `_resolve` looks up a name at compile time; `_fail` raises KernelError. The second argument of
 `_emit` and of `Value` is the width. `_pointer` turns an integer address into an IR pointer. `_shared` holds the tables,
 signatures and declarations of all functions, and `_lists` the length of each list `x = [0] * n`, whose elements are
 separate variables.
@@ -70,7 +70,7 @@ class Expressions(Writer):
         return self._emit(f"icmp ne i{value.bits} {value.text}, 0", 1)
 
     def _value(self, node: ast.expr) -> Value:
-        static = self._static(node)
+        static = self._resolve(node)
         if isinstance(static, int):
             return Value(str(int(static)), 0)
         return self._get(node)
@@ -115,7 +115,7 @@ class Expressions(Writer):
             self._fail("arithmetic on a bool: convert it with u64(…)")
         if opcode in ("shl", "lshr"):
             return self._shift(opcode, left, right)
-        left, right = self._as(left, bits), self._as(right, bits)
+        left, right = self._coerce(left, bits), self._coerce(right, bits)
         if opcode in ("udiv", "urem"):
             return self._divide(opcode, left, right)
         return self._emit(f"{opcode} i{bits} {left.text}, {right.text}", bits)
@@ -203,11 +203,11 @@ class Expressions(Writer):
             return Value(str(int(_FOLDED_COMPARISONS[type(operator)](int(left.text), int(right.text)))), 0)
         if any(not side.bits and int(side.text) < 0 for side in (left, right)):
             self._fail("unsigned comparison with a negative constant: use less_signed")
-        left, right = self._as(left, bits), self._as(right, bits)
+        left, right = self._coerce(left, bits), self._coerce(right, bits)
         return self._emit(f"icmp {_PREDICATES[type(operator)]} i{bits} {left.text}, {right.text}", 1)
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
-        conditions = (self._as(self._condition(value), 1).text for value in node.values)
+        conditions = (self._coerce(self._condition(value), 1).text for value in node.values)
         # Evaluation stops at the first true operand of `or`, or at the first false one of `and`.
         return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), 1)
 
@@ -223,7 +223,7 @@ class Expressions(Writer):
         self._branch_if(condition.text, then, otherwise)
         for label, side in ((then, node.body), (otherwise, node.orelse)):
             self._begin_block(label)
-            self._do(f"store i{bits} {self._as(self._value(side), bits).text}, ptr {slot}")
+            self._emit_line(f"store i{bits} {self._coerce(self._value(side), bits).text}, ptr {slot}")
             self._branch(after)
         self._begin_block(after)
         return self._emit(f"load i{bits}, ptr {slot}", bits, record)
@@ -248,7 +248,7 @@ class Expressions(Writer):
         """Read an element of a list or table. A table index that is out of range at run time gives 0."""
         if isinstance(node.value, ast.Name) and node.value.id in self._lists:
             return self._get_name(ast.Name(self._list_variable(node)))
-        table = self._static(node.value)
+        table = self._resolve(node.value)
         if not isinstance(table, tuple):
             self._fail(f"{ast.unparse(node.value)!r} is not a table (a module-level tuple of integers)")
         index = self._value(node.slice)
@@ -269,7 +269,7 @@ class Expressions(Writer):
             self._fail("keyword arguments are not supported")
         if isinstance(function, ast.Name) and function.id in WIDTHS:
             return [self._cast_call(node, function.id)]
-        target = self._static(function)
+        target = self._resolve(function)
         if isinstance(target, type) and issubclass(target, Record):
             # `SomeRecord(address)` allocates nothing: it gives the address a record type.
             return [self._cast(self._value(node.args[0]), 64, target)]
@@ -279,7 +279,7 @@ class Expressions(Writer):
             pointer, _, _ = self._field(node.args[0])
             return [self._emit(f"ptrtoint ptr {pointer} to i64", 64)]
         if target is kernel.table_address:
-            return [self._emit(f"ptrtoint ptr @{self._shared.table(self._static(node.args[0]))} to i64", 64)]
+            return [self._emit(f"ptrtoint ptr @{self._shared.table(self._resolve(node.args[0]))} to i64", 64)]
         arguments = [self._value(argument) for argument in node.args]
         if target in _INTRINSICS:
             return _INTRINSICS[target](self, *arguments)
@@ -290,17 +290,17 @@ class Expressions(Writer):
 
     def _cast_call(self, node: ast.Call, name: str) -> Value:
         if name == "bool":
-            return self._as(self._condition(node.args[0]), 1)
+            return self._coerce(self._condition(node.args[0]), 1)
         return self._cast(self._value(node.args[0]), WIDTHS[name])
 
     def _call_kernel(self, signature: Signature, arguments: list[Value]) -> list[Value]:
         operands = ", ".join(
-            f"i{kind.bits} {self._as(argument, kind.bits).text}"
+            f"i{kind.bits} {self._coerce(argument, kind.bits).text}"
             for argument, kind in zip(arguments, signature.parameters, strict=True)
         )
         return_type, results = result_type(signature), signature.results
         if not results:
-            self._do(f"call void @{signature.name}({operands})")
+            self._emit_line(f"call void @{signature.name}({operands})")
             return []
         returned = self._emit(f"call {return_type} @{signature.name}({operands})", results[0].bits, results[0].record)
         if len(results) == 1:
@@ -317,20 +317,20 @@ class Expressions(Writer):
         return [self._cast(loaded, max(bits, 64))]
 
     def _store(self, address: Value, value: Value, bits: int) -> list[Value]:
-        value = self._cast(self._as(value, max(bits, 64)), bits)
-        self._do(f"store i{bits} {value.text}, ptr {self._pointer(address)}, align 1")
+        value = self._cast(self._coerce(value, max(bits, 64)), bits)
+        self._emit_line(f"store i{bits} {value.text}, ptr {self._pointer(address)}, align 1")
         return []
 
     def _copy(self, to: Value, source: Value, count: Value) -> list[Value]:
         self._shared.declarations["memmove"] = _DECLARATIONS["memmove"]
         pointers = f"ptr {self._pointer(to)}, ptr {self._pointer(source)}"
-        self._do(f"call void @llvm.memmove.p0.p0.i64({pointers}, i64 {self._as(count, 64).text}, i1 0)")
+        self._emit_line(f"call void @llvm.memmove.p0.p0.i64({pointers}, i64 {self._coerce(count, 64).text}, i1 0)")
         return []
 
     def _fill(self, to: Value, value: Value, count: Value) -> list[Value]:
         self._shared.declarations["memset"] = _DECLARATIONS["memset"]
         operands = f"ptr {self._pointer(to)}, i8 {self._cast(value, 8).text}"
-        self._do(f"call void @llvm.memset.p0.i64({operands}, i64 {self._as(count, 64).text}, i1 0)")
+        self._emit_line(f"call void @llvm.memset.p0.i64({operands}, i64 {self._coerce(count, 64).text}, i1 0)")
         return []
 
     def _swap_bytes(self, value: Value) -> list[Value]:
@@ -344,14 +344,14 @@ class Expressions(Writer):
 
     def _rotate_left(self, value: Value, count: Value) -> list[Value]:
         bits = value.bits
-        name, count = self._declare_intrinsic("fshl", bits, argument_count=3), self._as(count, bits)
+        name, count = self._declare_intrinsic("fshl", bits, argument_count=3), self._coerce(count, bits)
         # A funnel shift (`fshl`) of a value joined with itself is a rotation.
         operands = ", ".join(f"i{bits} {part.text}" for part in (value, value, count))
         return [self._emit(f"call i{bits} @{name}({operands})", bits)]
 
     def _less_signed(self, left: Value, right: Value) -> list[Value]:
         bits = left.bits or right.bits
-        left, right = self._as(left, bits), self._as(right, bits)
+        left, right = self._coerce(left, bits), self._coerce(right, bits)
         return [self._emit(f"icmp slt i{bits} {left.text}, {right.text}", 1)]
 
     def _shift_signed(self, value: Value, count: Value) -> list[Value]:

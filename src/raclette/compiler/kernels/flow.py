@@ -42,21 +42,21 @@ class Builder:
         self._count = 0  # makes the names of values and labels unique
         self._terminated = False  # whether the current basic block has ended with a branch or return
         # Labels that a branch targets; code under any other label is dead and omitted.
-        self._reached: set[str] = set()
+        self._branch_targets: set[str] = set()
 
     def _new_name(self, name: str = "v") -> str:
         self._count += 1
         return f"{name}.{self._count}"
 
-    def _do(self, instruction: str) -> None:
+    def _emit_line(self, instruction: str) -> None:
         """Emit an instruction, unless it is unreachable."""
         if not self._terminated:
             self._lines.append(f"  {instruction}")
 
-    def _named(self, instruction: str) -> str:
+    def _emit_named(self, instruction: str) -> str:
         """Emit an instruction and return the name of its result."""
         name = f"%{self._new_name()}"
-        self._do(f"{name} = {instruction}")
+        self._emit_line(f"{name} = {instruction}")
         return name
 
     def _branch(self, label: str) -> None:
@@ -68,14 +68,14 @@ class Builder:
     def _terminate(self, instruction: str, *labels: str) -> None:
         """End the current block with a terminator instruction that may jump to `labels`."""
         if not self._terminated:
-            self._do(instruction)
-            self._reached.update(labels)
+            self._emit_line(instruction)
+            self._branch_targets.update(labels)
             self._terminated = True
 
     def _begin_block(self, label: str) -> None:
         """Start the block `label`, falling through from the current block if that has no terminator."""
         self._branch(label)
-        if label in self._reached:
+        if label in self._branch_targets:
             self._lines.append(f"{label}:")
             self._terminated = False
 
@@ -93,11 +93,11 @@ class Builder:
         slot, after = self._stack_slot(1), self._new_name("known")
         for condition in conditions:
             next_test = self._new_name("further")
-            self._do(f"store i1 {condition}, ptr {slot}")
+            self._emit_line(f"store i1 {condition}, ptr {slot}")
             self._branch_if(condition, *((after, next_test) if stop_at else (next_test, after)))
             self._begin_block(next_test)
         self._begin_block(after)
-        return self._named(f"load i1, ptr {slot}")
+        return self._emit_named(f"load i1, ptr {slot}")
 
     def _all_of(self, conditions: Iterator[str], count: int) -> str:
         """Combine the parts of a chained comparison such as `a < b < c`."""

@@ -70,8 +70,8 @@ class _Function(Expressions):
     """The statement translator. Each `_do_…` handles one kind of statement.
 
     From the base classes: `_value` translates an expression into a `Value` (IR `text` and width in `bits`, which is 0
-    for an untyped constant); `_as` requires a width; `_static` resolves a name at compile time. `_do` emits an
-    instruction; `_named` also returns its result's name, and `_emit` its `Value`. The slot of a variable `x` is
+    for an untyped constant); `_coerce` requires a width; `_resolve` looks up a name at compile time. `_emit` emits an
+    instruction and returns its `Value`; `_emit_named` returns only the name. The slot of a variable `x` is
     `%x.at`. `_allocas`, `_initialisers` and `_lines` collect the stack allocations, the stores that zero them, and the
     body. `_terminated` says that the current basic block has ended with a branch or return. A `Kind` is a type: a
     width and, for the address of a struct, its `record` class.
@@ -103,10 +103,10 @@ class _Function(Expressions):
         if node.value is None:
             if results:
                 self._fail(f"this function must return {len(results)} results")
-            self._do("ret void")
+            self._emit_line("ret void")
         elif len(results) == 1:
-            value = self._as(self._value(node.value), results[0].bits)
-            self._do(f"ret i{value.bits} {value.text}")
+            value = self._coerce(self._value(node.value), results[0].bits)
+            self._emit_line(f"ret i{value.bits} {value.text}")
         else:
             parts = node.value.elts if isinstance(node.value, ast.Tuple) else []
             if len(parts) != len(results):
@@ -114,9 +114,9 @@ class _Function(Expressions):
             # Return several results as a struct, filled field by field. It has no width, so `_emit` gets 0.
             struct_type, struct = result_type(self._signature), "undef"
             for index, (part, kind) in enumerate(zip(parts, results, strict=True)):
-                value = self._as(self._value(part), kind.bits)
+                value = self._coerce(self._value(part), kind.bits)
                 struct = self._emit(f"insertvalue {struct_type} {struct}, i{value.bits} {value.text}, {index}", 0).text
-            self._do(f"ret {struct_type} {struct}")
+            self._emit_line(f"ret {struct_type} {struct}")
         self._terminated = True
 
     def _do_annassign(self, node: ast.AnnAssign) -> None:
@@ -151,8 +151,8 @@ class _Function(Expressions):
         # `record.field += …`: compute the field's address only once, for both the load and the store.
         address, bits, _ = self._field(node.target)
         before = self._emit(f"load i{bits}, ptr {address}, align 8", bits)
-        value = self._as(self._binary(node.op, before, self._value(node.value)), bits)
-        self._do(f"store i{bits} {value.text}, ptr {address}, align 8")
+        value = self._coerce(self._binary(node.op, before, self._value(node.value)), bits)
+        self._emit_line(f"store i{bits} {value.text}, ptr {address}, align 8")
 
     def _assign_results(self, target: ast.Tuple, source: ast.expr) -> None:
         if isinstance(source, ast.Tuple):
@@ -173,8 +173,8 @@ class _Function(Expressions):
             self._assign_name(self._list_variable(target), value, kind=None)
         elif isinstance(target, ast.Attribute):
             address, bits, _ = self._field(target)
-            value = self._as(value, bits)
-            self._do(f"store i{bits} {value.text}, ptr {address}, align 8")
+            value = self._coerce(value, bits)
+            self._emit_line(f"store i{bits} {value.text}, ptr {address}, align 8")
         else:
             self._fail("only variables and fields can be assigned to")
 
@@ -187,8 +187,8 @@ class _Function(Expressions):
         declared = self._variables[name]
         if kind is not None and kind != declared:
             self._fail(f"{name} has another type already")
-        value = self._as(value, declared.bits)
-        self._do(f"store i{declared.bits} {value.text}, ptr %{name}.at")
+        value = self._coerce(value, declared.bits)
+        self._emit_line(f"store i{declared.bits} {value.text}, ptr %{name}.at")
 
     def _do_for(self, node: ast.For) -> None:
         call = node.iter
@@ -197,17 +197,17 @@ class _Function(Expressions):
         if not isinstance(node.target, ast.Name) or not isinstance(call, ast.Call) or len(call.args) not in (1, 2):
             self._fail("a for loop must iterate over range(…) or unrolled(…)")
         name, bounds = node.target.id, [self._value(argument) for argument in call.args]
-        if self._static(call.func) is kernel.unrolled:
+        if self._resolve(call.func) is kernel.unrolled:
             self._unroll(node, name, self._constant_int(bounds[0]))
             return
-        # `_static` does not see built-ins, so it finds `range` only if the module has redefined that name.
-        if self._static(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
+        # `_resolve` does not see built-ins, so it finds `range` only if the module has redefined that name.
+        if self._resolve(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
             self._fail("a for loop must iterate over range(…) or unrolled(…)")
         self._count_up(node, name, bounds)
 
     def _unroll(self, node: ast.For, name: str, count: int) -> None:
         """Translate `for name in unrolled(count)`: repeat the body, each time with `name` as another constant."""
-        if name != "_" and (name in self._variables or self._static(node.target) is not None):
+        if name != "_" and (name in self._variables or self._resolve(node.target) is not None):
             self._fail(f"{name} has a value already; give the unrolled loop's variable a new name")
         if name in self._constants:
             self._fail(f"{name} is a constant here")
@@ -226,16 +226,16 @@ class _Function(Expressions):
         """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
         start, stop = bounds if len(bounds) == 2 else (Value("0", 0), bounds[0])
         bits = stop.bits or start.bits or 64
-        slot, stop = self._stack_slot(bits), self._as(stop, bits)
-        self._do(f"store i{bits} {self._as(start, bits).text}, ptr {slot}")
+        slot, stop = self._stack_slot(bits), self._coerce(stop, bits)
+        self._emit_line(f"store i{bits} {self._coerce(start, bits).text}, ptr {slot}")
         test, body, after = (self._new_name(label) for label in ("for", "body", "after"))
         self._begin_block(test)
         counter = self._emit(f"load i{bits}, ptr {slot}", bits)
-        self._branch_if(self._named(f"icmp ult i{bits} {counter.text}, {stop.text}"), body, after)
+        self._branch_if(self._emit_named(f"icmp ult i{bits} {counter.text}, {stop.text}"), body, after)
         self._begin_block(body)
         self._assign_name(name, counter, kind=None)
         # Advance the counter before the body, so that `continue` can jump straight to the test.
-        self._do(f"store i{bits} {self._emit(f'add i{bits} {counter.text}, 1', bits).text}, ptr {slot}")
+        self._emit_line(f"store i{bits} {self._emit(f'add i{bits} {counter.text}, 1', bits).text}, ptr {slot}")
         self._loop(node.body, self._new_name("body"), continue_label=test, break_label=after)
 
     def _do_match(self, node: ast.Match) -> None:
@@ -285,7 +285,7 @@ class _Function(Expressions):
 
     def _members(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
         """Return the table entries of `case _ if x in TABLE`."""
-        table = self._static(guard.comparators[0])
+        table = self._resolve(guard.comparators[0])
         tests_subject = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)
         if not isinstance(table, tuple) or not tests_subject:
             self._fail("a guard must have the form `case _ if x in TABLE`")

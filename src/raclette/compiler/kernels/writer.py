@@ -119,7 +119,7 @@ class Writer(Flow[Value]):
 
     def _emit(self, instruction: str, bits: int, record: type[Record] | None = None) -> Value:
         """Emit an instruction, and return its result as a value of this type."""
-        return Value(self._named(instruction), bits, record)
+        return Value(self._emit_named(instruction), bits, record)
 
     def _declare(self, name: str, kind: Kind) -> None:
         """Create a local variable. Its slot goes into `_allocas`, the allocations at the function's start."""
@@ -128,14 +128,14 @@ class Writer(Flow[Value]):
         # Zero-initialise, so that a variable that a branch skips is never undefined.
         self._initialisers.append(f"  store i{kind.bits} 0, ptr %{name}.at")
 
-    def _static(self, node: ast.expr) -> Any:
+    def _resolve(self, node: ast.expr) -> Any:
         """Resolve a name to a module-level constant, record, function or table, or None."""
         if isinstance(node, ast.Name):
             if node.id in self._constants:
                 return self._constants[node.id]
             return None if node.id in self._variables else getattr(self._module, node.id, None)
         if isinstance(node, ast.Attribute):
-            owner = self._static(node.value)
+            owner = self._resolve(node.value)
             return None if owner is None else getattr(owner, node.attr, None)
         return None
 
@@ -144,7 +144,7 @@ class Writer(Flow[Value]):
             self._fail("expected a constant")
         return int(value.text)
 
-    def _as(self, value: Value, bits: int) -> Value:
+    def _coerce(self, value: Value, bits: int) -> Value:
         """Require a value to have this width; an untyped constant takes it."""
         if value.bits == bits:
             return value
@@ -166,7 +166,7 @@ class Writer(Flow[Value]):
         return self._emit(f"{opcode} i{value.bits} {value.text} to i{bits}", bits, record)
 
     def _pointer(self, address: Value) -> str:
-        return self._emit(f"inttoptr i64 {self._as(address, 64).text} to ptr", 64).text
+        return self._emit(f"inttoptr i64 {self._coerce(address, 64).text} to ptr", 64).text
 
     def _declare_intrinsic(self, name: str, bits: int, argument_count: int, extra_parameters: str = "") -> str:
         """Declare an LLVM intrinsic for this integer width and return its name."""

@@ -30,7 +30,7 @@ from raclette.ledgers.community.sender_limit import GAS_PER_DAY, SenderLimit
 from raclette.ledgers.permissions import ADMIN, PERMISSIONS, Permissions, has_grant, read_permissions
 from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
-from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
+from raclette.ledgers.poll.organisers import check_organisers_named_once, set_first_organisers, update_organisers
 from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 
@@ -67,7 +67,7 @@ class Community(Bank):
             raise ConfigError(f"baseFeePerGas is {base_fee}; set it to 0, since the ledger {self.name} has no fees")
         super().__init__(chain_id, gas_limit=gas_limit, parameters=_select_parameters(effective, self.host_parameters))
         # Genesis may name the organisers of elections by a permission or by a fixed list, but not by both.
-        check_one_list(self.permission_rules, effective)
+        check_organisers_named_once(self.permission_rules, effective)
         self._limit = SenderLimit(effective)
         self._poll = poll = Poll(
             chain_id, gas_limit=self.gas_limit, parameters=_select_parameters(effective, poll_keys)

@@ -132,7 +132,7 @@ def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
         choices = tuple(as_bytes(choice) for choice in as_list(fields[2]))
         election = Election(name, as_bytes(fields[1]), choices, opens, closes, reveals, sender, number == _OPEN_TIMED)
         # Whether look-alike choices are refused depends on the chain's `rules`, so `Poll.read` checks that.
-        return Open(check_election(election, takes_lookalikes=True), _read_voters(fields[6]))
+        return Open(check_election(election, allows_lookalikes=True), _read_voters(fields[6]))
     if kind is Enrol:
         return Enrol(name, _read_voters(fields[1]))
     if kind is Commit:

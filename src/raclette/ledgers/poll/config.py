@@ -9,7 +9,7 @@ from typing import Any
 
 from raclette.chain.genesis import address, quantity
 from raclette.ledgers.accounts import check_keys, read_flag
-from raclette.ledgers.poll.election import Election, check_election, check_letters
+from raclette.ledgers.poll.election import Election, check_election, check_printable
 from raclette.ledgers.poll.limits import ELECTIONS_MAX, NEVER
 from raclette.primitives.errors import ConfigError, Refused
 
@@ -86,9 +86,9 @@ def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[El
         organiser=b"" if organiser is None else address(organiser, f"{path}.organiser"),
     )
     try:
-        check_election(election, takes_lookalikes=rules < 2)
+        check_election(election, allows_lookalikes=rules < 2)
         if not every_script:
-            check_letters(election)
+            check_printable(election)
     except Refused as refused:
         raise ConfigError(f"{path}: {refused}") from None
     return election, None if voters == "alloc" else tuple(_addresses(voters, f"{path}.voters", '"alloc" or '))

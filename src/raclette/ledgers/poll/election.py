@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
-from raclette.ledgers.poll.lookalikes import look_of
+from raclette.ledgers.poll.lookalikes import visual_form
 from raclette.ledgers.poll.results import result_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
@@ -73,10 +73,10 @@ class Election(NamedTuple):
         return self._replace(opens=0, closes=closes, reveals=reveals)
 
 
-def check_election(election: Election, *, takes_lookalikes: bool = False) -> Election:
+def check_election(election: Election, *, allows_lookalikes: bool = False) -> Election:
     """Return the election if it is valid, else raise Refused.
 
-    `takes_lookalikes` skips `check_choices`, which does not apply if the genesis parameter `rules` is below 2.
+    `allows_lookalikes` skips `check_choices`, which does not apply if the genesis parameter `rules` is below 2.
     """
     if not _NAME.fullmatch(election.name):
         hint = name_meant(election.name.decode(errors="ignore"))  # a "did you mean" suffix, or ""
@@ -88,7 +88,7 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
         check_text(choice, CHOICE_BYTES_MAX, "a choice")
     if len(set(election.choices)) < len(election.choices):
         raise Refused("bad-election", "a choice appears twice")
-    if not takes_lookalikes:
+    if not allows_lookalikes:
         check_choices(election.choices)
     unit, end_max = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
     if not 0 <= election.opens < election.closes <= end_max:
@@ -104,7 +104,7 @@ def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
     """Raise Refused if a choice is blank or looks like another."""
     by_shape: dict[str, str] = {}
     for text in (choice.decode() for choice in choices):
-        shape = look_of(text)  # drops invisible characters, and unifies letters that look alike
+        shape = visual_form(text)  # drops invisible characters, and unifies letters that look alike
         if not shape:
             raise Refused("bad-election", f"the {noun} {text!r} is blank")
         if shape in by_shape:
@@ -122,7 +122,7 @@ def check_text(text: bytes, most: int, what: str) -> None:
         raise Refused("bad-election", f"{what} must be one line of text, not {decoded!r:.80}")
 
 
-def check_letters(election: Election) -> None:
+def check_printable(election: Election) -> None:
     """Raise Refused if the question or a choice fails `str.isprintable`.
 
     This rule applies to chains without the genesis parameter `everyScript`. It rejects letters newer than this Python's

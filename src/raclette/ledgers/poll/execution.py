@@ -28,9 +28,10 @@ from raclette.ledgers.poll.records import (
     Ballot,
     Tally,
     count_unclosed,
-    has_newer_rules,
-    is_in_address,
-    is_tally_in_address,
+    has_rules_2,
+    index_election,
+    is_election_key_an_account,
+    is_tally_key_an_account,
     organiser_key,
     read_ballot,
     read_election,
@@ -40,7 +41,6 @@ from raclette.ledgers.poll.records import (
     read_time,
     write_ballot,
     write_election,
-    write_name,
     write_names,
     write_tally,
 )
@@ -95,7 +95,7 @@ def _find_election(name: bytes, state: StateReader) -> Election | None:
 
     That key is one byte and the name, so with a name of 19 bytes it can equal an address. So can the key of the tally.
     """
-    if is_in_address(name, state):
+    if is_election_key_an_account(name, state):
         raise Refused("no-election", f"{quoted(name)} cannot name an election: it is part of an account's address")
     return read_election(name, state)
 
@@ -108,10 +108,10 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
         return "election-exists", f"there is an election {name.decode()} already"
     if not action.election.is_timed and action.election.closes <= height:
         return "election-closed", f"{name.decode()} would close at height {action.election.closes}, before it begins"
-    if has_newer_rules(state):
+    if has_rules_2(state):
         # From version 2 of the genesis parameter `rules`, a tally cannot overwrite an account, and the limit on
         # elections applies to each organiser instead of the whole chain.
-        if is_tally_in_address(name, state):
+        if is_tally_key_an_account(name, state):
             return "no-election", f"the tally of {quoted(name)} would overwrite an account: choose another name"
         if count_unclosed(sender, height, state) >= ELECTIONS_MAX:
             message = (
@@ -192,9 +192,9 @@ def begin(election: Election, voters: tuple[bytes, ...], state: StateWriter, hei
     """Write a new election, which a block at `height` opens."""
     write_election(election, state)
     write_tally(election.name, Tally(enrolled=0, cast=0, counts=(0,) * len(election.choices)), state)
-    if has_newer_rules(state):
+    if has_rules_2(state):
         # This lists the name, and records the end for the organiser's limit and for an idle chain's blocks.
-        write_name(election, height, state)
+        index_election(election, height, state)
     else:
         write_names(state, [*read_names(state), election.name])
     if election.is_timed:

@@ -50,7 +50,7 @@ _CONFUSABLES: dict[int, int | str] = {
 }
 
 
-def look_of(text: str) -> str:
+def visual_form(text: str) -> str:
     """Return a form that is equal for look-alike texts, and empty for a blank text."""
     visible = _SPACES.sub(" ", _INVISIBLE.sub("", text)).strip(" ")
     # Decompose first, so that the base letter of an accented character is translated too.

@@ -19,7 +19,7 @@ from raclette.ledgers.poll.records import organiser_key
 from raclette.primitives.errors import ConfigError
 
 
-def check_one_list(rules: Permissions | None, parameters: Mapping[str, Any]) -> None:
+def check_organisers_named_once(rules: Permissions | None, parameters: Mapping[str, Any]) -> None:
     """Raise ConfigError if genesis has both the permission `organise` and the fixed list `organisers`."""
     if rules is not None and ORGANISE in rules.names and "organisers" in parameters:
         raise ConfigError(

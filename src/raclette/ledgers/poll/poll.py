@@ -61,22 +61,22 @@ from raclette.ledgers.poll.config import (
     read_secret_ballots,
 )
 from raclette.ledgers.poll.deadlines import read_deadlines, start_deadlines
-from raclette.ledgers.poll.election import check_choices, check_letters
+from raclette.ledgers.poll.election import check_choices, check_printable
 from raclette.ledgers.poll.execution import begin, find_obstacle, perform
 from raclette.ledgers.poll.limits import NEVER
-from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
+from raclette.ledgers.poll.organisers import check_organisers_named_once, set_first_organisers, update_organisers
 from raclette.ledgers.poll.queries import QUERIES
 from raclette.ledgers.poll.records import (
     COUNT_KEY,
     advance_time,
-    has_newer_rules,
-    is_of_election,
+    has_rules_2,
+    is_election_record,
     organiser_key,
     read_election,
     read_height,
+    read_last_phase_change,
     read_names,
     read_time,
-    read_until,
     write_height,
 )
 from raclette.ledgers.poll.secret.actions import Cast, Correction, SecretAction
@@ -146,14 +146,14 @@ class Poll(Accounts):
         self.queries = {**QUERIES, **SECRET_QUERIES} if self._has_secret_ballots else QUERIES
         # Genesis may restrict who sends or organises. It must not name organisers both there and in `organisers`.
         self.permission_rules = read_permissions(parameters, is_invited=self.is_invited, elections=True)
-        check_one_list(self.permission_rules, parameters)
+        check_organisers_named_once(self.permission_rules, parameters)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from `alloc` and the configured elections. Raises ConfigError with the path."""
         state = DictState({})
         accounts = self.open_accounts(alloc, state)  # writes balances and names, and returns the addresses
         if self._rules >= 2:
-            state.set(COUNT_KEY, bytes(8))  # `has_newer_rules` tests whether this record exists
+            state.set(COUNT_KEY, bytes(8))  # `has_rules_2` tests whether this record exists
         if self._has_deadlines:
             start_deadlines(state)
         for organiser in accounts if self._organisers is None else self._organisers:
@@ -192,7 +192,7 @@ class Poll(Accounts):
         if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
             raise Refused("bad-action", f"poll: a timed election needs rules 3, and this chain has {self._rules}")
         if isinstance(action, Open) and not self._every_script:
-            check_letters(action.election)
+            check_printable(action.election)
         if isinstance(action, Open) and self._rules >= 2:
             check_choices(action.election.choices)
         return action
@@ -327,13 +327,13 @@ class Poll(Accounts):
         The state key of an election or tally whose name has 19 bytes is as long as an address.
         """
         record = state.get(context.beneficiary) if context.reward else None
-        if record is not None and is_of_election(context.beneficiary, record):
+        if record is not None and is_election_record(context.beneficiary, record):
             raise InvalidBlock("beneficiary", f"{checksum_address(context.beneficiary)} is an election, not an account")
         super().reward(context, state)
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
         """Return the sum of all balances, skipping elections and tallies whose keys are as long as an address."""
-        return super().supply(entry for entry in entries if not is_of_election(*entry))
+        return super().supply(entry for entry in entries if not is_election_record(*entry))
 
     def awaits_block(self, state: StateReader) -> bool:
         """Return whether an idle chain must keep making blocks, so that an election reaches its next phase.
@@ -341,11 +341,11 @@ class Poll(Accounts):
         With `deadlineBlocks`, timed elections do not count here, since `next_deadline` schedules their blocks.
         """
         next_height = read_height(state) + 1
-        if has_newer_rules(state):
+        if has_rules_2(state):
             # From `rules` 2, the state holds the last time and the last height at which any phase changes
-            # (`read_until`).
-            awaits_time = not self._has_deadlines and read_time(state) < read_until(state, is_timed=True)
-            return awaits_time or next_height < read_until(state, is_timed=False)
+            # (`read_last_phase_change`).
+            awaits_time = not self._has_deadlines and read_time(state) < read_last_phase_change(state, is_timed=True)
+            return awaits_time or next_height < read_last_phase_change(state, is_timed=False)
         return any(
             next_height < boundary < NEVER
             for name in read_names(state)

@@ -21,7 +21,7 @@ from raclette.ledgers.poll.records import (
     COMMITTED,
     ENROLLED,
     REVEALED,
-    is_of_election,
+    is_election_record,
     read_ballot,
     read_election,
     read_height,
@@ -44,7 +44,7 @@ def _of_account(read: Callable[[Sequence[Any], StateReader], int], arguments: Se
     Such a key is one byte and the name, so with a name of 19 bytes it is as long as an address.
     """
     key = address_argument(arguments[0])
-    return 0 if is_of_election(key, state.get(key) or b"") else read(arguments, state)
+    return 0 if is_election_record(key, state.get(key) or b"") else read(arguments, state)
 
 
 def _elections(arguments: Sequence[Any], state: StateReader) -> list[str]:

@@ -27,7 +27,7 @@ With `rules` 3, a timed election's record has a seventh field, 1, and its ends a
     0x0c "timed-of" | organiser        -> as "of", in seconds
 
 A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. So the key of an
-election or tally can equal that of an account. `is_of_election` tells them apart by the stored value.
+election or tally can equal that of an account. `is_election_record` tells them apart by the stored value.
 """
 
 from typing import NamedTuple
@@ -72,7 +72,7 @@ class Tally(NamedTuple):
     counts: tuple[int, ...]
 
 
-def is_of_election(key: bytes, record: bytes) -> bool:
+def is_election_record(key: bytes, record: bytes) -> bool:
     """Return whether a state entry is an election or tally, not an account. Only the key's first byte matters.
 
     An account's record always ends with the hash of empty code, since this ledger has no contracts.
@@ -80,19 +80,19 @@ def is_of_election(key: bytes, record: bytes) -> bool:
     return key[:1] in (_ELECTION, _TALLY) and not record.endswith(EMPTY_CODE_HASH)
 
 
-def is_in_address(name: bytes, state: StateReader) -> bool:
+def is_election_key_an_account(name: bytes, state: StateReader) -> bool:
     """Return whether an account occupies the state key of this election."""
     return _is_account(_ELECTION + name, state)
 
 
-def is_tally_in_address(name: bytes, state: StateReader) -> bool:
+def is_tally_key_an_account(name: bytes, state: StateReader) -> bool:
     """Return whether an account occupies the state key of this election's tally."""
     return _is_account(_TALLY + name, state)
 
 
 def _is_account(key: bytes, state: StateReader) -> bool:
     record = state.get(key)
-    return record is not None and not is_of_election(key, record)
+    return record is not None and not is_election_record(key, record)
 
 
 def organiser_key(account: bytes) -> bytes:
@@ -129,7 +129,7 @@ def read_position(height: int, state: StateReader, *, is_timed: bool) -> int:
     return read_time(state) if is_timed else height
 
 
-def has_newer_rules(state: StateReader) -> bool:
+def has_rules_2(state: StateReader) -> bool:
     """Return whether the chain has `rules` 2 or later. Only then does genesis create the record "count"."""
     return state.get(COUNT_KEY) is not None
 
@@ -162,7 +162,7 @@ def _read_ends(organiser: bytes, height: int, state: StateReader, is_timed: bool
     return [end for end in ends if end > position]
 
 
-def write_name(election: Election, height: int, state: StateWriter) -> None:
+def index_election(election: Election, height: int, state: StateWriter) -> None:
     """Add an election that opens in the block at `height` to "opened", "count", "of" and "until" (`rules` 2)."""
     count = int.from_bytes(state.get(COUNT_KEY) or b"")
     state.set(_OPENED + count.to_bytes(8), election.name)
@@ -172,15 +172,15 @@ def write_name(election: Election, height: int, state: StateWriter) -> None:
     state.set(_ENDS_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
     # `NEVER` is the end of an election that stays open. It must not keep an idle chain making blocks for ever.
     times = (time for time in (election.opens, election.closes, election.reveals) if time < NEVER)
-    wait_until(max(times), state, is_timed=is_timed)
+    require_blocks_until(max(times), state, is_timed=is_timed)
 
 
-def wait_until(position: int, state: StateWriter, *, is_timed: bool) -> None:
+def require_blocks_until(position: int, state: StateWriter, *, is_timed: bool) -> None:
     """Record that even an idle chain must make blocks until this height or time (`rules` 2). Does not wait."""
-    state.set(_UNTIL[is_timed], max(read_until(state, is_timed=is_timed), position).to_bytes(8))
+    state.set(_UNTIL[is_timed], max(read_last_phase_change(state, is_timed=is_timed), position).to_bytes(8))
 
 
-def read_until(state: StateReader, *, is_timed: bool) -> int:
+def read_last_phase_change(state: StateReader, *, is_timed: bool) -> int:
     """Return the greatest height or time at which an election opens, closes or ends, or 0 (`rules` 2)."""
     return int.from_bytes(state.get(_UNTIL[is_timed]) or b"")
 
@@ -189,7 +189,7 @@ def read_until(state: StateReader, *, is_timed: bool) -> int:
 def read_election(name: bytes, state: StateReader) -> Election | None:
     """Return the election called `name`, or None."""
     record = state.get(_ELECTION + name)
-    if record is None or not is_of_election(_ELECTION, record):
+    if record is None or not is_election_record(_ELECTION, record):
         return None
     question, choices, opens, closes, reveals, organiser, *timed = rlp.decode_list(record)
     return Election(
@@ -216,7 +216,7 @@ def write_election(election: Election, state: StateWriter) -> None:
 def read_tally(name: bytes, state: StateReader) -> Tally | None:
     """Return an election's tally, or None."""
     record = state.get(_TALLY + name)
-    if record is None or not is_of_election(_TALLY, record):
+    if record is None or not is_election_record(_TALLY, record):
         return None
     enrolled, cast, counts = rlp.decode_list(record, 3)
     return Tally(bytes_to_int(enrolled), bytes_to_int(cast), tuple(bytes_to_int(item) for item in as_list(counts)))

@@ -24,7 +24,7 @@ def one_nonce(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a payment, a vote, an entry and a stamp with the same nonce to different nodes."""
     raws = (
         bank.sign_payment(accounts, nonce=0, value=1),
-        poll.asks(accounts, nonce=0, action=Vote(poll.OPEN, 0)),  # the first choice of a public election
+        poll.signed(accounts, nonce=0, action=Vote(poll.OPEN, 0)),  # the first choice of a public election
         sign_entry(accounts.key, chain_id=accounts.chain_id, nonce=0, data=b"once"),
         sign_stamp(accounts.key, chain_id=accounts.chain_id, nonce=0, digest=random.bytes(32)),
     )

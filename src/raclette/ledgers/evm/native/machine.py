@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import cache
 
 from raclette.compiler.kernels.translate import identity, translate
-from raclette.compiler.machine_code import MachineCode, is_kept
+from raclette.compiler.machine_code import MachineCode, is_cached
 from raclette.ledgers.evm import forks, opcodes
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
@@ -128,7 +128,7 @@ def _cache_key() -> str:
 def is_compiled() -> bool:
     """Return whether the kernels are cached on this computer, so that they load in milliseconds."""
     try:
-        return is_kept("evm", _cache_key())  # looks in the cache on disk
+        return is_cached("evm", _cache_key())
     except CodeUnavailable:
         return False
 

@@ -38,7 +38,7 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
     return {**parameters, "elections": elections}
 
 
-def asks(accounts: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
+def signed(accounts: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
     """Sign an action with `accounts.key`, or with `key` if it is given."""
     return sign_action(key or accounts.key, chain_id=accounts.chain_id, nonce=nonce, action=action)
 
@@ -47,14 +47,14 @@ def two_votes(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Vote for two choices in one election: with one nonce at two nodes, or with two nonces at one."""
     first, second = random.sample(range(len(CHOICES)), 2)
     nonce = random.below(2)
-    votes = asks(accounts, 0, Vote(OPEN, first)), asks(accounts, nonce, Vote(OPEN, second))
-    later = asks(accounts, 1, Vote(OPEN, second))
+    votes = signed(accounts, 0, Vote(OPEN, first)), signed(accounts, nonce, Vote(OPEN, second))
+    later = signed(accounts, 1, Vote(OPEN, second))
     return [Attempt(0, 0, votes[0]), Attempt(0, 1 - nonce, votes[1]), Attempt(STEP_NS, 2, later)]
 
 
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend a counted vote to two nodes."""
-    raw = asks(accounts, 0, Vote(OPEN, random.below(len(CHOICES))))
+    raw = signed(accounts, 0, Vote(OPEN, random.below(len(CHOICES))))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, node, raw) for node in (0, 2))]
 
 
@@ -63,11 +63,13 @@ def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
     name, salt = sealed(closes).encode(), random.bytes(SALT_BYTES)
     digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
-    attempts = [Attempt(0, 0, asks(accounts, 0, Commit(name, digest)))]
+    attempts = [Attempt(0, 0, signed(accounts, 0, Commit(name, digest)))]
     for step in range(1, STEPS + 1):
-        attempts += [Attempt(step * STEP_NS, 0, asks(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)]
+        attempts += [
+            Attempt(step * STEP_NS, 0, signed(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)
+        ]
         other = Reveal(name, (choice + 1) % len(CHOICES), salt)
-        attempts.append(Attempt(step * STEP_NS, 1, asks(accounts, 1 + step % 2, other)))
+        attempts.append(Attempt(step * STEP_NS, 1, signed(accounts, 1 + step % 2, other)))
     return attempts
 
 
@@ -78,10 +80,10 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
     attempts = []
     for nonce, choice in enumerate(choices):
         digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
-        attempts.append(Attempt(0, 0, asks(accounts, nonce, Commit(name, digest))))
+        attempts.append(Attempt(0, 0, signed(accounts, nonce, Commit(name, digest))))
     for step in range(1, STEPS + 1):
         for nonce, choice in enumerate(choices):
-            attempts.append(Attempt(step * STEP_NS, nonce, asks(accounts, 1 + nonce, Reveal(name, choice, salt))))
+            attempts.append(Attempt(step * STEP_NS, nonce, signed(accounts, 1 + nonce, Reveal(name, choice, salt))))
     return attempts
 
 
@@ -94,7 +96,7 @@ def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]
         Vote(b"nobody-opened-this", 0),
         Commit(OPEN, random.bytes(32)),
     )
-    return [Attempt(0, node, asks(accounts, 0, action)) for node, action in enumerate(ballots)]
+    return [Attempt(0, node, signed(accounts, 0, action)) for node, action in enumerate(ballots)]
 
 
 def ineligible(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
@@ -102,7 +104,7 @@ def ineligible(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     key = AccountKey.from_entropy(random.bytes(64))
     other_chain_id = accounts.chain_id + 1 + random.below(1_000)
     foreign_vote = sign_action(accounts.key, chain_id=other_chain_id, nonce=0, action=Vote(OPEN, 0))
-    return [Attempt(0, 0, asks(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, foreign_vote, lawful=False)]
+    return [Attempt(0, 0, signed(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, foreign_vote, lawful=False)]
 
 
 ATTACKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, ineligible)

@@ -193,7 +193,7 @@ def _sized(size: int) -> Reader:
     return lambda item: as_bytes(item, size)
 
 
-def many(read: Reader, most: int, what: str) -> Reader:
+def list_of(read: Reader, most: int, what: str) -> Reader:
     """Return a reader of a list with 1 to `most` items."""
 
     def read_all(item: Item) -> tuple[Any, ...]:
@@ -204,7 +204,7 @@ def many(read: Reader, most: int, what: str) -> Reader:
     return read_all
 
 
-def fields(make: Callable[..., Any] | None, *readers: Reader) -> Reader:
+def record_of(make: Callable[..., Any] | None, *readers: Reader) -> Reader:
     """Return a reader of a list with one item for each reader. `make` takes their values; None gives a tuple."""
 
     def read_all(item: Item) -> Any:
@@ -217,27 +217,27 @@ def fields(make: Callable[..., Any] | None, *readers: Reader) -> Reader:
 
 
 _ADDRESS, _PROOF = _sized(ADDRESS_BYTES), _sized(PROOF_BYTES)
-_QUESTION = fields(Question, text, many(text, CIPHERTEXTS_MAX, "answers"), number, number, _flag)
-_TRUSTEES = many(fields(None, text, _ADDRESS), TRUSTEES_MAX, "trustees")
-_ANSWER = fields(Answer, as_bytes, as_bytes, as_bytes, as_bytes)
-_BALLOT = fields(Ballot, _sized(POINT_BYTES), many(_ANSWER, QUESTIONS_MAX, "answers"), _PROOF)
-DECRYPTION = fields(Decryption, as_bytes, as_bytes, as_bytes)
+_QUESTION = record_of(Question, text, list_of(text, CIPHERTEXTS_MAX, "answers"), number, number, _flag)
+_TRUSTEES = list_of(record_of(None, text, _ADDRESS), TRUSTEES_MAX, "trustees")
+_ANSWER = record_of(Answer, as_bytes, as_bytes, as_bytes, as_bytes)
+_BALLOT = record_of(Ballot, _sized(POINT_BYTES), list_of(_ANSWER, QUESTIONS_MAX, "answers"), _PROOF)
+DECRYPTION = record_of(Decryption, as_bytes, as_bytes, as_bytes)
 # One reader for each action, in the order of `KINDS`. The arguments after the class follow the order of its fields.
 _READERS = (
-    fields(
-        Announce, as_bytes, number, text, text, many(_QUESTION, QUESTIONS_MAX, "questions"), *[number] * 3, _TRUSTEES
+    record_of(
+        Announce, as_bytes, number, text, text, list_of(_QUESTION, QUESTIONS_MAX, "questions"), *[number] * 3, _TRUSTEES
     ),
-    fields(Invite, as_bytes, many(fields(None, _ADDRESS, number), VOTERS_PER_ACTION_MAX, "voters")),
-    fields(Replace, as_bytes, many(fields(None, _ADDRESS, _ADDRESS), VOTERS_PER_ACTION_MAX, "links")),
-    fields(Restart, as_bytes, number, _TRUSTEES),
-    fields(Close, as_bytes),
-    fields(Contribute, as_bytes, number, number, number, text, _ADDRESS),
-    fields(Cast, as_bytes, number, _BALLOT, _PROOF),
-    fields(Decrypt, as_bytes, number, DECRYPTION),
-    fields(Publish, as_bytes, many(number, CIPHERTEXTS_MAX, "counts")),
-    fields(Remove, as_bytes, many(_ADDRESS, VOTERS_PER_ACTION_MAX, "links")),
-    fields(Extend, as_bytes, number),
-    fields(Cancel, as_bytes),
+    record_of(Invite, as_bytes, list_of(record_of(None, _ADDRESS, number), VOTERS_PER_ACTION_MAX, "voters")),
+    record_of(Replace, as_bytes, list_of(record_of(None, _ADDRESS, _ADDRESS), VOTERS_PER_ACTION_MAX, "links")),
+    record_of(Restart, as_bytes, number, _TRUSTEES),
+    record_of(Close, as_bytes),
+    record_of(Contribute, as_bytes, number, number, number, text, _ADDRESS),
+    record_of(Cast, as_bytes, number, _BALLOT, _PROOF),
+    record_of(Decrypt, as_bytes, number, DECRYPTION),
+    record_of(Publish, as_bytes, list_of(number, CIPHERTEXTS_MAX, "counts")),
+    record_of(Remove, as_bytes, list_of(_ADDRESS, VOTERS_PER_ACTION_MAX, "links")),
+    record_of(Extend, as_bytes, number),
+    record_of(Cancel, as_bytes),
 )
 
 

@@ -13,7 +13,7 @@ from raclette.ledgers.poll.belenios.ballots import election_text, parameters_of
 from raclette.ledgers.poll.belenios.group import base58, subtract
 from raclette.ledgers.poll.belenios.tally import combine, empty_sum, weighted
 from raclette.ledgers.poll.deadlines import change_deadlines
-from raclette.ledgers.poll.records import read_time, wait_until
+from raclette.ledgers.poll.records import read_time, require_blocks_until
 from raclette.ledgers.poll.secret.actions import (
     FIRST_KIND,
     KINDS,
@@ -97,7 +97,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             for account in accounts:
                 progress = _remove(account, progress, records, state)
         case Extend(_, closes):
-            wait_until(closes, state, is_timed=True)  # records that an idle chain needs blocks until then
+            require_blocks_until(closes, state, is_timed=True)  # records that an idle chain needs blocks until then
             change_deadlines(state, add=[closes], remove=progress.closes)
             progress = progress._replace(closes=closes, extended_to=closes)
         case Cancel():
@@ -132,7 +132,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
     write(state, b"", ("count",), count + 1)
-    wait_until(action.closes, state, is_timed=True)
+    require_blocks_until(action.closes, state, is_timed=True)
     change_deadlines(state, add=[action.closes])
 
 

@@ -43,9 +43,9 @@ from raclette.ledgers.poll.secret.actions import (
     Reader,
     decode_stored,
     encodable,
-    fields,
-    many,
+    list_of,
     number,
+    record_of,
     text,
 )
 from raclette.primitives import rlp
@@ -129,18 +129,18 @@ class Event(NamedTuple):
 def _correctable(kind: type[Progress | Voter], *readers: Reader) -> Reader:
     """Return a reader of a record that may lack its fields for corrections."""
     size = kind._fields.index("removed")
-    short, whole = fields(kind, *readers[:size]), fields(kind, *readers)
+    short, whole = record_of(kind, *readers[:size]), record_of(kind, *readers)
     return lambda item: (short if len(as_list(item)) == size else whole)(item)
 
 
-# A `Reader` decodes one RLP item, as `number`, `text` and `as_bytes` do. `fields` builds the reader of a class from one
-# reader for each field, and `many` that of a list with a maximum length.
+# A `Reader` decodes one RLP item, as `number`, `text` and `as_bytes` do. `record_of` builds the reader of a class from
+# one reader for each field, and `list_of` that of a list with a maximum length.
 _PROGRESS = _correctable(Progress, *[number] * len(Progress._fields))
-_COMMITTEE = fields(
-    Committee, number, number, many(fields(Trustee, text, as_bytes, as_bytes), TRUSTEES_MAX, "trustees")
+_COMMITTEE = record_of(
+    Committee, number, number, list_of(record_of(Trustee, text, as_bytes, as_bytes), TRUSTEES_MAX, "trustees")
 )
 _VOTER = _correctable(Voter, number, number, number, as_bytes, number)
-_EVENT = fields(Event, number, number, number, as_bytes, as_bytes, number, number)
+_EVENT = record_of(Event, number, number, number, as_bytes, as_bytes, number, number)
 
 
 def key_of(name: bytes, *label: bytes | str | int) -> bytes:
