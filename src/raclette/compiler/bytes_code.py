@@ -40,32 +40,32 @@ class Export(NamedTuple):
     most: int = 0
 
 
-def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Export]) -> list[BytesFunction]:
-    """Return the wanted functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
+def bytes_functions(name: str, kernels: Sequence[ModuleType], exports: Sequence[Export]) -> list[BytesFunction]:
+    """Return the exported functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
     llvm, declarations = load_llvm(), []
     for function, signature in _DECLARED.items():
         result, _, parameters = signature.partition(" ")
         declarations.append(f"declare {result} @{function}{parameters}")
         # Give LLVM the function's address in this interpreter, to link the wrappers against.
         llvm.add_symbol(function, ctypes.cast(getattr(ctypes.pythonapi, function), ctypes.c_void_p).value)
-    wrappers = "\n".join([*declarations, *map(_wrapper_ir, wanted)])
+    wrappers = "\n".join([*declarations, *map(_wrapper_ir, exports)])
     # `identity` is all text that the kernels' IR depends on. `translate` writes that IR, only on a cache miss.
     cache_key = "\n".join([wrappers, identity(kernels)])
     code = MachineCode(name, cache_key, lambda: translate(kernels) + wrappers)
-    return [code.builtin(f"enter.{export.name}") for export in wanted]
+    return [code.builtin(f"enter.{export.name}") for export in exports]
 
 
-def _wrapper_ir(wanted: Export) -> str:
+def _wrapper_ir(export: Export) -> str:
     """Return the IR of a `METH_FASTCALL` wrapper that unpacks the arguments and builds the result.
 
     In the IR, `%given` is the array of the `%count` Python arguments, and `%answer` is the result object. The stack
     slots `%held.*` own the references, and stay null until their object exists, so that every path can leave through
     `end`.
     """
-    indexes = range(wanted.arguments)
+    indexes = range(export.arguments)
     lines = [f"%held.{index} = alloca ptr" for index in (*indexes, "answer")]
     lines += [f"store ptr null, ptr %held.{index}" for index in (*indexes, "answer")]
-    lines += [f"%fits = icmp eq i64 %count, {wanted.arguments}", "br i1 %fits, label %take.0, label %refuse"]
+    lines += [f"%fits = icmp eq i64 %count, {export.arguments}", "br i1 %fits, label %take.0, label %refuse"]
     # Convert each argument to `bytes`, and take its address and size.
     for index in indexes:
         lines += [
@@ -83,19 +83,19 @@ def _wrapper_ir(wanted: Export) -> str:
             f"%address.{index} = ptrtoint ptr %text.{index} to i64",
         ]
     # Sum up the buffer's size, allocate it, call the kernel, and shrink the buffer to the result.
-    lines.append(f"%most.0 = add i64 {wanted.most or EXTRA_RESULT_BYTES}, 0")
+    lines.append(f"%most.0 = add i64 {export.most or EXTRA_RESULT_BYTES}, 0")
     for index in indexes:
-        lines.append(f"%most.{index + 1} = add i64 %most.{index}, {0 if wanted.most else f'%size.{index}'}")
+        lines.append(f"%most.{index + 1} = add i64 %most.{index}, {0 if export.most else f'%size.{index}'}")
     arguments = ", ".join(f"i64 %address.{index}, i64 %size.{index}" for index in indexes)
     lines += [
-        f"%answer = call ptr @PyBytes_FromStringAndSize(ptr null, i64 %most.{wanted.arguments})",
+        f"%answer = call ptr @PyBytes_FromStringAndSize(ptr null, i64 %most.{export.arguments})",
         "store ptr %answer, ptr %held.answer",
         "%full = icmp eq ptr %answer, null",
         "br i1 %full, label %end, label %work",
         "work:",
         "%room = call ptr @PyBytes_AsString(ptr %answer)",
         "%to = ptrtoint ptr %room to i64",
-        f"%size = call i64 @{wanted.name}({arguments}, i64 %to)",
+        f"%size = call i64 @{export.name}({arguments}, i64 %to)",
         "%cut = call i32 @_PyBytes_Resize(ptr %held.answer, i64 %size)",
         "br label %end",
         "refuse:",
@@ -107,5 +107,5 @@ def _wrapper_ir(wanted: Export) -> str:
     for index in indexes:
         lines += [f"%old.{index} = load ptr, ptr %held.{index}", f"call void @Py_DecRef(ptr %old.{index})"]
     lines += ["%made = load ptr, ptr %held.answer", "ret ptr %made"]
-    head = f"define ptr @enter.{wanted.name}(ptr %self, ptr %given, i64 %count) {{"
+    head = f"define ptr @enter.{export.name}(ptr %self, ptr %given, i64 %count) {{"
     return "\n".join([head, *lines, "}"])

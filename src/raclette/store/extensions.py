@@ -74,7 +74,7 @@ def find(kind: Kind, name: str) -> ModuleType | None:
     for entry in _installed(kind):
         if entry.name == name:
             return _load_entry_point(entry, kind)
-    for file in map(Path.resolve, _files(name)):
+    for file in map(Path.resolve, _candidate_files(name)):
         # Prefer the program's own copy of the module, so that the file does not run twice.
         if module := _imported_by_program(kind, file, name):
             return module
@@ -87,8 +87,8 @@ def find(kind: Kind, name: str) -> ModuleType | None:
 def names(kind: Kind) -> list[str]:
     """Return the sorted names of all discoverable extensions."""
     found = {entry.name for entry in _installed(kind) if _is_valid_name(entry.name)}
-    for folder in _folders():
-        found |= {name for name in _modules(folder) if any(_has_factory(file, kind) for file in _files(name))}
+    for folder in _search_folders():
+        found |= {name for name in _modules(folder) if any(_has_factory(file, kind) for file in _candidate_files(name))}
     return sorted(found)
 
 
@@ -100,9 +100,9 @@ def place_and_summary(kind: Kind, name: str) -> tuple[str, str]:
     for entry in _installed(kind):
         if entry.name == name:
             return f"{entry.value} (installed)", ""
-    for file in _files(name):
+    for file in _candidate_files(name):
         if _has_factory(file, kind):
-            return str(file), (ast.get_docstring(_parsed(file)) or "").partition("\n")[0].rstrip(".")
+            return str(file), (ast.get_docstring(_parse_file(file)) or "").partition("\n")[0].rstrip(".")
     raise ConfigError(unknown(kind, name, names(kind)))
 
 
@@ -115,7 +115,7 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
         hint = f"{name}.py needs a name that Python can import, such as {fixed}.py; " if can_rename else ""
         # `accepted_are` suggests the closest known name, and lists them all.
         return f"{name!r} is unknown; {hint}{accepted_are(stem, known)}"
-    file = next(_files(name), None)
+    file = next(_candidate_files(name), None)
     if file is not None:
         cause = f"{file} has no {kind.maker}(), so it is not a {kind.word}"
         return f"{name!r} is unknown; {cause}; {accepted_are(name, known)}"
@@ -130,7 +130,7 @@ def place_of(module: ModuleType) -> Path | None:
 def place_as_named(module: ModuleType, name: str) -> Path | None:
     """Return the place of the extension `name` as the search finds it: like `place_of`, but keeping symbolic links."""
     place = place_of(module)
-    return next((_place(file.absolute()) for file in _files(name) if _place(file.resolve()) == place), place)
+    return next((_place(file.absolute()) for file in _candidate_files(name) if _place(file.resolve()) == place), place)
 
 
 def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
@@ -152,7 +152,7 @@ def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
     changed `sys.path` or `sys.modules`, so a new process would not run the same code. The simulator calls this
     before it *measures* (runs) an extension, since it may spread the runs over new processes.
     """
-    searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _folders())}
+    searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _search_folders())}
     for source in sources:
         folder = source.place.parent.resolve()
         if folder in searched:
@@ -194,15 +194,15 @@ def _load_entry_point(entry: "EntryPoint", kind: Kind) -> ModuleType:
     return _note_loaded(module, before)
 
 
-def _folders() -> Iterator[Path]:
+def _search_folders() -> Iterator[Path]:
     """Yield the folders to search, in order: the current one, then those of $RACLETTE_PATH."""
     yield Path()
     yield from (parse_path(text) for text in os.environ.get(PATH_VARIABLE, "").split(os.pathsep) if text)
 
 
-def _files(name: str) -> Iterator[Path]:
+def _candidate_files(name: str) -> Iterator[Path]:
     """Yield the existing candidate files for this name."""
-    for folder in _folders():
+    for folder in _search_folders():
         for file in (folder / f"{name}.py", folder / name / "__init__.py"):
             if file.is_file():
                 yield file
@@ -227,7 +227,7 @@ def _has_factory(file: Path, kind: Kind) -> bool:
 def _top_level_names(file: Path) -> set[str]:
     """Return the module's top-level names without running it. Raises ConfigError."""
     defined: set[str] = set()
-    for node in _parsed(file).body:
+    for node in _parse_file(file).body:
         match node:
             case ast.FunctionDef(name=name) | ast.ClassDef(name=name):
                 defined.add(name)
@@ -238,7 +238,7 @@ def _top_level_names(file: Path) -> set[str]:
     return defined
 
 
-def _parsed(file: Path) -> ast.Module:
+def _parse_file(file: Path) -> ast.Module:
     """Parse a module's text. Raises ConfigError that names the file."""
     with file.open("rb") as opened:
         source = opened.read(SOURCE_BYTES_MAX + 1)

@@ -13,19 +13,19 @@ from raclette.system.interpreters import python_program
 from raclette.system.shell import program, quote
 
 # For each extra, a package that only this extra installs, and whose presence therefore reveals it.
-_EXTRAS = {"lab": "distributed", "testing": "eth_tester"}
+_PACKAGE_OF_EXTRA = {"lab": "distributed", "testing": "eth_tester"}
 # For uv tool and pipx: the file that marks the tool's environments, and its command that reinstalls a package.
-_TOOLS = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
+_COMMAND_BY_MARKER = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
 
 
 def install_command(extra: str) -> str:
     """Return the shell command that adds `extra` with the installer in use: uv tool, pipx, pip or uv pip."""
-    source = _source()
-    for marker, command in _TOOLS.items():
+    source = _install_url()
+    for marker, command in _COMMAND_BY_MARKER.items():
         if Path(sys.prefix, marker).exists():
             # These tools rebuild the environment, and would drop an extra that is not named.
             # An extra is installed if `_origins` finds any copy of its package.
-            extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
+            extras = ",".join(name for name, package in _PACKAGE_OF_EXTRA.items() if name == extra or _origins(package))
             if re.search(r"\[[^\]]*\blocked\b", Path(sys.prefix, marker).read_text("utf-8")):
                 extras += ",locked"  # this extra only pins versions, so only the marker file reveals it
             return f"{command} " + quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
@@ -36,7 +36,7 @@ def install_command(extra: str) -> str:
     return f"{command} 'raclette[{extra}]{' @ SOURCE' if source is None else ''}'"
 
 
-def _source() -> str | None:
+def _install_url() -> str | None:
     """Return the URL that Raclette was installed from (PEP 610); "" if it is unknown, None if it is not installed."""
     origins = _origins("raclette")
     if not any(origins):

@@ -40,7 +40,7 @@ class RocksStore:
 
     `read_only` needs only read permission and works beside a writer, seeing its earlier writes. `options` apply to new
     files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` has each table's reads and
-    writes since this opening. The method `convert_error` converts rocksdict's exceptions into Raclette's.
+    writes since this opening.
 
     Raises StoreRefused (locked, written by a newer version, missing, or a system error), StoreDamaged.
     """
@@ -244,12 +244,12 @@ class RocksStore:
 
 
 class _Cursor:
-    """A rocksdict iterator that scans in several threads may share. `user` marks the scan that last moved it."""
+    """A rocksdict iterator that several scans and threads may share. `last_scan` is the last to have moved it."""
 
     def __init__(self, store: RocksStore, table: Table, native: Any) -> None:
         self.store, self.table, self.native = store, table, native
         self.counts = store.counts[table]
-        self.user: object = None
+        self.last_scan: object = None
         self.lock = Lock()
 
     def release(self) -> None:
@@ -263,7 +263,7 @@ class _Scan:
     def __init__(self, cursor: _Cursor, start: bytes, stop: bytes | None, reverse: bool) -> None:
         self._cursor, self._start, self._stop, self._reverse = cursor, start, stop, reverse
         self._done = False
-        # Identifies this scan in `cursor.user`. Storing the scan itself there would form a reference cycle, which keeps
+        # Identifies this scan in `cursor.last_scan`. Storing the scan itself would form a reference cycle, which keeps
         # the iterator, and with it obsolete files, alive until the garbage collector runs.
         self._token = object()
 
@@ -280,8 +280,8 @@ class _Scan:
             raise Misuse(f"scan of {self._cursor.table.value} after the store was closed")
         if self._done:
             raise StopIteration
-        if self._cursor.user is not self._token:
-            self._cursor.user = self._token
+        if self._cursor.last_scan is not self._token:
+            self._cursor.last_scan = self._token
             self._seek(native)
         if not native.valid():
             self._check_status(native)
@@ -321,7 +321,7 @@ class _Scan:
 
 
 class _Snapshot:
-    """One moment of every table: rocksdict's snapshots for reading keys, iterators of that moment for scans."""
+    """A snapshot of all tables. Look-ups use rocksdict's snapshots, and scans use cursors created at the same time."""
 
     def __init__(self, store: RocksStore, sources: dict[Table, Any], cursors: dict[Table, _Cursor]) -> None:
         self._store, self._sources, self._cursors = store, sources, cursors

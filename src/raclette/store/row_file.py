@@ -25,7 +25,7 @@ MAGIC, FORMAT = b"raclette-rows\r\n\0", 1
 FRAME_BYTES, FRAME_BYTES_MAX, MANIFEST_BYTES_MAX = MEBIBYTE, 128 * MEBIBYTE, KIBIBYTE
 # A frame unpacks to at most so many times its size, so that a small file cannot fill the disk or the memory.
 RATIO_MAX = 32
-_SIZES = struct.Struct(">II")
+_ROW_HEADER = struct.Struct(">II")  # key size, value size
 
 Row = tuple[Table, bytes, bytes]
 
@@ -58,12 +58,12 @@ def _frames(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterator[bytes]
         if table is not current or len(frame) >= FRAME_BYTES:
             yield bytes(frame)
             frame, current = bytearray(table.encode() + b"\0"), table
-        frame += _SIZES.pack(len(key), len(value)) + key + value
+        frame += _ROW_HEADER.pack(len(key), len(value)) + key + value
     yield from (bytes(frame), b"")
 
 
 def manifest_of(file: BinaryIO, name: str) -> dict[str, Any] | None:
-    """Return a file's manifest; an empty one if that is damaged, None if it is no file of rows.
+    """Return a file's manifest, {} if the manifest is damaged, or None if the file is not a row file.
 
     Raises StoreRefused for a later format.
     """
@@ -94,7 +94,7 @@ class RowReader:
         if (version := int.from_bytes(self._read(4))) != FORMAT:
             raise StoreRefused(f"{name}: has format {version}; this version reads {FORMAT}: upgrade Raclette")
         try:
-            self.manifest: dict[str, Any] = json.loads(self._frame(MANIFEST_BYTES_MAX))
+            self.manifest: dict[str, Any] = json.loads(self._read_frame(MANIFEST_BYTES_MAX))
             found_kind = self.manifest["kind"]
         except (ValueError, LookupError, TypeError, RecursionError):
             raise self._damaged("its manifest is unreadable") from None
@@ -102,13 +102,13 @@ class RowReader:
             raise StoreRefused(f"{name}: is a {found_kind!r:.40}; expected a {kind}")
 
     def __iter__(self) -> Iterator[Row]:
-        while frame := self._frame(FRAME_BYTES_MAX):
+        while frame := self._read_frame(FRAME_BYTES_MAX):
             try:
-                position = frame.index(0)
+                position = frame.index(0)  # a zero byte ends the table's name
                 table, position = Table(frame[:position].decode()), position + 1
                 while position < len(frame):
-                    key_size, value_size = _SIZES.unpack_from(frame, position)
-                    key_end = position + _SIZES.size + key_size
+                    key_size, value_size = _ROW_HEADER.unpack_from(frame, position)
+                    key_end = position + _ROW_HEADER.size + key_size
                     if (position := key_end + value_size) > len(frame):
                         raise self._damaged("a row is longer than its frame")
                     yield table, frame[key_end - key_size : key_end], frame[key_end:position]
@@ -117,7 +117,7 @@ class RowReader:
         if self._file.read(1):
             raise self._damaged("data follows its end")
 
-    def _frame(self, size_max: int) -> bytes:
+    def _read_frame(self, size_max: int) -> bytes:
         """Read, verify and decompress the next frame, of at most `size_max` bytes both packed and unpacked."""
         if (size := int.from_bytes(self._read(4))) > size_max:
             raise self._damaged(f"a frame has {size:,} bytes, at most {size_max:,} are accepted")

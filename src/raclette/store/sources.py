@@ -71,7 +71,7 @@ def sources_of(module: ModuleType) -> tuple[Source, ...]:
 
 
 def latest_sources_of(module: ModuleType) -> Iterator[Source]:
-    """Yield those of `sources_of(module)` that are imported by now, each with its hash at the last import or reload."""
+    """Yield the module's sources that have been imported, each with its hash at the last import or reload."""
     for source in sources_of(module):
         if file := getattr(sys.modules.get(source.module), "__file__", None):
             yield source._replace(digest=user_imports.digests.get((source.module, file), source.digest))
@@ -83,7 +83,7 @@ def refuse_shadowed(place: Path, imports: Iterable[str], loaded: Iterable[Source
     If `place` is a symbolic link, siblings are sought beside the link first, then beside its target. `loaded` are the
     extension's sources. They are checked too, since it keeps using them even if the import would now resolve correctly.
     """
-    bound = {source.module: source.place for source in loaded}  # where each module was actually loaded from
+    loaded_from = {source.module: source.place for source in loaded}
     folders = [str(place.parent), str(place.resolve().parent)]
     for name in sorted({*imports} - {"raclette", "__main__"}):
         siblings = _places_of(PathFinder.find_spec(name, folders))
@@ -95,10 +95,10 @@ def refuse_shadowed(place: Path, imports: Iterable[str], loaded: Iterable[Source
                 f"{place.name}: `import {name}` gives {actual[0]}, not its sibling {siblings[0]}; rename the sibling, "
                 "or move it into a package with relative imports"
             )
-        if name in bound and _is_shadowed(siblings[0], bound[name], place):
+        if name in loaded_from and _is_shadowed(siblings[0], loaded_from[name], place):
             raise ConfigError(
-                f"{place.name} was loaded with {bound[name]}, not its sibling {siblings[0]}; measure each folder in a "
-                "process of its own"
+                f"{place.name} was loaded with {loaded_from[name]}, not its sibling {siblings[0]}; measure each "
+                "folder in a process of its own"
             )
 
 
@@ -114,7 +114,7 @@ def _is_shadowed(sibling: Path, used: Path, place: Path) -> bool:
 
 
 def imported_by(file: Path) -> Iterator[str]:
-    """Yield the top-level names of a file's absolute imports; none if it is no readable Python source."""
+    """Yield the top-level names of a file's absolute imports; nothing if it cannot be read or parsed."""
     try:
         tree = ast.parse(file.read_bytes(), str(file))
     except (OSError, SyntaxError, ValueError, RecursionError):

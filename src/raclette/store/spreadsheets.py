@@ -23,7 +23,7 @@ from raclette.store.times import WITHOUT_ZONE, format_time
 # locales. The signs are "=+-@" and their full-width forms.
 _BEFORE_SIGN = r"""(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])"""
 _FORMULA = re.compile(f"(^|;){_BEFORE_SIGN}")
-# `_VALUE` matches what an English or German spreadsheet may read as a number, date, time or truth value.
+# `_AUTO_CONVERTED` matches text that an English or German spreadsheet may read as a number, date, time or truth value.
 # `webapp/static/lib/csv.js` has the same rule.
 _MONTH = (
     "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
@@ -31,16 +31,16 @@ _MONTH = (
 )
 _FIGURES = r"[\d\s.,:/%()$€£+-]*"
 _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
-_VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
+_AUTO_CONVERTED = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 # The label of the blank votes among a question's answers.
 BLANK = "(blank)"
 # The fields of a question's result that are repeated in each of its rows. `unit` is "heads" or "weights". In that unit,
 # `counted` = `decided` + `abstaining` + `empty`. `replaced` counts ballots whose voters voted again.
-_TOTALS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
+_TOTAL_FIELDS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
 # The fields of a history entry that are exported unchanged.
-_PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
+_COPIED_FIELDS = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 # `coins` is the amount as a number; `exact` is text, in wei (10**-18 coins) or in a token's smallest units.
-HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")
+HISTORY_COLUMNS = ("time_utc", *_COPIED_FIELDS, "coins", "exact", "token", "token_id", "note")
 
 
 class Amount(str):
@@ -64,7 +64,7 @@ def from_cell(text: str) -> str:
 
 def as_text(text: str | None) -> str | None:
     """Keep a spreadsheet from reading a text such as "007" or "jan-2" as a number or date."""
-    return f"'{text}" if text and _VALUE.fullmatch(text) else text
+    return f"'{text}" if text and _AUTO_CONVERTED.fullmatch(text) else text
 
 
 def to_csv(rows: Iterable[Sequence[object]], separator: str = ",", notes: Sequence[str] = ()) -> bytes:
@@ -72,7 +72,7 @@ def to_csv(rows: Iterable[Sequence[object]], separator: str = ",", notes: Sequen
 
     `notes` are warnings about data that the table lacks. Each is appended as a row with only its first cell filled.
     """
-    lines = (separator.join(_field(value, separator) for value in row) + "\r\n" for row in _with_notes(rows, notes))
+    lines = (separator.join(_csv_field(value, separator) for value in row) + "\r\n" for row in _with_notes(rows, notes))
     return "".join(lines).encode("utf-8-sig")
 
 
@@ -84,7 +84,7 @@ def _with_notes(rows: Iterable[Sequence[object]], notes: Sequence[str]) -> Itera
     yield from ((f"note: {note}", *[None] * (width - 1)) for note in notes)
 
 
-def _field(value: object, separator: str) -> str:
+def _csv_field(value: object, separator: str) -> str:
     """Return a value as one CSV field, in quotes if necessary."""
     text = as_cell(value)
     if separator == ";":
@@ -94,20 +94,20 @@ def _field(value: object, separator: str) -> str:
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
-def _result_cells(query: Mapping[str, Any], index: int, answer: str, *, is_blank: bool = False) -> dict[str, object]:
+def _result_cells(response: Mapping[str, Any], index: int, answer: str, *, is_blank: bool = False) -> dict[str, object]:
     """Return the result columns of one answer to question `index`; all are empty if the response has no `results`.
 
     `winner` is True, False or "tie". `share` is the answer's part of all counted ballots, and `decided_share` its part
     of those that are neither empty nor abstentions.
     """
-    if not query.get("results"):
-        return dict.fromkeys(("winner", "share", "decided_share", *_TOTALS))
-    result = query["results"][index]
+    if not response.get("results"):
+        return dict.fromkeys(("winner", "share", "decided_share", *_TOTAL_FIELDS))
+    result = response["results"][index]
     # Find the blank votes by their position, the last, since a real answer could also be named "(blank)".
     line = result["lines"][-1] if is_blank else next(row for row in result["lines"] if row["answer"] == answer)
     winner = not is_blank and ("tie" if answer in result["tied"] else answer in result["winners"])
     shares = {name: line[name] for name in ("share", "decided_share")}
-    return {"winner": winner, **shares, **{name: result[name] for name in _TOTALS}}
+    return {"winner": winner, **shares, **{name: result[name] for name in _TOTAL_FIELDS}}
 
 
 def _table_of(rows: Sequence[Mapping[str, object]], notes: Sequence[str]) -> bytes:
@@ -185,7 +185,7 @@ def history_csv(
 def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tzinfo) -> Iterator[object]:
     amount, token = int(entry["amount"]), entry["token"]
     yield format_time(entry["time"], WITHOUT_ZONE, UTC)
-    yield from (entry[name] for name in _PLAIN)
+    yield from (entry[name] for name in _COPIED_FIELDS)
     # The columns `coins` and `exact`. A spreadsheet rounds a number to 15 digits, so the exact amount gets a unit, and
     # the token id a "#", which keep them text.
     yield from (None, f"{amount} units") if token else (Amount(format_amount(amount)), f"{amount} wei")

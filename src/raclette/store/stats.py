@@ -78,7 +78,7 @@ def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
 
 def bytes_on_disk(store: RocksStore, table: Table) -> int:
     """Return the size of a table's files."""
-    return _number(store.property(table, "rocksdb.total-sst-files-size"))
+    return _int_or_zero(store.property(table, "rocksdb.total-sst-files-size"))
 
 
 def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True) -> float:
@@ -97,7 +97,7 @@ def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True)
             # Each deletion in a file accounts for two dead entries: its tombstone, and the row that it hides. One that
             # is still in the write buffer accounts only for the row.
             live_rows = entries - 2 * _field(properties, r"# deletions=(\d+)")
-            live_rows -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
+            live_rows -= _int_or_zero(store.property(table, "rocksdb.num-deletes-active-mem-table"))
             live_rows = max(live_rows, rows)
             if not has_hashed_keys:
                 return live_rows / max(entries, live_rows)
@@ -139,21 +139,21 @@ def _stats_of(
     cf_stats = "" if store.is_read_only else store.property(table, "rocksdb.cfstats-no-file-histogram")
     return TableStats(
         table=table.value,
-        keys=_keys_of(store, table, disk_bytes, quick),
+        keys=_estimate_keys(store, table, disk_bytes, quick),
         disk_bytes=disk_bytes,
         raw_bytes=None if quick else _raw_bytes(properties),
         memory_bytes=None
         if store.is_read_only and not _has_buffered(store, table)
-        else _number(store.property(table, "rocksdb.cur-size-all-mem-tables")),
+        else _int_or_zero(store.property(table, "rocksdb.cur-size-all-mem-tables")),
         compression=None if compression is None else compression.value,
         counts=counts,
         stalls=_field(cf_stats, r"total-delays: (\d+)") + _field(cf_stats, r"total-stops: (\d+)") if cf_stats else None,
     )
 
 
-def _keys_of(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> int | None:
+def _estimate_keys(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> int | None:
     """Return RocksDB's key estimate. Deletions can reduce it to 0; a small table is then counted unless `quick`."""
-    estimate = _number(store.property(table, "rocksdb.estimate-num-keys"))
+    estimate = _int_or_zero(store.property(table, "rocksdb.estimate-num-keys"))
     if estimate or not (disk_bytes or _has_buffered(store, table)):
         return estimate
     if quick:
@@ -168,10 +168,10 @@ def _keys_of(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> i
 def _has_buffered(store: RocksStore, table: Table) -> bool:
     """Return whether the table has rows in write buffers."""
     counts = ("rocksdb.num-entries-active-mem-table", "rocksdb.num-entries-imm-mem-tables")
-    return any(_number(store.property(table, name)) for name in counts)
+    return any(_int_or_zero(store.property(table, name)) for name in counts)
 
 
-def _number(text: str) -> int:
+def _int_or_zero(text: str) -> int:
     return int(text) if text.isdigit() else 0
 
 

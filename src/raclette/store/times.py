@@ -1,4 +1,4 @@
-"""Formatting of Unix times. A block's header or a node's answer can hold a time that no calendar has."""
+"""Formatting of Unix times. A block's header or a node's answer can hold a time that `datetime` cannot represent."""
 
 from datetime import UTC, datetime, tzinfo
 

@@ -23,9 +23,9 @@ BLOCK_BYTES = 32_768
 # The header of a piece (fragment) of a record: checksum, length, kind. A record that crosses blocks has several pieces.
 PIECE = struct.Struct("<IHB")
 # The kinds of pieces: zero padding, a whole record, and the first, a middle or the last piece of a record.
-_NOTHING, _FULL, _FIRST, _MIDDLE, _LAST = range(5)
+_PADDING, _FULL, _FIRST, _MIDDLE, _LAST = range(5)
 # A record begins with the number of its first operation and their count.
-_BATCH = struct.Struct("<QI")
+_BATCH_HEADER = struct.Struct("<QI")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ def find_log_end(logs: Sequence[Path], before: int | None = None, until: int | N
 
 def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
     """Yield (end offset, first sequence number, operation count) of each record, up to the first incomplete one."""
-    # `head` collects the record's `_BATCH` header, which may span pieces. `in_record`: more pieces must follow.
+    # `head` collects the batch header, which may span pieces. `in_record` is true while more pieces must follow.
     position, size, head, in_record = 0, len(data), b"", False
     while position + PIECE.size <= size:
         left = BLOCK_BYTES - position % BLOCK_BYTES
@@ -84,20 +84,20 @@ def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
             position += left
             continue
         _, length, kind = PIECE.unpack_from(data, position)
-        if kind == _NOTHING and length == 0 and not in_record:
+        if kind == _PADDING and length == 0 and not in_record:
             position += left
             continue
         start, end = position + PIECE.size, position + PIECE.size + length
         # Stop at a piece that overruns the file or its block, has an unknown kind, or is out of order.
         if end > size or end - position > left or not _FULL <= kind <= _LAST or in_record != (kind in (_MIDDLE, _LAST)):
             return
-        if len(head) < _BATCH.size:
-            head += data[start : min(end, start + _BATCH.size - len(head))]
+        if len(head) < _BATCH_HEADER.size:
+            head += data[start : min(end, start + _BATCH_HEADER.size - len(head))]
         in_record = kind in (_FIRST, _MIDDLE)
         if not in_record:
-            if len(head) < _BATCH.size:
+            if len(head) < _BATCH_HEADER.size:
                 return
-            yield end, *_BATCH.unpack(head)
+            yield end, *_BATCH_HEADER.unpack(head)
             head = b""
         position = end
 

@@ -26,10 +26,10 @@ _ZIP_MAGIC, _OLD_OFFICE_MAGIC = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 # Spreadsheets round numbers to 15 digits.
 _EXACT_END = 10**15
 # A row that is lower than this many points is illegible, and counts as hidden.
-_HEIGHT_MIN = 3
+_HEIGHT_MIN_PT = 3
 # The spellings of a true attribute in XML.
 _TRUE = ("1", "true")
-_STRICT = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
+_STRICT_NAMESPACE = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
 _ADVICE = "save it as CSV"
 
 
@@ -51,7 +51,7 @@ class SheetRow(NamedTuple):
 
 
 class Sheet(NamedTuple):
-    """A sheet with values; that of a text file has no name."""
+    """A sheet that has values. A text file is represented as one sheet with an empty name."""
 
     name: str
     rows: list[SheetRow]
@@ -71,9 +71,9 @@ def read_workbook(data: bytes) -> list[Sheet]:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:  # it unpacks no more than the declared sizes
             if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
                 raise TextError(f"is a workbook of more than {UNPACKED_BYTES_MAX} bytes when unpacked; {_ADVICE}")
-            looks = _looks(archive)
-            if _STRICT.search(archive.read("xl/workbook.xml")):
-                data = _transitional(archive)
+            looks = _read_row_looks(archive)
+            if _STRICT_NAMESPACE.search(archive.read("xl/workbook.xml")):
+                data = _with_usual_namespaces(archive)
         with warnings.catch_warnings(action="ignore"):  # about styles and extensions
             return [sheet for sheet in _sheets(data, looks) if sheet.rows]
     except TextError:
@@ -82,39 +82,39 @@ def read_workbook(data: bytes) -> list[Sheet]:
         raise TextError(f"is not a readable .xlsx workbook ({type(error).__name__}); {_ADVICE}") from None
 
 
-def _transitional(archive: zipfile.ZipFile) -> bytes:
+def _with_usual_namespaces(archive: zipfile.ZipFile) -> bytes:
     """Return a "Strict Open XML" workbook with the usual namespaces, the only ones that openpyxl knows."""
     with zipfile.ZipFile(data := io.BytesIO(), "w") as copy:
         for name in dict.fromkeys(archive.namelist()):
-            copy.writestr(name, _STRICT.sub(rb"schemas.openxmlformats.org/\1/2006", archive.read(name)))
+            copy.writestr(name, _STRICT_NAMESPACE.sub(rb"schemas.openxmlformats.org/\1/2006", archive.read(name)))
     return data.getvalue()
 
 
-def _looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
+def _read_row_looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
     """Return the look of each row, by sheet name and line, from the workbook's XML.
 
     openpyxl's read-only mode, which bounds its memory, omits hidden rows' flags and the formats of inline strings.
     """
     # Relationship id -> the path of a file in the archive. Each sheet names its XML file by such an id.
     targets = {
-        attrs["Id"]: attrs["Target"] for _, attrs in _tags(archive, "xl/_rels/workbook.xml.rels", "Relationship")
+        attrs["Id"]: attrs["Target"] for _, attrs in _elements(archive, "xl/_rels/workbook.xml.rels", "Relationship")
     }
     looks: dict[str, dict[int, str]] = {}
-    for _, sheet in _tags(archive, "xl/workbook.xml", "sheet"):
+    for _, sheet in _elements(archive, "xl/workbook.xml", "sheet"):
         line, look, looks[sheet["name"]] = 0, "", {}
-        for tag, attrs in _tags(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
+        for tag, attrs in _elements(archive, posixpath.join("/xl", targets.pop(sheet["id"]))[1:], "row", "strike"):
             # Elements arrive at their end tags, so a `strike` comes before the `row` that contains it.
             if tag == "row":
                 # `r` is the row's number, which may be omitted, and `ht` its height in points.
                 line = int(attrs.get("r", line + 1))
-                is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN)) < _HEIGHT_MIN
+                is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN_PT)) < _HEIGHT_MIN_PT
                 looks[sheet["name"]][line], look = HIDDEN if is_hidden else look, ""
             elif attrs.get("val", "1") in _TRUE:
                 look = STRUCK
     return looks
 
 
-def _tags(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tuple[str, dict[str, str]]]:
+def _elements(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield name and attributes, without namespaces, at the end of each of these elements of an XML file."""
     from defusedxml.ElementTree import iterparse
 

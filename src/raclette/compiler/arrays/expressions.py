@@ -204,14 +204,13 @@ class Expressions(Flow[Value]):
         if node.attr not in names:
             self._fail(f"{ast.unparse(node)!r} is not a field of a named tuple")
         position = names.index(node.attr)
+        _, field_kind = fields[position]
+        first_slot = sum(len(llvm_types(kind)) for _, kind in fields[:position])
         parts = []
-        # `index` counts the record's 8-byte slots, starting after the parts of all earlier fields.
-        for index, type_ in enumerate(
-            llvm_types(fields[position][1]), sum(len(llvm_types(kind)) for _, kind in fields[:position])
-        ):
+        for index, type_ in enumerate(llvm_types(field_kind), first_slot):
             address = self._emit_named(f"getelementptr inbounds i64, ptr {owner.parts[0]}, i64 {index}")
             parts.append(self._emit_named(f"load {type_}, ptr {address}, align 8, !invariant.load !0"))
-        return Value(fields[position][1], tuple(parts))
+        return Value(field_kind, tuple(parts))
 
     def _get_subscript(self, node: ast.Subscript) -> Value:
         if isinstance(node.value, ast.Attribute) and node.value.attr == "shape":
@@ -365,7 +364,7 @@ class Expressions(Flow[Value]):
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
         """Evaluate only the chosen side, since the other may read invalid memory."""
-        slot, after = self._stack_slot(64), self._new_name("chosen")
+        slot, after = self._stack_slot(bits=64), self._new_name("chosen")
         then, otherwise = self._new_name("then"), self._new_name("else")
         self._branch_if(self._truth(node.test), then, otherwise)
         values: list[Value] = []
@@ -392,7 +391,7 @@ class Expressions(Flow[Value]):
             # A cast keeps the 64 bits and changes only the type. `_coerce` widens a Boolean and rejects a float.
             is_unsigned = arguments[0].kind is Scalar.UNSIGNED
             return [Value(kind, (self._coerce(arguments[0], Scalar.UNSIGNED if is_unsigned else Scalar.SIGNED),))]
-        if target is len:
+        if target is len:  # an array's first length follows its address among the parts
             return [Value(Scalar.SIGNED, (arguments[0].parts[1],))]
         if target in (min, max):
             return [self._min_or_max("lt" if target is min else "gt", arguments)]

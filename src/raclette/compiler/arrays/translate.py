@@ -152,7 +152,7 @@ class _Function(Expressions):
         start, stop, step = {1: ["0", *bounds, "1"], 2: [*bounds, "1"], 3: bounds}[len(bounds)]
         if step.startswith("%"):  # an IR name, so not known at compile time
             self._fail("the step of a range must be a constant")
-        slot = self._stack_slot(64)
+        slot = self._stack_slot(bits=64)
         self._emit_line(f"store i64 {start}, ptr {slot}")
         test, body, after = (self._new_name(label) for label in ("for", "body", "after"))
         self._begin_block(test)

@@ -67,18 +67,18 @@ class Expressions(Writer):
         value = self._value(node)
         if value.bits <= 1:
             return value
-        return self._emit(f"icmp ne i{value.bits} {value.text}, 0", 1)
+        return self._emit(f"icmp ne i{value.bits} {value.text}, 0", bits=1)
 
     def _value(self, node: ast.expr) -> Value:
         static = self._resolve(node)
         if isinstance(static, int):
-            return Value(str(int(static)), 0)
+            return Value(str(int(static)), bits=0)
         return self._get(node)
 
     def _get_constant(self, node: ast.Constant) -> Value:
         if not isinstance(node.value, int):
             self._fail(f"{node.value!r} is not an integer")
-        return Value(str(int(node.value)), 0)
+        return Value(str(int(node.value)), bits=0)
 
     def _get_name(self, node: ast.Name) -> Value:
         if node.id not in self._variables:
@@ -98,7 +98,7 @@ class Expressions(Writer):
         field = owner.record.fields[node.attr]
         # `field.target` is the name of a record class, which is looked up in the module that defines the owner.
         target = None if field.target is None else getattr(inspect.getmodule(owner.record), field.target, None)
-        address = self._emit(f"add i64 {owner.text}, {field.offset}", 64)
+        address = self._emit(f"add i64 {owner.text}, {field.offset}", bits=64)
         return self._pointer(address), field.bits, target
 
     def _get_binop(self, node: ast.BinOp) -> Value:
@@ -106,7 +106,7 @@ class Expressions(Writer):
 
     def _binary(self, operator: ast.operator, left: Value, right: Value) -> Value:
         if not left.bits and not right.bits:
-            return Value(str(_FOLDED[type(operator)](int(left.text), int(right.text))), 0)
+            return Value(str(_FOLDED[type(operator)](int(left.text), int(right.text))), bits=0)
         if type(operator) not in _ARITHMETIC:
             self._fail(f"{type(operator).__name__} is supported only between constants")
         opcode = _ARITHMETIC[type(operator)]
@@ -127,7 +127,7 @@ class Expressions(Writer):
             self._fail(f"cannot divide {bits} bits; at most {_DIVIDED_BITS_MAX}")
         if not right.text.startswith("%") and int(right.text):  # a constant other than zero needs no guard
             return self._emit(f"{opcode} i{bits} {left.text}, {right.text}", bits)
-        is_zero = self._emit(f"icmp eq i{bits} {right.text}, 0", 1)
+        is_zero = self._emit(f"icmp eq i{bits} {right.text}, 0", bits=1)
         divisor = self._emit(f"select i1 {is_zero.text}, i{bits} 1, i{bits} {right.text}", bits)
         result = self._emit(f"{opcode} i{bits} {left.text}, {divisor.text}", bits)
         return self._emit(f"select i1 {is_zero.text}, i{bits} 0, i{bits} {result.text}", bits)
@@ -147,7 +147,7 @@ class Expressions(Writer):
         # The count is known only at run time. If it is out of range, `ashr` shifts by `bits - 1`, which leaves only
         # sign bits; the other shifts use the count 0, and their result is then replaced by 0.
         right = self._cast(right, max(right.bits, 64))
-        in_range = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", 1)
+        in_range = self._emit(f"icmp ult i{right.bits} {right.text}, {bits}", bits=1)
         fallback = f"i{right.bits} {bits - 1 if opcode == 'ashr' else 0}"
         safe_count = self._emit(f"select i1 {in_range.text}, i{right.bits} {right.text}, {fallback}", right.bits)
         result = self._emit(f"{opcode} i{bits} {left.text}, {self._cast(safe_count, bits).text}", bits)
@@ -159,15 +159,15 @@ class Expressions(Writer):
         if isinstance(node.op, ast.Not):
             value = self._condition(node.operand)
             if not value.bits:
-                return Value(str(int(not int(value.text))), 0)
-            return self._emit(f"xor i1 {value.text}, true", 1)
+                return Value(str(int(not int(value.text))), bits=0)
+            return self._emit(f"xor i1 {value.text}, true", bits=1)
         value = self._value(node.operand)
         if isinstance(node.op, ast.USub):
-            return self._binary(ast.Sub(), Value("0", 0), value)
+            return self._binary(ast.Sub(), Value("0", bits=0), value)
         if isinstance(node.op, ast.Invert):
             if value.bits == 1:
                 self._fail("~ on a bool: use `not`")
-            return self._binary(ast.BitXor(), value, Value("-1", 0))
+            return self._binary(ast.BitXor(), value, Value("-1", bits=0))
         return value
 
     def _get_compare(self, node: ast.Compare) -> Value:
@@ -175,7 +175,7 @@ class Expressions(Writer):
             if len(node.ops) > 1:
                 self._fail("`in` cannot be part of a chain of comparisons")
             return self._is_one_of(self._value(node.left), node.comparators[0], isinstance(node.ops[0], ast.NotIn))
-        return Value(self._all_of(self._comparisons(node), len(node.ops)), 1)
+        return Value(self._all_of(self._comparisons(node), len(node.ops)), bits=1)
 
     def _comparisons(self, node: ast.Compare) -> Iterator[str]:
         """Yield each comparison of a chain such as `a < b < c`."""
@@ -189,27 +189,27 @@ class Expressions(Writer):
         """Translate `x in (A, B)` over constants."""
         if not isinstance(among, ast.Tuple):
             self._fail("`in` needs a literal tuple of constants")
-        any_equal = Value("0", 1)
+        any_equal = Value("0", bits=1)
         for part in among.elts:
             is_equal = self._compare(ast.Eq(), value, self._value(part))
-            any_equal = self._emit(f"or i1 {any_equal.text}, {is_equal.text}", 1)
-        return self._emit(f"xor i1 {any_equal.text}, {int(negated)}", 1)
+            any_equal = self._emit(f"or i1 {any_equal.text}, {is_equal.text}", bits=1)
+        return self._emit(f"xor i1 {any_equal.text}, {int(negated)}", bits=1)
 
     def _compare(self, operator: ast.cmpop, left: Value, right: Value) -> Value:
         if type(operator) not in _PREDICATES:
             self._fail(f"{type(operator).__name__} is not supported")
         bits = left.bits or right.bits
         if not bits:
-            return Value(str(int(_FOLDED_COMPARISONS[type(operator)](int(left.text), int(right.text)))), 0)
+            return Value(str(int(_FOLDED_COMPARISONS[type(operator)](int(left.text), int(right.text)))), bits=0)
         if any(not side.bits and int(side.text) < 0 for side in (left, right)):
             self._fail("unsigned comparison with a negative constant: use less_signed")
         left, right = self._coerce(left, bits), self._coerce(right, bits)
-        return self._emit(f"icmp {_PREDICATES[type(operator)]} i{bits} {left.text}, {right.text}", 1)
+        return self._emit(f"icmp {_PREDICATES[type(operator)]} i{bits} {left.text}, {right.text}", bits=1)
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
         conditions = (self._coerce(self._condition(value), 1).text for value in node.values)
         # Evaluation stops at the first true operand of `or`, or at the first false one of `and`.
-        return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), 1)
+        return Value(self._short_circuit(conditions, stop_at=isinstance(node.op, ast.Or)), bits=1)
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
         """Evaluate only the chosen side, since the other may read invalid memory."""
@@ -253,13 +253,13 @@ class Expressions(Writer):
             self._fail(f"{ast.unparse(node.value)!r} is not a table (a module-level tuple of integers)")
         index = self._value(node.slice)
         if not index.bits:
-            return Value(str(table[int(index.text)]), 0)
+            return Value(str(table[int(index.text)]), bits=0)
         index = self._cast(index, max(index.bits, 64))
-        in_range = self._emit(f"icmp ult i{index.bits} {index.text}, {len(table)}", 1)
+        in_range = self._emit(f"icmp ult i{index.bits} {index.text}, {len(table)}", bits=1)
         safe_index = self._emit(f"select i1 {in_range.text}, i{index.bits} {index.text}, i{index.bits} 0", index.bits)
         operands = f"ptr @{self._shared.table(table)}, i64 {self._cast(safe_index, 64).text}"
-        entry = self._emit(f"load i64, ptr {self._emit(f'getelementptr i64, {operands}', 64).text}", 64)
-        return self._emit(f"select i1 {in_range.text}, i64 {entry.text}, i64 0", 64)
+        entry = self._emit(f"load i64, ptr {self._emit(f'getelementptr i64, {operands}', 64).text}", bits=64)
+        return self._emit(f"select i1 {in_range.text}, i64 {entry.text}, i64 0", bits=64)
 
     # Calls
 
@@ -277,9 +277,9 @@ class Expressions(Writer):
             if not isinstance(node.args[0], ast.Attribute):
                 self._fail("only a field has an address")
             pointer, _, _ = self._field(node.args[0])
-            return [self._emit(f"ptrtoint ptr {pointer} to i64", 64)]
+            return [self._emit(f"ptrtoint ptr {pointer} to i64", bits=64)]
         if target is kernel.table_address:
-            return [self._emit(f"ptrtoint ptr @{self._shared.table(self._resolve(node.args[0]))} to i64", 64)]
+            return [self._emit(f"ptrtoint ptr @{self._shared.table(self._resolve(node.args[0]))} to i64", bits=64)]
         arguments = [self._value(argument) for argument in node.args]
         if target in _INTRINSICS:
             return _INTRINSICS[target](self, *arguments)
@@ -361,7 +361,7 @@ class Expressions(Writer):
         """Reserve `count` bytes in the function's stack frame, and return their address."""
         name = f"%{self._new_name('scratch')}"
         self._allocas.append(f"  {name} = alloca [{self._constant_int(count)} x i8], align 32")
-        return [self._emit(f"ptrtoint ptr {name} to i64", 64)]
+        return [self._emit(f"ptrtoint ptr {name} to i64", bits=64)]
 
 
 # The translator of each built-in function of `primitives.kernel`, whose docstring there says what it does.

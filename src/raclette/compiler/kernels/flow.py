@@ -39,14 +39,14 @@ class Builder:
         # The stack allocations, which go to the start of the function, and the lines of its body.
         self._allocas: list[str] = []
         self._lines: list[str] = []
-        self._count = 0  # makes the names of values and labels unique
+        self._name_count = 0  # makes the names of values and labels unique
         self._terminated = False  # whether the current basic block has ended with a branch or return
         # Labels that a branch targets; code under any other label is dead and omitted.
         self._branch_targets: set[str] = set()
 
     def _new_name(self, name: str = "v") -> str:
-        self._count += 1
-        return f"{name}.{self._count}"
+        self._name_count += 1
+        return f"{name}.{self._name_count}"
 
     def _emit_line(self, instruction: str) -> None:
         """Emit an instruction, unless it is unreachable."""
@@ -90,7 +90,7 @@ class Builder:
 
         `conditions` must be lazy: producing an item emits its instructions, which belong after the previous branch.
         """
-        slot, after = self._stack_slot(1), self._new_name("known")
+        slot, after = self._stack_slot(bits=1), self._new_name("known")
         for condition in conditions:
             next_test = self._new_name("further")
             self._emit_line(f"store i1 {condition}, ptr {slot}")
@@ -109,9 +109,9 @@ class Flow(Builder, ABC, Generic[V]):
 
     def __init__(self, node: ast.AST) -> None:
         super().__init__()
-        # What is being translated, for messages.
+        # The statement that is being translated. Error messages give its line.
         self._node = node
-        # Where `continue` and `break` lead, innermost last.
+        # (label for `continue`, label for `break`) of each enclosing loop, innermost last.
         self._loops: list[tuple[str, str]] = []
 
     @abstractmethod

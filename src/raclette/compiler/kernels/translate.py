@@ -140,7 +140,7 @@ class _Function(Expressions):
             for index in range(self._lists[target.id]):
                 self._assign_name(f"{target.id}.{index}", first, kind=None)
         elif isinstance(target, ast.Tuple):
-            self._assign_results(target, node.value)
+            self._assign_tuple(target, node.value)
         else:
             self._assign(target, self._value(node.value))
 
@@ -154,7 +154,7 @@ class _Function(Expressions):
         value = self._coerce(self._binary(node.op, before, self._value(node.value)), bits)
         self._emit_line(f"store i{bits} {value.text}, ptr {address}, align 8")
 
-    def _assign_results(self, target: ast.Tuple, source: ast.expr) -> None:
+    def _assign_tuple(self, target: ast.Tuple, source: ast.expr) -> None:
         if isinstance(source, ast.Tuple):
             values = [self._value(part) for part in source.elts]
         else:
@@ -203,7 +203,7 @@ class _Function(Expressions):
         # `_resolve` does not see built-ins, so it finds `range` only if the module has redefined that name.
         if self._resolve(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
             self._fail("a for loop must iterate over range(…) or unrolled(…)")
-        self._count_up(node, name, bounds)
+        self._range_loop(node, name, bounds)
 
     def _unroll(self, node: ast.For, name: str, count: int) -> None:
         """Translate `for name in unrolled(count)`: repeat the body, each time with `name` as another constant."""
@@ -222,9 +222,9 @@ class _Function(Expressions):
         self._constants.pop(name, None)
         self._begin_block(after)
 
-    def _count_up(self, node: ast.For, name: str, bounds: list[Value]) -> None:
+    def _range_loop(self, node: ast.For, name: str, bounds: list[Value]) -> None:
         """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
-        start, stop = bounds if len(bounds) == 2 else (Value("0", 0), bounds[0])
+        start, stop = bounds if len(bounds) == 2 else (Value("0", bits=0), bounds[0])
         bits = stop.bits or start.bits or 64
         slot, stop = self._stack_slot(bits), self._coerce(stop, bits)
         self._emit_line(f"store i{bits} {self._coerce(start, bits).text}, ptr {slot}")
@@ -248,11 +248,11 @@ class _Function(Expressions):
         bodies: list[tuple[str, list[ast.stmt]]] = []
         default_body: list[ast.stmt] = []
         for case in node.cases:
-            numbers = self._patterns(case.pattern)
+            numbers = self._case_numbers(case.pattern)
             if case.guard is not None:
                 if numbers is not None or not isinstance(case.guard, ast.Compare):
                     self._fail("a guard must have the form `case _ if x in TABLE`")
-                numbers = self._members(case.guard, node.subject)
+                numbers = self._guard_numbers(case.guard, node.subject)
             if numbers is None:
                 default_body = case.body
                 continue
@@ -270,10 +270,10 @@ class _Function(Expressions):
             self._branch(after)
         self._begin_block(after)
 
-    def _patterns(self, pattern: ast.pattern) -> list[int] | None:
+    def _case_numbers(self, pattern: ast.pattern) -> list[int] | None:
         """Return the numbers that a case matches; None for the default case."""
         if isinstance(pattern, ast.MatchOr):
-            parts = [self._patterns(part) for part in pattern.patterns]
+            parts = [self._case_numbers(part) for part in pattern.patterns]
             if None in parts:  # one alternative is the wildcard `_`
                 return None
             return [number for part in parts if part is not None for number in part]
@@ -283,7 +283,7 @@ class _Function(Expressions):
             self._fail("a case must be a constant")
         return None
 
-    def _members(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
+    def _guard_numbers(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
         """Return the table entries of `case _ if x in TABLE`."""
         table = self._resolve(guard.comparators[0])
         tests_subject = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)

@@ -112,10 +112,10 @@ def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
         by_shape[shape] = text
 
 
-def check_text(text: bytes, most: int, what: str) -> None:
-    """Raise Refused unless `text` is one line of UTF-8 with 1 to `most` bytes."""
-    if not 0 < len(text) <= most:
-        raise Refused("bad-election", f"{what} must have 1 to {most} bytes, not {len(text)}")
+def check_text(text: bytes, bytes_max: int, what: str) -> None:
+    """Raise Refused unless `text` is one line of UTF-8 with 1 to `bytes_max` bytes."""
+    if not 0 < len(text) <= bytes_max:
+        raise Refused("bad-election", f"{what} must have 1 to {bytes_max} bytes, not {len(text)}")
     decoded = text.decode(errors="replace")
     # `STEERING` matches control and bidirectional override characters. Invalid UTF-8 fails the round trip.
     if STEERING.search(decoded) or decoded.encode() != text:

@@ -87,7 +87,7 @@ def _cannot_vote(
         return "wrong-ballot", f"{election.name.decode()} is {kind}"
     if isinstance(action, Vote) and action.choice >= len(election.choices):
         return "unknown-choice", f"{election.name.decode()} has no choice {action.choice}"
-    return _wrong_phase(election, position, VOTING)
+    return _phase_obstacle(election, position, VOTING)
 
 
 def _find_election(name: bytes, state: StateReader) -> Election | None:
@@ -149,10 +149,10 @@ def _cannot_reveal(
         return "unknown-choice", f"{name} has no choice {action.choice}"
     if commitment(chain_id, election.name, sender, action.choice, action.salt) != ballot.held:
         return "wrong-reveal", f"this choice and salt are not what {checksum_address(sender)} committed to in {name}"
-    return _wrong_phase(election, position, REVEALING)
+    return _phase_obstacle(election, position, REVEALING)
 
 
-def _wrong_phase(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
+def _phase_obstacle(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
     """Return the obstacle unless the election is in the phase `wanted`, which is VOTING or REVEALING."""
     phase = election.phase(position)
     if phase == wanted:

@@ -46,7 +46,7 @@ def update_organisers(
     """Update the flags of the accounts whose permissions the `included` transactions of a block have changed."""
     if rules is None or ORGANISE not in rules.names:
         return
-    # `data_of` gives None for a transaction that is no change of permissions.
+    # `data_of` gives None for a transaction that does not change permissions.
     for data in filter(None, map(rules.data_of, included)):
         change = Change.decode(data)
         if ADMIN in change.names or ORGANISE in change.names:

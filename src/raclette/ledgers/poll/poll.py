@@ -165,8 +165,8 @@ class Poll(Accounts):
             begin(election, tuple(accounts) if voters is None else voters, state)
         write_height(state, 0)
         state.entries |= genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
-        # Copy the permission `organise`, if genesis restricts it, to the flags above. One state is source and target.
-        set_first_organisers(self.permission_rules, alloc, state, state)
+        # Copy the permission `organise`, if genesis restricts it, to the flags above.
+        set_first_organisers(self.permission_rules, alloc, state, elections=state)
         return state.entries
 
     @staticmethod
@@ -237,12 +237,13 @@ class Poll(Accounts):
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)
         if obstacle is None:
             return Standing(next_nonce, funds=0, cost=0)
+        reason, _ = obstacle
         is_organiser = state.get(organiser_key(transaction.sender)) is not None
         # The sender's pending transactions with lower nonces may still open the election or enrol the sender. So an
         # organiser can submit an election and its own vote together.
-        if is_organiser and detail.nonce > next_nonce and obstacle[0] in ("unknown-election", "not-enrolled"):
+        if is_organiser and detail.nonce > next_nonce and reason in ("unknown-election", "not-enrolled"):
             return Standing(next_nonce, funds=0, cost=0)
-        if self._keeps_failed and (is_organiser or obstacle[0] not in _UNAUTHORISED):
+        if self._keeps_failed and (is_organiser or reason not in _UNAUTHORISED):
             return Standing(next_nonce, funds=0, cost=0, futile=obstacle)
         raise Refused(*obstacle)
 
@@ -278,7 +279,7 @@ class Poll(Accounts):
         """
         result = self._execute(context, transactions, state, strict=strict)
         # `enforces_permissions` has now applied the block's grants and revocations. Copy them to the organisers' flags.
-        update_organisers(self.permission_rules, result.included, state, state)
+        update_organisers(self.permission_rules, result.included, state, elections=state)
         return result
 
     @enforces_permissions
@@ -342,8 +343,7 @@ class Poll(Accounts):
         """
         next_height = read_height(state) + 1
         if has_rules_2(state):
-            # From `rules` 2, the state holds the last time and the last height at which any phase changes
-            # (`read_last_phase_change`).
+            # From `rules` 2, the state holds the last time and the last height at which any phase changes.
             awaits_time = not self._has_deadlines and read_time(state) < read_last_phase_change(state, is_timed=True)
             return awaits_time or next_height < read_last_phase_change(state, is_timed=False)
         return any(

@@ -32,13 +32,14 @@ from raclette.ledgers.poll.records import (
 )
 from raclette.primitives.keys import checksum_address
 
-# The handler of a query; unrelated to an election's question.
-Question = Callable[[Sequence[Any], StateReader], Any]
+QueryHandler = Callable[[Sequence[Any], StateReader], Any]
 # The voter has not voted yet, has voted publicly, has sent a commitment, or has revealed its committed choice.
 _STANDINGS = {ENROLLED: "enrolled", CAST: "cast", COMMITTED: "committed", REVEALED: "revealed"}
 
 
-def _of_account(read: Callable[[Sequence[Any], StateReader], int], arguments: Sequence[Any], state: StateReader) -> int:
+def _account_query(
+    read: Callable[[Sequence[Any], StateReader], int], arguments: Sequence[Any], state: StateReader
+) -> int:
     """Return an account's balance or nonce; 0 if the address is the state key of an election or tally.
 
     Such a key is one byte and the name, so with a name of 19 bytes it is as long as an address.
@@ -121,13 +122,13 @@ def _ballot(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | No
 
 
 # Query name -> (handler, number of arguments).
-QUERIES: Mapping[str, tuple[Question, int]] = {
+QUERIES: Mapping[str, tuple[QueryHandler, int]] = {
     "elections": (_elections, 0),
     "election": (_election, 1),
     "tally": (_tally, 1),
     "ballot": (_ballot, 2),
-    "balance": (partial(_of_account, balance), 1),
-    "nonce": (partial(_of_account, nonce), 1),
+    "balance": (partial(_account_query, balance), 1),
+    "nonce": (partial(_account_query, nonce), 1),
     "public_key": (public_key, 1),
     "whois": (whois, 1),
 }

@@ -176,7 +176,7 @@ def index_election(election: Election, height: int, state: StateWriter) -> None:
 
 
 def require_blocks_until(position: int, state: StateWriter, *, is_timed: bool) -> None:
-    """Record that even an idle chain must make blocks until this height or time (`rules` 2). Does not wait."""
+    """Record that even an idle chain must make blocks until this height or time (`rules` 2)."""
     state.set(_UNTIL[is_timed], max(read_last_phase_change(state, is_timed=is_timed), position).to_bytes(8))
 
 

@@ -63,10 +63,10 @@ class Result(NamedTuple):
     @property
     def verdict(self) -> list[str]:
         """The sentences that name the winners and a tie for the last place; none while the count can change."""
-        tie = [f"Tie for place {len(self.winners) + 1}: {_list_of(self.tied)}."] if self.tied else []
+        tie = [f"Tie for place {len(self.winners) + 1}: {_join_names(self.tied)}."] if self.tied else []
         if not self.winners:
             return tie or ["There is no winner."] * self.final
-        names = _list_of(self.winners)
+        names = _join_names(self.winners)
         return [f"{names} has won." if self.places == 1 else f"Most votes: {names}.", *tie]
 
     @property
@@ -94,7 +94,7 @@ class Result(NamedTuple):
         return self._asdict() | {"lines": [line._asdict() for line in self.lines]}
 
 
-def _list_of(names: Sequence[str]) -> str:
+def _join_names(names: Sequence[str]) -> str:
     """Join one or more names, as in "Jon, Kim and Lea"."""
     *others, last = names
     return f"{', '.join(others)} and {last}" if others else last
@@ -127,7 +127,9 @@ def abstention_note(question: Mapping[str, Any]) -> str:
     if _hides_empty(question):
         return _EMPTY_UNKNOWN
     named = [f'"{answer}"' for answer in abstentions_of(question)] + ["a blank vote"] * _allows_empty(question)
-    return f"Counted as an abstention: {_list_of(named)}." if named else "None of the answers counts as an abstention."
+    return (
+        f"Counted as an abstention: {_join_names(named)}." if named else "None of the answers counts as an abstention."
+    )
 
 
 def format_share(count: int, total: int) -> str:
@@ -165,7 +167,7 @@ def result_of(
     # (answer, votes) for each answer, skipping the leading count of blank votes.
     pairs = list(zip(answers, counts[bool(question.get("blank")) :], strict=True))
     ranked = sorted((pair for pair in pairs if pair[0] not in abstentions), key=lambda pair: -pair[1])
-    undecided = [pair for pair in pairs if pair[0] in abstentions]
+    undecided = [(answer, votes) for answer, votes in pairs if answer in abstentions]
     abstaining = sum(votes for _, votes in undecided)
     empty = decided = None
     if not _hides_empty(question):
@@ -174,8 +176,10 @@ def result_of(
         empty = counted - sum(votes for _, votes in pairs) if places == 1 else blank
         decided = counted - abstaining - empty
         undecided += [("(blank)", empty)] * _allows_empty(question)
-    lines = [Line(*pair, format_share(pair[1], counted), format_share(pair[1], decided or 0)) for pair in ranked]
-    lines += [Line(*pair, format_share(pair[1], counted), decided_share="") for pair in undecided]
+    lines = [
+        Line(answer, votes, format_share(votes, counted), format_share(votes, decided or 0)) for answer, votes in ranked
+    ]
+    lines += [Line(answer, votes, format_share(votes, counted), decided_share="") for answer, votes in undecided]
 
     # Nobody wins or ties before the result is final, or if no answer has a vote.
     competing = ranked if final and any(votes for _, votes in ranked) else []
@@ -212,30 +216,36 @@ def _ties(ranked: Sequence[tuple[str, int]], places: int) -> Iterator[str]:
             yield f"Tie for place {counts.index(count) + 1}: {' and '.join(tied)}."
 
 
-def results_of(found: Mapping[str, Any]) -> list[Result]:
-    """Return each question's result from `found`, the response to the ledger's query `tally` or `secret_election`.
+def results_of(response: Mapping[str, Any]) -> list[Result]:
+    """Return each question's result from the response to the ledger's query `tally` or `secret_election`.
 
     Only the latter has "questions". Its ballots are encrypted, so the list is empty until the counts are published.
     """
-    if "questions" not in found:
-        question = {"question": found["question"], "answers": found["choices"], "max": 1}
-        counts = [found["counts"][choice] for choice in found["choices"]]
-        return [result_of(question, counts, sum(counts), unrevealed=found["unrevealed"], final=found["final"])]
+    if "questions" not in response:
+        question = {"question": response["question"], "answers": response["choices"], "max": 1}
+        counts = [response["counts"][choice] for choice in response["choices"]]
+        return [result_of(question, counts, sum(counts), unrevealed=response["unrevealed"], final=response["final"])]
     # "voters" and "weight" are the number and total weight of the enrolled voters. Weights are at least 1, so equal
     # totals mean that the election has no weights. "voted" and "voted_weight" cover those who have voted, and "ballots"
     # also counts the ballots that they have replaced.
-    ballots = None if found["weight"] == found["voters"] else found["voted"]
+    ballots = None if response["weight"] == response["voters"] else response["voted"]
     return [
-        result_of(question, counts, found["voted_weight"], ballots=ballots, replaced=found["ballots"] - found["voted"])
-        for question, counts in zip(found["questions"], found["result"] or (), strict=False)
+        result_of(
+            question,
+            counts,
+            response["voted_weight"],
+            ballots=ballots,
+            replaced=response["ballots"] - response["voted"],
+        )
+        for question, counts in zip(response["questions"], response["result"] or (), strict=False)
     ]
 
 
-def with_results(found: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a query's response with `results_of` it added as JSON.
+def with_results(response: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a query's response with its results (`results_of`) added as JSON.
 
     "winners" is recomputed, since older nodes list abstentions there.
     """
-    results = results_of(found)
-    winners = {"winners": results[0].winners + results[0].tied} if "winners" in found else {}
-    return {**found, **winners, "results": [result.as_json() for result in results]}
+    results = results_of(response)
+    winners = {"winners": results[0].winners + results[0].tied} if "winners" in response else {}
+    return {**response, **winners, "results": [result.as_json() for result in results]}

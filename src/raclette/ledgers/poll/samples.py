@@ -19,15 +19,15 @@ from raclette.primitives.randomness import Random
 CHOICES = ("raclette", "fondue", "neither")
 QUESTION = "What is for dinner?"
 # Voters that an organiser enrols, including itself, if there are that many accounts.
-REGISTERED = 5
+CLUB_VOTERS = 5
 # A round has one vote of each account, and these two further transactions: the enrolment and the vote in "club-N".
-_EXTRA = 2
+_CLUB_ACTIONS = 2
 
 
 def sample_elections(accounts: int, count: int) -> dict[str, Any]:
     """Return `config.ledger` for `count` transactions of `sample_actions` by `accounts` voters."""
     elections: list[dict[str, Any]] = []
-    for number in range(-(-count // (accounts + _EXTRA))):  # the number of rounds, rounded up
+    for number in range(-(-count // (accounts + _CLUB_ACTIONS))):  # the number of rounds, rounded up
         common = {"question": QUESTION, "choices": list(CHOICES)}
         organiser = checksum_address(sample_key(_organiser(number, accounts)).address)
         elections.append({"id": f"sample-{number}", **common, "voters": "alloc"})
@@ -47,7 +47,7 @@ def sample_turns(count: int, accounts: int) -> list[int]:
     while len(signers) < count:
         organiser = _organiser(round_number, accounts)
         for signer in range(accounts):
-            signers += [signer] * (1 + _EXTRA) if signer == organiser else [signer]
+            signers += [signer] * (1 + _CLUB_ACTIONS) if signer == organiser else [signer]
         round_number += 1
     return signers[:count]
 
@@ -67,13 +67,13 @@ def sample_actions(count: int, seed: int, chain_id: int, *, accounts: int) -> li
 
 def _action(position: int, signer: int, sender: bytes, accounts: int, random: Random) -> Action:
     """Return the action at `position` in the workload. `signer` is the index of the account with address `sender`."""
-    round_number, offset = divmod(position, accounts + _EXTRA)
+    round_number, offset = divmod(position, accounts + _CLUB_ACTIONS)
     club = f"club-{round_number}".encode()
     # Step 0 is the vote in "sample-N". Only the organiser has step 1, the enrolment, and step 2, its vote in "club-N".
     # Each account before it sends once, so its steps begin at the offset that equals its index.
     step = offset - signer if signer == _organiser(round_number, accounts) else 0
     if step == 1:
-        others = [sample_key((signer + shift) % accounts).address for shift in range(1, min(REGISTERED, accounts))]
+        others = [sample_key((signer + shift) % accounts).address for shift in range(1, min(CLUB_VOTERS, accounts))]
         return Enrol(club, (sender, *others))
     return Vote(club if step else f"sample-{round_number}".encode(), random.below(len(CHOICES)))
 

@@ -83,7 +83,7 @@ class Question(NamedTuple):
 
 
 class Parameters(NamedTuple):
-    """What ballots need of an `election`. `fingerprint` is the hash of its exact text."""
+    """The fields of an `election` that ballots depend on. `fingerprint` is the hash of its exact text."""
 
     uuid: str
     fingerprint: str
@@ -149,7 +149,7 @@ def ciphertexts_json(ciphertexts: bytes) -> list[dict[str, str]]:
     return [{"alpha": text_of(alpha), "beta": text_of(beta)} for alpha, beta in pairs]
 
 
-def _unsigned(election: Parameters, ballot: Ballot) -> dict[str, Any]:
+def _unsigned_json(election: Parameters, ballot: Ballot) -> dict[str, Any]:
     """Return the JSON data of a `ballot` without its signature, which is what the signature covers."""
     answers = [
         {
@@ -166,7 +166,7 @@ def _unsigned(election: Parameters, ballot: Ballot) -> dict[str, Any]:
 
 def ballot_text(election: Parameters, ballot: Ballot) -> str:
     """Serialise a `ballot`. The `fingerprint` of this text is the voter's receipt."""
-    unsigned = _unsigned(election, ballot)
+    unsigned = _unsigned_json(election, ballot)
     signature = {"hash": fingerprint(compact(unsigned)), "proof": proof_json(ballot.signature)}
     return compact({**unsigned, "signature": signature})
 
@@ -206,10 +206,11 @@ def _statements(start: str, question: Question, choices: bytes) -> Iterator[tupl
     alpha, beta = total(answer_points[::2]), total(answer_points[1::2])
     allowed = cases_for(alpha, beta, range(question.least, question.most + 1))
     if question.blank:
-        # The first two points are the flag's ciphertext. "bproof1" is `Answer.overall`, and "bproof0" is
-        # `Answer.blank`.
-        yield f"bproof1|{context}|", [*cases_for(points[0], points[1], range(1, 2)), *allowed]
-        yield f"bproof0|{context}|", [(points[0], points[1]), (alpha, beta)]
+        flag_alpha, flag_beta = points[0], points[1]
+        # "bproof1" is `Answer.overall`: the flag is 1, or the sum is allowed.
+        # "bproof0" is `Answer.blank`: the flag is 0, or the sum is 0.
+        yield f"bproof1|{context}|", [*cases_for(flag_alpha, flag_beta, range(1, 2)), *allowed]
+        yield f"bproof0|{context}|", [(flag_alpha, flag_beta), (alpha, beta)]
     else:
         yield f"prove|{context}|{text_of(alpha)},{text_of(beta)}|", allowed
 
@@ -236,14 +237,14 @@ def _encrypt_answer(key: bytes, start: str, question: Question, values: Sequence
         for nonce, value in zip(nonces, values, strict=True)
     )
     # Each of the `_statements` needs a witness: (index of its true case, the r of that case's ciphertext).
-    sum_witness = sum(values[question.blank :]) - question.least, sum(nonces[question.blank :])
+    sum_case, sum_nonce = sum(values[question.blank :]) - question.least, sum(nonces[question.blank :])
     witnesses = list(zip(values, nonces, strict=True))
     if not question.blank:
-        witnesses += [sum_witness]
+        witnesses += [(sum_case, sum_nonce)]
     elif values[0]:  # a blank vote: the flag is 1 (overall proof), and the sum is 0 (blank proof)
-        witnesses += [(0, nonces[0]), (1, sum_witness[1])]
+        witnesses += [(0, nonces[0]), (1, sum_nonce)]
     else:  # the sum is allowed (overall proof, whose case 0 is the flag's), and the flag is 0 (blank proof)
-        witnesses += [(sum_witness[0] + 1, sum_witness[1]), (0, nonces[0])]
+        witnesses += [(sum_case + 1, sum_nonce), (0, nonces[0])]
     proofs = [
         prove_one_of(prefix, key, cases, index, nonce, entropy)
         for (prefix, cases), (index, nonce) in zip(_statements(start, question, choices), witnesses, strict=True)
@@ -266,7 +267,7 @@ def make_ballot(election: Parameters, secret: int, selected: Sequence[Collection
 
 
 def _signed_prefix(election: Parameters, ballot: Ballot) -> str:
-    return f"sig|{fingerprint(compact(_unsigned(election, ballot)))}|"
+    return f"sig|{fingerprint(compact(_unsigned_json(election, ballot)))}|"
 
 
 def sign_ballot(election: Parameters, ballot: Ballot, secret: int, entropy: Entropy) -> Ballot:

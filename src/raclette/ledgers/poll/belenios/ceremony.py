@@ -59,7 +59,7 @@ _ENCRYPTED = re.compile(
 
 
 class Ceremony(NamedTuple):
-    """The public messages so far: for each round, each trustee's text, or an empty one."""
+    """The public messages so far: `messages[round - 1][trustee - 1]` is a text, or "" if it was not sent yet."""
 
     threshold: int
     messages: tuple[tuple[str, ...], ...]
@@ -139,7 +139,7 @@ def send(seed: str, recipient: bytes, content: dict[str, Any], entropy: Entropy)
     return compact({"algorithm": "AES-GCM", "alpha": text_of(alpha), "beta": text_of(beta), "data": data})
 
 
-def _receive(seed: str, sender: bytes, text: str) -> Any:
+def _decrypt_and_verify(seed: str, sender: bytes, text: str) -> Any:
     """Decrypt a result of `send`, verify its signature against the public key `sender`, and return its content."""
     envelope, key = orjson.loads(text), _channel_key(seed)
     alpha, beta = (check_point(point_of(envelope[field]), field) for field in ("alpha", "beta"))
@@ -156,6 +156,12 @@ def _certificate_keys(text: str) -> tuple[bytes, bytes]:
     """Return a certificate's public signing key ("verification") and public channel key ("encryption")."""
     keys = orjson.loads(orjson.loads(text)["message"])
     return point_of(keys["verification"]), point_of(keys["encryption"])
+
+
+def _public_signing_key(ceremony: Ceremony, trustee: int) -> bytes:
+    """Return the key that verifies a trustee's signatures, from its certificate of round 1."""
+    verification, _ = _certificate_keys(ceremony.messages[0][trustee - 1])
+    return verification
 
 
 def _certificate_text(ceremony: Ceremony, trustee: int, verification: bytes, encryption: bytes) -> str:
@@ -208,10 +214,10 @@ def decryption_key(ceremony: Ceremony, trustee: int, seed: str) -> int:
         return _signing_key(seed)
     key = 0
     for dealer, polynomial in enumerate(ceremony.parsed(2), 1):
-        sender = _certificate_keys(ceremony.messages[0][dealer - 1])[0]
+        sender = _public_signing_key(ceremony, dealer)
         try:
             with reading("it"):  # "it" is the share, in the message that is built below
-                share = int(_receive(seed, sender, polynomial["secrets"][trustee - 1])["secret"])
+                share = int(_decrypt_and_verify(seed, sender, polynomial["secrets"][trustee - 1])["secret"])
             if base_times(share) != _evaluate(_coefficients(polynomial), trustee):
                 raise invalid("it contradicts the published polynomial")
         except Refused as refused:
@@ -231,7 +237,8 @@ def make_message(ceremony: Ceremony, trustee: int, seed: str, entropy: Entropy) 
         shares = []
         for recipient, certificate in enumerate(ceremony.messages[0], 1):
             share = sum(coefficient * recipient**power for power, coefficient in enumerate(coefficients)) % ORDER
-            shares.append(send(seed, _certificate_keys(certificate)[1], {"secret": str(share)}, entropy))
+            _, recipient_key = _certificate_keys(certificate)
+            shares.append(send(seed, recipient_key, {"secret": str(share)}, entropy))
         # The message also carries the secret polynomial, encrypted for the dealer itself.
         own_copy = send(seed, own_key, {"polynomial": [str(coefficient) for coefficient in coefficients]}, entropy)
         coefexps, certs = (
@@ -280,7 +287,7 @@ def _check_polynomial(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
         raise invalid(f"there are {len(coefficients)} coefficients and {len(shares)} shares; accepted: {accepted}")
     coefexps, whole = _dealer_texts(ceremony, [check_point(point, "a coefficient") for point in coefficients])
     coefexps_signature, whole_signature = proof_of(parsed["coefexps"]["signature"]), proof_of(parsed["signature"])
-    author = _certificate_keys(ceremony.messages[0][trustee - 1])[0]
+    author = _public_signing_key(ceremony, trustee)
     check_message(coefexps, author, coefexps_signature, "the signature of the coefficients")
     check_message(whole, author, whole_signature, "the signature of the certificates")
     encrypted = {"polynomial": _check_encrypted(parsed["polynomial"]), "secrets": [*map(_check_encrypted, shares)]}
@@ -299,7 +306,7 @@ def _check_output(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
     columns = zip(*map(_coefficients, ceremony.parsed(2)), strict=True)
     if key != _evaluate([total(column) for column in columns], trustee):
         raise invalid(f"the key of trustee {trustee} contradicts the published polynomials")
-    author = _certificate_keys(ceremony.messages[0][trustee - 1])[0]
+    author = _public_signing_key(ceremony, trustee)
     check_message(text_of(key), author, signature, "the signature of the trustee's key")
     encrypted = _check_encrypted(parsed["private_key"])
     return {"private_key": encrypted, "public_key": _key_json(key, proof_of(public["pok"]), signature)}

@@ -50,9 +50,9 @@ def proof_json(proof: bytes) -> dict[str, str]:
     return {"challenge": str(int.from_bytes(proof[:32])), "response": str(int.from_bytes(proof[32:]))}
 
 
-def proof_of(*found: Mapping[str, Any]) -> bytes:
+def proof_of(*proofs: Mapping[str, Any]) -> bytes:
     """Reverse `proof_json`, for consecutive proofs. Raises LookupError, TypeError, ValueError, OverflowError."""
-    return b"".join(int(proof[field]).to_bytes(32) for proof in found for field in ("challenge", "response"))
+    return b"".join(int(proof[field]).to_bytes(32) for proof in proofs for field in ("challenge", "response"))
 
 
 def prove_knowledge(prefix: str, secret: int, entropy: Entropy) -> bytes:
@@ -88,9 +88,9 @@ def _commitments(base: bytes, case: tuple[bytes, bytes], challenge: int, respons
 
 
 def prove_one_of(
-    prefix: str, base: bytes, cases: Sequence[tuple[bytes, bytes]], true: int, secret: int, entropy: Entropy
+    prefix: str, base: bytes, cases: Sequence[tuple[bytes, bytes]], true_index: int, secret: int, entropy: Entropy
 ) -> bytes:
-    """Prove that one of the `cases` is (`secret` * G, `secret` * `base`), without revealing its index `true`.
+    """Prove that one of the `cases` is (`secret` * G, `secret` * `base`), without revealing which one (`true_index`).
 
     This is a disjunctive Chaum-Pedersen proof. It has a (challenge, response) pair for each case, and the challenges
     must add up to the hash of `prefix` and all commitments.
@@ -101,7 +101,8 @@ def prove_one_of(
     # Shift the true case's challenge to reach the required sum. Its response compensates, so that its nonce, response +
     # secret * challenge, and hence its commitments stay the same.
     shift = hash_to_scalar(prefix + ",".join(commitments)) - sum(challenge for challenge, _ in pairs)
-    pairs[true] = pairs[true][0] + shift, pairs[true][1] - secret * shift
+    true_challenge, true_response = pairs[true_index]
+    pairs[true_index] = true_challenge + shift, true_response - secret * shift
     return b"".join(pack(*pair) for pair in pairs)
 
 

@@ -78,10 +78,10 @@ class Decryption(NamedTuple):
         }
 
     @classmethod
-    def of(cls, found: Mapping[str, Any]) -> "Decryption":
+    def of(cls, data: Mapping[str, Any]) -> "Decryption":
         """Read a `partial_decryption` with the additional field `bindings`."""
-        factors = b"".join(point_of(text) for row in found["decryption_factors"] for text in row)
-        proofs, bindings = (b"".join(proof_of(*row) for row in found[key]) for key in ("decryption_proofs", "bindings"))
+        factors = b"".join(point_of(text) for row in data["decryption_factors"] for text in row)
+        proofs, bindings = (b"".join(proof_of(*row) for row in data[key]) for key in ("decryption_proofs", "bindings"))
         return cls(factors, proofs, bindings)
 
 
@@ -104,8 +104,8 @@ def decrypt(election: Parameters, ciphertexts: bytes, secret: int, entropy: Entr
     pairs = [(alpha, times(secret, alpha)) for alpha in cut(ciphertexts, POINT_BYTES)[::2]]
 
     def prove(prefix: str, alpha: bytes, factor: bytes) -> bytes:
-        # With a single case (index 0), this proves that `key` and `factor` were made with the same secret.
-        return prove_one_of(prefix, alpha, [(key, factor)], 0, secret, entropy)
+        # With a single case, this proves that `key` and `factor` were made with the same secret.
+        return prove_one_of(prefix, alpha, [(key, factor)], true_index=0, secret=secret, entropy=entropy)
 
     return Decryption(
         b"".join(factor for _, factor in pairs),
@@ -153,14 +153,16 @@ def find_counts(points: Sequence[bytes], most: int) -> list[int]:
     `most` is the greatest possible count. Raises Refused if the giant steps pass it without finding a point's count.
     """
     stride = isqrt(most) + 1
-    generator, giant = base_times(1), base_times(stride)
-    table = {point: step for step, point in enumerate(accumulate([generator] * (stride - 1), add, initial=IDENTITY))}
+    generator, giant_step = base_times(1), base_times(stride)
+    baby_steps = {
+        point: step for step, point in enumerate(accumulate([generator] * (stride - 1), add, initial=IDENTITY))
+    }
 
     def logarithm(point: bytes) -> int:
         for start in range(0, most + 1, stride):
-            if point in table:
-                return start + table[point]
-            point = subtract(point, giant)
+            if point in baby_steps:
+                return start + baby_steps[point]
+            point = subtract(point, giant_step)
         raise invalid(f"a count is above the total weight, {most}")
 
     return [logarithm(point) for point in points]

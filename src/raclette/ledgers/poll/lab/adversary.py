@@ -19,12 +19,12 @@ from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, Cl
 # The name of an election with public votes, which honest clients use too. All accounts of genesis may vote in it.
 OPEN = b"sample-0"
 # Closing heights of the sealed elections, spread so that some close during an attack at any block rate.
-CLOSES = (3, 8, 20)
+CLOSING_HEIGHTS = (3, 8, 20)
 # How often an attack sends its reveals, STEP_NS apart, since it cannot know when the election closes.
-STEPS = 4
+REVEAL_ATTEMPTS = 4
 
 
-def sealed(closes: int) -> str:
+def sealed_name(closes: int) -> str:
     """Return the name of the sealed election that closes at this height."""
     return f"secret-{closes}"
 
@@ -32,9 +32,9 @@ def sealed(closes: int) -> str:
 def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ledger's genesis parameters with the sealed elections added. Their reveal phases never end."""
     elections = list(parameters.get("elections", ()))
-    for closes in CLOSES:
+    for closes in CLOSING_HEIGHTS:
         common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}
-        elections.append({"id": sealed(closes), **common, "closes": closes, "reveals": NEVER})
+        elections.append({"id": sealed_name(closes), **common, "closes": closes, "reveals": NEVER})
     return {**parameters, "elections": elections}
 
 
@@ -49,7 +49,8 @@ def two_votes(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     nonce = random.below(2)
     votes = signed(accounts, 0, Vote(OPEN, first)), signed(accounts, nonce, Vote(OPEN, second))
     later = signed(accounts, 1, Vote(OPEN, second))
-    return [Attempt(0, 0, votes[0]), Attempt(0, 1 - nonce, votes[1]), Attempt(STEP_NS, 2, later)]
+    second_node = 1 - nonce  # another node if both votes have nonce 0, otherwise the same node
+    return [Attempt(0, 0, votes[0]), Attempt(0, second_node, votes[1]), Attempt(STEP_NS, 2, later)]
 
 
 def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
@@ -60,11 +61,11 @@ def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit, then reveal repeatedly, both the committed choice and another."""
-    closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
-    name, salt = sealed(closes).encode(), random.bytes(SALT_BYTES)
+    closes, choice = random.choice(CLOSING_HEIGHTS), random.below(len(CHOICES))
+    name, salt = sealed_name(closes).encode(), random.bytes(SALT_BYTES)
     digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
     attempts = [Attempt(0, 0, signed(accounts, 0, Commit(name, digest)))]
-    for step in range(1, STEPS + 1):
+    for step in range(1, REVEAL_ATTEMPTS + 1):
         attempts += [
             Attempt(step * STEP_NS, 0, signed(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)
         ]
@@ -75,13 +76,13 @@ def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit twice in one election and reveal both."""
-    name = sealed(random.choice(CLOSES)).encode()
+    name = sealed_name(random.choice(CLOSING_HEIGHTS)).encode()
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
     attempts = []
     for nonce, choice in enumerate(choices):
         digest = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
         attempts.append(Attempt(0, 0, signed(accounts, nonce, Commit(name, digest))))
-    for step in range(1, STEPS + 1):
+    for step in range(1, REVEAL_ATTEMPTS + 1):
         for nonce, choice in enumerate(choices):
             attempts.append(Attempt(step * STEP_NS, nonce, signed(accounts, 1 + nonce, Reveal(name, choice, salt))))
     return attempts
@@ -89,7 +90,7 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
 
 def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
-    name = sealed(random.choice(CLOSES)).encode()
+    name = sealed_name(random.choice(CLOSING_HEIGHTS)).encode()
     ballots: tuple[Action, ...] = (
         Vote(name, 0),
         Vote(OPEN, len(CHOICES) + random.below(1_000)),

@@ -1,5 +1,7 @@
 """Planted bugs of the election ledger `poll`: votes counted twice, and votes of unenrolled accounts.
 
+E1 and E2 break the rule that each voter has one vote, and E3 the rule that only enrolled accounts vote.
+
 They test the simulator's checkers. A *mutant* is the real code with each `Swap(owner, attribute, replacement)` applied,
 and `invariants` names the checkers that should notice. All replicas count the same wrong votes, under any protocol
 (ON_ANY_CHAIN). So only an independent recount detects them: the checker "one-vote", or the reference model (RULES).
@@ -32,42 +34,42 @@ def _perform_keeping_commitment(action: Action, sender: bytes, state: StateWrite
         write_ballot(action.name, sender, before, state)
 
 
-class _Stale:
+class _StaleBallotCache:
     """A cache of ballots that ignores writes while a block executes, so that a second vote does not see the first."""
 
     def __init__(self) -> None:
-        self.seen: dict[tuple[bytes, bytes], Ballot | None] = {}
-        self.running = False
+        self.cached: dict[tuple[bytes, bytes], Ballot | None] = {}
+        self.is_active = False
 
     def read(self, name: bytes, voter: bytes, state: StateReader) -> Ballot | None:
-        if not self.running:
+        if not self.is_active:
             return read_ballot(name, voter, state)
-        if (name, voter) not in self.seen:
-            self.seen[name, voter] = read_ballot(name, voter, state)
-        return self.seen[name, voter]
+        if (name, voter) not in self.cached:
+            self.cached[name, voter] = read_ballot(name, voter, state)
+        return self.cached[name, voter]
 
-    def during(self, action: Callable[[], Execution]) -> Execution:
+    def run_cached(self, action: Callable[[], Execution]) -> Execution:
         """Run `action`, the execution of one block, with the cache emptied and turned on."""
-        self.seen.clear()
-        self.running = True
+        self.cached.clear()
+        self.is_active = True
         try:
             return action()
         finally:
-            self.running = False
+            self.is_active = False
 
 
-STALE = _Stale()
+STALE_CACHE = _StaleBallotCache()
 
 
 def _read_before_block(name: bytes, voter: bytes, state: StateReader) -> Ballot | None:
-    return STALE.read(name, voter, state)
+    return STALE_CACHE.read(name, voter, state)
 
 
-def _execute_remembering(self: Poll, *arguments: Any, **keywords: Any) -> Execution:
-    return STALE.during(lambda: _execute(self, *arguments, **keywords))
+def _execute_with_stale_cache(self: Poll, *arguments: Any, **keywords: Any) -> Execution:
+    return STALE_CACHE.run_cached(lambda: _execute(self, *arguments, **keywords))
 
 
-def _obstacle_for_the_enrolled(
+def _obstacle_ignoring_enrolment(
     action: Action, sender: bytes, state: StateReader, height: int, chain_id: int
 ) -> tuple[str, str] | None:
     """Return (reason code, message) if the action fails, but not if the reason is that its sender is not enrolled."""
@@ -92,7 +94,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("one-vote", *RULES),
         swaps=(
             Swap(execution, "read_ballot", _read_before_block),
-            Swap(Poll, "execute", _execute_remembering),
+            Swap(Poll, "execute", _execute_with_stale_cache),
         ),
     ),
     mutant(
@@ -101,6 +103,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "votes of unenrolled accounts count",
         source="the course project with distributed voting, which counted any signed ballot",
         invariants=("one-vote", *RULES),
-        swaps=(Swap(poll, "find_obstacle", _obstacle_for_the_enrolled),),
+        swaps=(Swap(poll, "find_obstacle", _obstacle_ignoring_enrolment),),
     ),
 )

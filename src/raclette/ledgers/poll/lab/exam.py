@@ -14,7 +14,8 @@ from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.secret.actions import Announce, Cancel, Extend, Invite, Remove
 from raclette.primitives.keys import AccountKey
 
-# Two elections of genesis, for all its accounts ("alloc"). `reveals`, the height at which revealing ends, seals one.
+# Two genesis elections in which all genesis accounts ("alloc") vote. "board" is sealed, since it has `reveals`, the
+# height at which revealing ends.
 _DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
 _BOARD = {**_DINNER, "id": "board", "closes": 3, "reveals": 5}
 # Genesis parameters that allow secret elections and their *corrections*: Remove, Extend and Cancel.
@@ -28,13 +29,13 @@ def _samples() -> LedgerSamples:
         return sign_action(key, chain_id=CHAIN, nonce=nonce, action=action)
 
     opened = Election(b"new", b"Which?", (b"this", b"that"), opens=0, closes=100, reveals=0, organiser=ALICE.address)
-    hidden = commitment(CHAIN, b"board", CAROL.address, choice=1, salt=b"\x5a" * 32)
+    carols_commitment = commitment(CHAIN, b"board", CAROL.address, choice=1, salt=b"\x5a" * 32)
     closes, questions = CONTEXT.timestamp + 3_600, (Question("Which?", ("this", "that")),)
     valid = [
         sign(ALICE, 0, Vote(b"dinner", 0)),
         sign(ALICE, 1, Open(opened, (BOB.address, CAROL.address))),
         sign(BOB, 0, Vote(b"new", 1)),
-        sign(CAROL, 0, Commit(b"board", hidden)),
+        sign(CAROL, 0, Commit(b"board", carols_commitment)),
         sign(ALICE, 2, Enrol(b"new", (DAVE.address,))),
         sign(DAVE, 0, Vote(b"new", 0)),
         # A secret election that needs one vote to be counted, and one trustee (Dave) to decrypt.

@@ -56,20 +56,21 @@ TIME_MAX = 253_402_300_799
 OPEN, ENROL, VOTE, COMMIT, REVEAL, OPEN_TIMED = range(1, 7)
 OPENINGS = (OPEN, OPEN_TIMED)
 # The length of each kind's action tuple.
-_FIELDS = {OPEN: 8, OPEN_TIMED: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
+_ACTION_LENGTHS = {OPEN: 8, OPEN_TIMED: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
 SALT = "0x" + "5a" * 32
-# Obstacle of a sender that is not authorised at any height.
-_STRANGER = "stranger"
+# Why an order fails: its sender lacks the right to such an order; the election is unknown or the sender is not enrolled
+# in it; or any other reason.
+_UNAUTHORISED, _NOT_A_VOTER, _OTHER_FAILURE = "unauthorised", "not a voter", "other"
 NAMES = ("a", "b", "c", "z" * 32)
 # Texts at the byte limits, with control characters, and with an invisible joiner.
 _JOINER = "\u200d"
 _TEXTS = ("é" * 128, "é" * 128 + "a", "", "a\nb", "\u202eb", f"a{_JOINER}b")
 # A recent character, which only some Python versions call printable.
-_YOUNG = "\U0001fae9"
+_RECENT_CHARACTER = "\U0001fae9"
 
 
 @dataclass
-class Vote:
+class ElectionState:
     """The state of a whole election.
 
     Voting lasts from `opens` to `closes`, and revealing until `reveals`, which is 0 if votes are public. These are
@@ -96,7 +97,7 @@ class Vote:
             return "voting"
         return "revealing" if now < self.reveals else "closed"
 
-    def is_sound(self, *, every_script: bool) -> bool:
+    def is_valid(self, *, every_script: bool) -> bool:
         """Return whether the election is valid."""
         texts = [(self.question, QUESTION_MAX), *((choice, CHOICE_MAX) for choice in self.choices)]
         return (
@@ -111,7 +112,7 @@ class Vote:
 
     @property
     def counts(self) -> dict[str, int]:
-        """Votes that count."""
+        """The votes for each choice, without unrevealed commitments."""
         cast = [value for status, value in self.ballots.values() if status in ("cast", "revealed")]
         return {choice: cast.count(index) for index, choice in enumerate(self.choices)}
 
@@ -122,7 +123,7 @@ def _is_line(text: str, bytes_max: int, every_script: bool) -> bool:
     return 1 <= len(text.encode()) <= bytes_max and not has_controls and (every_script or _JOINER not in text)
 
 
-def hidden(chain: int, name: str, voter: bytes, choice: int) -> str:
+def commitment_of(chain: int, name: str, voter: bytes, choice: int) -> str:
     """Return a voter's commitment, with the model's fixed salt."""
     preimage = b"raclette/poll" + chain.to_bytes(8) + keccak256(name.encode()) + voter + choice.to_bytes(4)
     return "0x" + keccak256(preimage + bytes.fromhex(SALT[2:])).hex()
@@ -141,17 +142,17 @@ class PollModel(Accounts):
         funded = [address(index) for index in range(ACCOUNTS) if text_of(index) in setting.alloc]
         addresses = {text_of(index): address(index) for index in range(ACCOUNTS)}
         self.organisers = [addresses[text] for text in rules["organisers"]] if "organisers" in rules else funded
-        self.elections: dict[str, Vote] = {}
+        self.elections: dict[str, ElectionState] = {}
         names = [entry["id"] for entry in rules.get("elections", ())]
         for entry in rules.get("elections", ()):
             times = entry.get("opens", 0), entry.get("closes", NEVER), entry.get("reveals", 0)
             organiser = addresses[entry["organiser"]] if "organiser" in entry else b""
-            election = Vote(entry["id"], entry["question"], tuple(entry["choices"]), *times, organiser)
+            election = ElectionState(entry["id"], entry["question"], tuple(entry["choices"]), *times, organiser)
             voters = funded if entry["voters"] == "alloc" else [addresses[text] for text in entry["voters"]]
             election.ballots = dict.fromkeys(voters, ("enrolled", None))
             self.elections[election.name] = election
             # `refuses` means that the ledger must reject this genesis.
-            self.refuses |= not election.is_sound(every_script=self.every_script)
+            self.refuses |= not election.is_valid(every_script=self.every_script)
         self.refuses |= len(set(names)) < len(names) or setting.base_fee > 0
         self.refuses |= rules.get("idleSeconds", 0) > IDLE_MAX
 
@@ -174,7 +175,7 @@ class PollModel(Accounts):
         return Reading(order.sender, order.nonce, fee=0, gas=gas) if gas <= order.gas <= self.gas_limit else None
 
     def _is_action(self, action: tuple[Any, ...]) -> bool:
-        if not action or len(action) != _FIELDS.get(action[0]):
+        if not action or len(action) != _ACTION_LENGTHS.get(action[0]):
             return False
         kind, name, *rest = action
         if kind in (*OPENINGS, ENROL):
@@ -183,52 +184,53 @@ class PollModel(Accounts):
                 return False
         if kind in OPENINGS:
             question, choices, opens, closes, reveals, _ = rest
-            election = Vote(name, question, choices, opens, closes, reveals, organiser=b"", is_timed=kind == OPEN_TIMED)
-            return (kind == OPEN or self.has_times) and election.is_sound(every_script=self.every_script)
+            election = ElectionState(
+                name, question, choices, opens, closes, reveals, organiser=b"", is_timed=kind == OPEN_TIMED
+            )
+            return (kind == OPEN or self.has_times) and election.is_valid(every_script=self.every_script)
         # A commitment or salt has 32 bytes, which are 66 characters as 0x-hex.
         if kind == COMMIT:
             return len(rest[0]) == 66
         return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
 
     def _obstacle(self, order: Order) -> str | None:
-        """Return why the order fails in the current block, or None.
-
-        The reason is "stranger" if the sender lacks the right to such an order, and "stranger here" if the election is
-        unknown or the sender is not enrolled in it. "late" stands for every other failure.
-        """
+        """Return why the order fails in the current block, or None."""
         sender, height = order.sender, self.block.number
         if bytes.fromhex(order.to) == ROLL:
-            return None if self.balances.get(sender) else _STRANGER
+            return None if self.balances.get(sender) else _UNAUTHORISED
         kind, name, *rest = order.action
         election = self.elections.get(name)
         if kind in OPENINGS:
             if sender not in self.organisers:
-                return _STRANGER
-            # The name is taken, or the closing height (`rest[3]`) has been reached.
-            return "late" if election is not None or (kind == OPEN and rest[3] <= height) else None
+                return _UNAUTHORISED
+            closes = rest[3]
+            return _OTHER_FAILURE if election is not None or (kind == OPEN and closes <= height) else None
         if election is None:
-            return _STRANGER + " here"
+            return _NOT_A_VOTER
         if kind == ENROL:
             if sender != election.organiser:
-                return _STRANGER
+                return _UNAUTHORISED
             known = any(bytes.fromhex(voter[2:]) in election.ballots for voter in rest[0])
-            return "late" if known or self._is_late(election) else None
+            return _OTHER_FAILURE if known or self._has_voting_ended(election) else None
         if sender not in election.ballots:
-            return _STRANGER + " here"
-        return None if self._counts(order, election) else "late"
+            return _NOT_A_VOTER
+        return None if self._is_valid_ballot(order, election) else _OTHER_FAILURE
 
-    def _is_late(self, election: Vote) -> bool:
+    def _has_voting_ended(self, election: ElectionState) -> bool:
         return election.phase(self.block.number, self.time) in ("revealing", "closed")
 
-    def _counts(self, order: Order, election: Vote) -> bool:
+    def _is_valid_ballot(self, order: Order, election: ElectionState) -> bool:
         """Return whether an enrolled voter's vote, commitment or reveal is valid now."""
         kind, name, *rest = order.action
         status, commitment = election.ballots[order.sender]
         phase = election.phase(self.block.number, self.time)
         if kind == REVEAL:
-            fits = status == "committed" and rest[0] < len(election.choices) and rest[1] == SALT
+            choice, salt = rest
+            fits = status == "committed" and choice < len(election.choices) and salt == SALT
             return (
-                fits and commitment == hidden(self.setting.chain, name, order.sender, rest[0]) and phase == "revealing"
+                fits
+                and commitment == commitment_of(self.setting.chain, name, order.sender, choice)
+                and phase == "revealing"
             )
         is_right_kind = kind == (COMMIT if election.reveals else VOTE)
         return (
@@ -244,14 +246,14 @@ class PollModel(Accounts):
             return None
         obstacle, organises = self._obstacle(order), order.sender in self.organisers
         # An organiser may submit a vote before its own election is opened by an earlier nonce.
-        if obstacle is None or (organises and order.nonce > next_nonce and obstacle == _STRANGER + " here"):
+        if obstacle is None or (organises and order.nonce > next_nonce and obstacle == _NOT_A_VOTER):
             return Standing(next_nonce, funds=0, cost=0)
-        # Where blocks include failed actions, one of an organiser or enrolled voter is admitted, marked as `futile`.
-        is_admitted = self.keeps_failed and (organises or not obstacle.startswith(_STRANGER))
+        # If blocks include failed actions, an organiser's or voter's failing action is admitted and marked `futile`.
+        is_admitted = self.keeps_failed and (organises or obstacle == _OTHER_FAILURE)
         return Standing(next_nonce, funds=0, cost=0, futile=True) if is_admitted else None
 
     def take(self, sent: Sent) -> Done | str:
-        """Try to include a candidate. Admission, which comes before, knows only the parent's time."""
+        """Try to include an order in the block. Time advances only now, since `admit` must see the parent's time."""
         self.time = max(self.time, self.block.timestamp)
         return super().take(sent)
 
@@ -272,13 +274,15 @@ class PollModel(Accounts):
         kind, name, *rest = order.action
         if kind == OPEN:
             question, choices, opens, closes, reveals, _ = rest
-            self.elections[name] = Vote(name, question, choices, opens, closes, reveals, order.sender)
+            self.elections[name] = ElectionState(name, question, choices, opens, closes, reveals, order.sender)
         if kind == OPEN_TIMED:
             question, choices, opens, closes, reveals, _ = rest
             # Voting begins at once. If the chain's time is already past `opens`, both deadlines move by that delay.
             start = max(opens, self.time)
             closes, reveals = (min(start + end - opens, NEVER) if end else 0 for end in (closes, reveals))
-            self.elections[name] = Vote(name, question, choices, 0, closes, reveals, order.sender, is_timed=True)
+            self.elections[name] = ElectionState(
+                name, question, choices, 0, closes, reveals, order.sender, is_timed=True
+            )
         if kind in (*OPENINGS, ENROL):
             voters = {bytes.fromhex(voter[2:]): ("enrolled", None) for voter in rest[-1]}
             self.elections[name].ballots |= voters
@@ -294,7 +298,7 @@ class PollModel(Accounts):
         for election in self.elections.values():
             yield from self._answers_of(election)
 
-    def _answers_of(self, election: Vote) -> Iterator[Answer]:
+    def _answers_of(self, election: ElectionState) -> Iterator[Answer]:
         height, name = self.block.number, election.name
         common: dict[str, Any] = {"id": name, "question": election.question, "choices": list(election.choices)}
         common |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1, self.time)}
@@ -338,7 +342,9 @@ class PollModel(Accounts):
             alloc[text_of(index)] = {"balance": str(near(random, 0, 1, 10**18, SUPPLY_MAX if index == 0 else 3))}
         draw_entries(random, alloc)
         accounts = [text_of(index) for index in range(ACCOUNTS)]
-        rules: dict[str, Any] = {"elections": [_draw_genesis(random, name, accounts) for name in some(random, "ab")]}
+        rules: dict[str, Any] = {
+            "elections": [_draw_genesis_election(random, name, accounts) for name in some(random, "ab")]
+        }
         for rule in some(random, ("keepFailed", "everyScript")):
             rules[rule] = random.chance(7, 8)
         if random.chance(1, 3):
@@ -353,7 +359,7 @@ class PollModel(Accounts):
     def draw_order(self, random: Random) -> Order:
         if self.sent and random.chance(1, 10):
             return random.choice(self.sent)
-        signer, action = self._draw_deed(random)
+        signer, action = self._draw_action(random)
         envelope, nonce = random.choice((DYNAMIC_FEE, DYNAMIC_FEE, LEGACY, ACCESS_LIST)), self.nonces[address(signer)]
         order = Order(signer, envelope, self.setting.chain, nonce, to=POLL.hex(), action=action)
         if random.chance(1, 12):
@@ -370,39 +376,39 @@ class PollModel(Accounts):
         changed = draw_edge_case(random, order, self)
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
-    def _draw_deed(self, random: Random) -> tuple[int, tuple[Any, ...]]:
+    def _draw_action(self, random: Random) -> tuple[int, tuple[Any, ...]]:
         """Draw a signer and an action, usually one that suits an election's phase at or near this height."""
         accounts = range(ACCOUNTS)
         if self.sent and self.sent[-1].action and random.chance(1, 4):
             return self.sent[-1].signer, self.sent[-1].action  # the same again, with the next nonce
         if not self.elections or random.chance(1, 5):
             eligible = [index for index in accounts if address(index) in self.organisers]
-            return _one_of(random, eligible), self._draw_opening(random)
+            return _draw_signer(random, eligible), self._draw_opening(random)
         election = random.choice(list(self.elections.values()))
         if random.chance(1, 7):
             eligible = [index for index in accounts if address(index) == election.organiser]
             known = election.ballots if random.chance(3, 4) else ()
-            return _one_of(random, eligible), (ENROL, election.name, _draw_voters(random, known))
-        is_late = self._is_late(election)
+            return _draw_signer(random, eligible), (ENROL, election.name, _draw_voters(random, known))
+        is_late = self._has_voting_ended(election)
         wanted = "committed" if election.reveals and is_late else "enrolled"
         eligible = [index for index in accounts if election.ballots.get(address(index), ("", 0))[0] == wanted]
-        signer = _one_of(random, eligible)
+        signer = _draw_signer(random, eligible)
         kind = random.choice((VOTE, COMMIT, REVEAL))
         if random.chance(9, 10):
             kind = VOTE if not election.reveals else REVEAL if is_late else COMMIT
         return signer, self._draw_ballot(random, election, kind, signer)
 
-    def _draw_ballot(self, random: Random, election: Vote, kind: int, signer: int) -> tuple[Any, ...]:
+    def _draw_ballot(self, random: Random, election: ElectionState, kind: int, signer: int) -> tuple[Any, ...]:
         # Sometimes the range includes the first invalid index.
         choice = random.below(len(election.choices) + random.chance(1, 6))
         name = election.name if random.chance(15, 16) else random.choice(NAMES)
         if kind == VOTE:
             return VOTE, name, choice
         if kind == COMMIT:
-            return COMMIT, name, hidden(self.setting.chain, name, address(signer), choice)
+            return COMMIT, name, commitment_of(self.setting.chain, name, address(signer), choice)
         _, commitment = election.ballots.get(address(signer), ("", None))
         for index in range(len(election.choices)):
-            if commitment == hidden(self.setting.chain, name, address(signer), index) and random.chance(5, 6):
+            if commitment == commitment_of(self.setting.chain, name, address(signer), index) and random.chance(5, 6):
                 choice = index
         return REVEAL, name, choice, SALT if random.chance(9, 10) else "0x" + "5b" * 32
 
@@ -410,7 +416,7 @@ class PollModel(Accounts):
         name, question = random.choice(NAMES), "Who?"
         choices: tuple[str, ...] = ("x", "y")
         if random.chance(1, 6):
-            question = random.choice((*_TEXTS, _YOUNG if self.every_script else "é"))
+            question = random.choice((*_TEXTS, _RECENT_CHARACTER if self.every_script else "é"))
         if random.chance(1, 4):
             # Too few, duplicates, a choice at and above CHOICE_MAX bytes, and a list at and above CHOICES_MAX.
             choices = random.choice(
@@ -419,7 +425,10 @@ class PollModel(Accounts):
                     ("x", "x"),
                     ("é" * 32, "x"),
                     ("é" * 32 + "x", "x"),
-                    tuple(str(index).translate({48 + digit: 97 + digit for digit in range(10)}) for index in range(32)),
+                    tuple(
+                        str(index).translate({ord("0") + digit: ord("a") + digit for digit in range(10)})
+                        for index in range(32)
+                    ),
                     tuple("x" * index for index in range(1, 34)),
                 )
             )
@@ -432,7 +441,7 @@ class PollModel(Accounts):
         return OPEN_TIMED if is_timed else OPEN, name, question, choices, opens, closes, reveals, _draw_voters(random)
 
 
-def _one_of(random: Random, eligible: Sequence[int]) -> int:
+def _draw_signer(random: Random, eligible: Sequence[int]) -> int:
     """Draw an account, usually from `eligible`."""
     return random.choice(eligible) if eligible and random.chance(7, 8) else random.below(ACCOUNTS)
 
@@ -445,8 +454,7 @@ def _draw_voters(random: Random, known: Collection[bytes] = ()) -> tuple[str, ..
     return tuple([*voters, voters[0]] if voters and random.chance(1, 12) else voters)
 
 
-def _draw_genesis(random: Random, name: str, accounts: list[str]) -> dict[str, Any]:
-    """Draw a genesis election."""
+def _draw_genesis_election(random: Random, name: str, accounts: list[str]) -> dict[str, Any]:
     election: dict[str, Any] = {"id": name, "question": "Who?", "choices": ["x", "y", "z"][: random.between(2, 3)]}
     election["voters"] = "alloc" if random.chance(1, 3) else some(random, accounts)
     if random.chance(1, 2):

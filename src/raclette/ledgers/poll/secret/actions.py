@@ -193,12 +193,12 @@ def _sized(size: int) -> Reader:
     return lambda item: as_bytes(item, size)
 
 
-def list_of(read: Reader, most: int, what: str) -> Reader:
-    """Return a reader of a list with 1 to `most` items."""
+def list_of(read: Reader, count_max: int, what: str) -> Reader:
+    """Return a reader of a list with 1 to `count_max` items."""
 
     def read_all(item: Item) -> tuple[Any, ...]:
-        if not 1 <= len(items := as_list(item)) <= most:
-            raise DecodeError("count", f"there are {len(items)} {what}; accepted: 1 to {most}")
+        if not 1 <= len(items := as_list(item)) <= count_max:
+            raise DecodeError("count", f"there are {len(items)} {what}; accepted: 1 to {count_max}")
         return tuple(map(read, items))
 
     return read_all
@@ -305,8 +305,18 @@ def _check_announcement(action: Announce) -> None:
     for question in action.questions:
         answers = tuple(map(_utf8, question.answers))
         # The name, the question, its answers and the end follow the same rules as in an election with public votes. So
-        # check such an election, which opens at time 0, has no reveal phase (0) and no organiser (b"").
-        check_election(Election(action.name, _utf8(question.text), answers, 0, action.closes, 0, b"", is_timed=True))
+        # build such an election and check it.
+        public = Election(
+            action.name,
+            _utf8(question.text),
+            answers,
+            opens=0,
+            closes=action.closes,
+            reveals=0,
+            organiser=b"",
+            is_timed=True,
+        )
+        check_election(public)
         # A voter selects `least` to `most` answers. `size` counts the answers, and the blank option if there is one.
         _check_range(f"the maximum number of answers to {question.text!r}", question.most, 1, len(answers))
         _check_range(f"the minimum number of answers to {question.text!r}", question.least, 0, question.most)

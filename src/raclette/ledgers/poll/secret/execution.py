@@ -71,7 +71,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             for round_, texts in enumerate(records.ceremony().messages, 1):
                 for trustee in range(1, len(texts) + 1):
                     write(state, name, ("message", round_, trustee), None)
-            _appoint(name, records.committee().attempt + 1, threshold, trustees, state)
+            _write_committee(name, records.committee().attempt + 1, threshold, trustees, state)
         case Invite(_, voters):
             link_count = len(voters)
             for number, (account, weight) in enumerate(voters, progress.voters):
@@ -84,7 +84,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
         case Replace(_, links):
             link_count = len(links)
             for old, new in links:
-                voter = _voter(old, records)
+                voter = _require_voter(old, records)
                 write(state, name, ("voter", old), voter._replace(weight=0))  # a link without weight cannot vote
                 _enrol(name, new, voter, state)
             progress = progress._replace(replaced=progress.replaced + link_count)
@@ -97,7 +97,7 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             for account in accounts:
                 progress = _remove(account, progress, records, state)
         case Extend(_, closes):
-            require_blocks_until(closes, state, is_timed=True)  # records that an idle chain needs blocks until then
+            require_blocks_until(closes, state, is_timed=True)
             change_deadlines(state, add=[closes], remove=progress.closes)
             progress = progress._replace(closes=closes, extended_to=closes)
         case Cancel():
@@ -127,7 +127,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     uuid = base58(keccak256(rlp.encode(encodable((chain_id, sender, data)))))  # SEC-7
     write(state, action.name, ("terms",), (sender, uuid, data))
     write(state, action.name, ("sum",), empty_sum(action.questions))
-    _appoint(action.name, attempt=1, threshold=action.threshold, trustees=action.trustees, state=state)
+    _write_committee(action.name, attempt=1, threshold=action.threshold, trustees=action.trustees, state=state)
     # The list of all secret elections is stored under the empty name.
     count = count_elections(state)
     write(state, b"", ("name", count), action.name)
@@ -136,7 +136,7 @@ def _announce(action: Announce, sender: bytes, data: bytes, state: StateWriter, 
     change_deadlines(state, add=[action.closes])
 
 
-def _appoint(
+def _write_committee(
     name: bytes, attempt: int, threshold: int, trustees: tuple[tuple[str, bytes], ...], state: StateWriter
 ) -> None:
     """Store the committee from (name, link) pairs. A trustee's account is its link until round 1 names another."""
@@ -151,15 +151,15 @@ def _enrol(name: bytes, account: bytes, voter: Voter, state: StateWriter) -> Non
 
 def _remove(account: bytes, progress: Progress, records: Records, state: StateWriter) -> Progress:
     """Remove a link (SEC-27). The last voter takes its number, so that the roll has no gap."""
-    name, voter, remaining = records.name, _voter(account, records), progress.voters - 1
+    name, voter, remaining = records.name, _require_voter(account, records), progress.voters - 1
     last_link = records.get("roll", remaining)
-    _enrol(name, last_link, _voter(last_link, records)._replace(number=voter.number), state)
+    _enrol(name, last_link, _require_voter(last_link, records)._replace(number=voter.number), state)
     write(state, name, ("roll", remaining), None)
     write(state, name, ("voter", account), voter._replace(weight=0, removed=1))
     return progress._replace(voters=remaining, weight=progress.weight - voter.weight, removed=progress.removed + 1)
 
 
-def _voter(account: bytes, records: Records) -> Voter:
+def _require_voter(account: bytes, records: Records) -> Voter:
     voter = records.voter(account)
     assert voter is not None
     return voter
@@ -184,7 +184,7 @@ def _cast(action: Cast, sender: bytes, data: bytes, added: bytes, records: Recor
 
     `data` is the encoded action, and `added` its weighted ciphertexts. Returns the counters for the caller to store.
     """
-    name, voter, progress = action.name, _voter(sender, records), records.progress()
+    name, voter, progress = action.name, _require_voter(sender, records), records.progress()
     ciphertexts = combine(records.get("sum"), added)
     if voter.ballots:
         # The voter has voted before, and `last` is that encoded action. Take its ballot out of the sum.

@@ -189,20 +189,20 @@ def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
     progress = records.progress()
 
     @cache
-    def traced(index: int) -> Event:
+    def trace_event(index: int) -> Event:
         return records.event(TRACE, index)
 
     def entry(place: int) -> dict[str, Any]:
         # `before` events of `TRACE` precede this place. All other preceding events are ballots, which gives the index
         # in `CASTS`.
-        before = bisect_left(range(progress.trace), place, key=lambda index: traced(index).place)
-        is_traced = before < progress.trace and traced(before).place == place
-        return _event_json(traced(before) if is_traced else records.event(CASTS, place - before))
+        before = bisect_left(range(progress.trace), place, key=lambda index: trace_event(index).place)
+        is_traced = before < progress.trace and trace_event(before).place == place
+        return _event_json(trace_event(before) if is_traced else records.event(CASTS, place - before))
 
     return _page(start, progress.trace + progress.casts, PAGE_EVENTS, entry)
 
 
-def _of_election(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
+def _with_records(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
     """Wrap a handler so that it gets the records of the election named first. An unknown election gives None."""
 
     def query(arguments: Sequence[Any], state: StateReader) -> Any:
@@ -215,14 +215,14 @@ def _of_election(handler: Callable[..., Any]) -> Callable[[Sequence[Any], StateR
 # Query name -> (handler, number of arguments).
 SECRET_QUERIES: Mapping[str, tuple[Callable[[Sequence[Any], StateReader], Any], int]] = {
     "secret_elections": (_names, 1),
-    "secret_election": (_of_election(_election), 1),
-    "secret_ceremony": (_of_election(_ceremony), 1),
-    "secret_voter": (_of_election(_voter), 2),
-    "secret_voters": (_of_election(_roll_handler(with_ballot=False)), 2),
-    "secret_ballots": (_of_election(_roll_handler(with_ballot=True)), 2),
-    "secret_receipt": (_of_election(_receipt), 2),
-    "secret_tally": (_of_election(_tally), 1),
-    "secret_trace": (_of_election(_log_handler(TRACE)), 2),
-    "secret_casts": (_of_election(_log_handler(CASTS)), 2),
-    "secret_events": (_of_election(_events), 2),
+    "secret_election": (_with_records(_election), 1),
+    "secret_ceremony": (_with_records(_ceremony), 1),
+    "secret_voter": (_with_records(_voter), 2),
+    "secret_voters": (_with_records(_roll_handler(with_ballot=False)), 2),
+    "secret_ballots": (_with_records(_roll_handler(with_ballot=True)), 2),
+    "secret_receipt": (_with_records(_receipt), 2),
+    "secret_tally": (_with_records(_tally), 1),
+    "secret_trace": (_with_records(_log_handler(TRACE)), 2),
+    "secret_casts": (_with_records(_log_handler(CASTS)), 2),
+    "secret_events": (_with_records(_events), 2),
 }

@@ -169,7 +169,7 @@ def exists(name: bytes, state: StateReader) -> bool:
 
 @lru_cache(maxsize=64)
 @decodes_record  # reports a malformed record as StoreDamaged
-def _terms(record: bytes) -> ElectionSetup:
+def _decode_terms(record: bytes) -> ElectionSetup:
     organiser, uuid, data = rlp.decode_list(record, 3)
     return ElectionSetup(as_bytes(organiser), text(uuid), decode_stored(as_bytes(data)))
 
@@ -191,7 +191,7 @@ class Records:
 
     def terms(self) -> ElectionSetup:
         """Return what was announced."""
-        return _terms(self.get("terms"))
+        return _decode_terms(self.get("terms"))
 
     def progress(self) -> Progress:
         """Return end time and counters."""
@@ -215,9 +215,9 @@ class Records:
         record: Voter | None = self._read(_VOTER, "voter", account)
         return record
 
-    def event(self, log: str, place: int) -> Event:
-        """Return an entry of `CASTS` or `TRACE`. Unlike `Event.place`, `place` is the index within that log."""
-        record: Event = self._read(_EVENT, log, place)
+    def event(self, log: str, index: int) -> Event:
+        """Return the entry with this index in the log `CASTS` or `TRACE`."""
+        record: Event = self._read(_EVENT, log, index)
         return record
 
     def decryptions(self) -> dict[int, Decryption]:
