@@ -3,8 +3,8 @@
 Source: the BFT library in Castro's thesis (2001, section 5.2).
 
 A *status* is a protocol's own message that says how far a replica has got. `StatusBackoff` decides when to send one,
-and each protocol's subclass of `Helping` answers it. A replica is *stalled* if it waits for progress that does not
-come. `core` is the engine's shared state; `core.me` is this replica's number, or None on a node without a vote.
+and each protocol's subclass of `StatusResponder` answers it. A replica is *stalled* if it waits for progress that does
+not come. `core` is the engine's shared state; `core.me` is this replica's number, or None on a node without a vote.
 """
 
 from abc import ABC, abstractmethod
@@ -55,7 +55,7 @@ class StatusBackoff:
         return True
 
 
-class Helping(ABC, Generic[StatusT]):
+class StatusResponder(ABC, Generic[StatusT]):
     """Responder to status messages, limited to one answer per replica in half a `period` (ns)."""
 
     def __init__(self, core: CommitteeCore, period: int) -> None:

@@ -21,7 +21,7 @@ from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import Committee, decode_sender, decode_votes, encode_votes
-from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, told
+from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, encoded_field_names
 from raclette.protocols.wire import expect, u64
 
 # Limits of `bytes` and tuples that declare none. A tuple has room for one item per replica of the largest committee.
@@ -137,7 +137,7 @@ class Forms:
         if "__dataclass_fields__" not in kind.__dict__:
             raise Misuse(f"{kind.__name__} is not a message class; decorate it with @message")
         hints = field_types(kind)
-        names = told(kind)  # the encoded fields, in order
+        names = encoded_field_names(kind)
         forms = []
         for name in names:
             try:
@@ -219,9 +219,9 @@ def _encode_bytes(value: bytes) -> bytes:
     return bytes(value)
 
 
-def hashes_of(kind: type) -> tuple[str, ...]:
+def hash_field_names(kind: type) -> tuple[str, ...]:
     """Return the names of the hash fields in order; the first is the subject of the message."""
-    return tuple(name for name in told(kind) if field_types(kind)[name] == Hash)
+    return tuple(name for name in encoded_field_names(kind) if field_types(kind)[name] == Hash)
 
 
 def _decode_bool(item: Item) -> bool:

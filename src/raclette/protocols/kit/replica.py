@@ -46,7 +46,7 @@ from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.kit.promise_reader import word_reader
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word, message
 from raclette.protocols.parameters import repeat_interval
-from raclette.protocols.retransmission import Helping
+from raclette.protocols.retransmission import StatusResponder
 from raclette.protocols.timeouts import Patience
 
 # Terms: a *word* is a signed message, and a *note* an unsigned one. *Seats* are voting weights, and f is the number
@@ -567,7 +567,7 @@ class Replica(Learner, DecidingEngine):
         }
 
 
-class _StandingResponder(Helping[Standing]):
+class _StandingResponder(StatusResponder[Standing]):
     """Responder to the status of lagging replicas."""
 
     core: Replica

@@ -168,7 +168,7 @@ def _nested_fields(kind: Any) -> tuple[str, ...]:
     """Return the fields that may contain a signature. Cached, since it runs for every message."""
     plain = {int, bool, bytes, Hash, Header}
     types = {declared.name: declared.type for declared in fields(kind)}
-    return tuple(name for name in told(kind) if types[name] not in plain)
+    return tuple(name for name in encoded_field_names(kind) if types[name] not in plain)
 
 
 def have_equal_fields(first: Word, second: Word) -> bool:
@@ -179,10 +179,10 @@ def have_equal_fields(first: Word, second: Word) -> bool:
 
 @cache
 def _field_reader(kind: Any) -> Callable[[Word], object]:
-    return attrgetter(*told(kind))
+    return attrgetter(*encoded_field_names(kind))
 
 
-def told(kind: type) -> list[str]:
+def encoded_field_names(kind: type) -> list[str]:
     """Return the names of a message's encoded fields, in order. Signature and block body are sent separately."""
     excluded = {"claim"} if issubclass(kind, Word) else set()
     excluded |= {"block"} if issubclass(kind, BlockWord) else set()

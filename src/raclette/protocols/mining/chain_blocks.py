@@ -81,7 +81,7 @@ class ChainBlock:
 
     @property
     def references(self) -> Sequence["ChainBlock"]:
-        return tuple(self.beside(header) for header in references_in(self.header))
+        return tuple(self.stale_block(header) for header in references_in(self.header))
 
     @property
     def arrival(self) -> Arrival | None:
@@ -91,7 +91,7 @@ class ChainBlock:
         """
         return self._recorded_arrival() or Arrival(1_000 * self.timestamp, head_height=self.height - 1, delay_ms=0)
 
-    def beside(self, sealed: Header) -> "StaleBlock":
+    def stale_block(self, sealed: Header) -> "StaleBlock":
         """Return a stale block as seen from this block's chain."""
         return StaleBlock(sealed, self)
 

@@ -101,8 +101,8 @@ class RuleEngine(nakamoto.Nakamoto):
             return []
         received = self._tree.received(parent.number + 1 - self.rule.reference_depth, parent.number)
         tip = self._tree.block(parent)
-        # `beside` turns a header into the rule's view of a stale block, relative to the chain of `tip`.
-        valid = [tip.beside(sealed) for sealed in self.valid_references(parent, received)]
+        # `stale_block` turns a header into the rule's view of a stale block, relative to the chain of `tip`.
+        valid = [tip.stale_block(sealed) for sealed in self.valid_references(parent, received)]
         return [stale.header for stale in decisions.references(self.rule, tip, valid)]
 
     def valid_references(self, parent: Header, sealed: Sequence[Header]) -> list[Header]:

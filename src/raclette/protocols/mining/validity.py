@@ -68,12 +68,12 @@ class RuleHeaders(HeaderRules):
 
     def valid_references(self, parent: Header, sealed: Sequence[Header], lookup: Lookup) -> list[Header]:
         """Return those sealed forms that a block on `parent` may reference (MIN-7 to MIN-9)."""
-        # `block_of` and `beside` give the rule's view of a block on the chain and of a stale one. `unreferenced` keeps
-        # those that are recent enough, and that the chain neither contains nor references.
+        # `block_of` and `stale_block` wrap headers as the blocks that a rule sees. `unreferenced` keeps the stale
+        # blocks that are recent enough, and that the chain neither contains nor references.
         rule, tip = self._mining_rule, block_of(parent, lookup)
         return [
             stale.header
-            for stale in decisions.unreferenced(rule, tip, map(tip.beside, sealed))
+            for stale in decisions.unreferenced(rule, tip, map(tip.stale_block, sealed))
             if self._has_work(tip, stale, lookup) and decisions.may_reference(rule, tip, stale)
         ]
 

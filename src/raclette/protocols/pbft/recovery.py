@@ -3,7 +3,7 @@
 Retransmission follows Castro's thesis (2001, section 5.2): a stalled replica sends its status, and peers answer with
 what it lacks. Answers are bounded per peer and period.
 
-A *tick* is a firing of the retransmission timer, every `period` ns. The base class `Helping` rate-limits incoming
+A *tick* is a firing of the retransmission timer, every `period` ns. The base class rate-limits incoming
 statuses and sends what `answers` returns. A view's *base* is the block that its first new proposal extends, and the
 *tip* is the last block accepted in the view. `core.active` is False during a view change; `core.me` is this replica's
 number, or None without a vote. PBFT-n are rules of spec/pbft.md.
@@ -15,7 +15,7 @@ from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.finality import Finality
 from raclette.protocols.pbft.messages import Committed, PbftMessage, PrePrepare, Status
 from raclette.protocols.pbft.records import Restored
-from raclette.protocols.retransmission import Helping, StatusBackoff
+from raclette.protocols.retransmission import StatusBackoff, StatusResponder
 
 # One answer repeats our votes for at most this many times `pipeline` heights; `pipeline` limits the blocks in flight.
 HELP_PIPELINES = 2
@@ -25,7 +25,7 @@ HELP_CHECKPOINTS = 4
 IDLE_TICKS = 8
 
 
-class Recovery(Helping[Status]):
+class Recovery(StatusResponder[Status]):
     """Sender and responder of STATUS messages, and restorer of persisted state."""
 
     core: Core

@@ -10,7 +10,7 @@ its number, or None on an observer. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.protocols.blocks import import_block
-from raclette.protocols.retransmission import Helping, StatusBackoff
+from raclette.protocols.retransmission import StatusBackoff, StatusResponder
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.finality import Finality
 from raclette.protocols.simplex.messages import Finalized, SimplexMessage, Status
@@ -26,7 +26,7 @@ HELP_VOTES = 8
 IDLE_TICKS = 16
 
 
-class Recovery(Helping[Status]):
+class Recovery(StatusResponder[Status]):
     """Sender and responder of STATUS messages, and restorer of persisted state.
 
     The base class limits the rate of answers, and sends what `answers` returns. `period` is a tick's length in ns.

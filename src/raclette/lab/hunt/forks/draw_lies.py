@@ -4,7 +4,7 @@ Fields that are drawn alone seldom fit together, and the first check refuses the
 around one *rival* block, and each departs from that only now and then. `falsified` may then replace any one value.
 
 A *word* is a signed message, a *note* an unsigned one, and a `BlockWord` a proposal. A *report* is a word that states
-what its sender knows, as in a view change. `told(kind)` lists a message class's fields. The results are `Say` steps of
+what its sender knows, as in a view change. The results are `Say` steps of
 a *schedule*, the run's input: JSON values that refer to blocks, quorums and honest words by names such as "block 2"
 (see `knowledge`). A schedule counts rounds from 1; the protocol's rounds are `rounds_before` higher.
 
@@ -25,8 +25,8 @@ from raclette.lab.hunt.forks.liar import CannotForge, Liar, present_type
 from raclette.lab.hunt.forks.schedule import Propose, Say
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
-from raclette.protocols.kit.field_encodings import field_types, hashes_of
-from raclette.protocols.kit.words import quorums_in, told
+from raclette.protocols.kit.field_encodings import field_types, hash_field_names
+from raclette.protocols.kit.words import encoded_field_names, quorums_in
 
 T = TypeVar("T")
 
@@ -112,7 +112,7 @@ class _FieldDraw:
 
     def fields(self, kind: type) -> dict[str, Any]:
         """Draw a message's fields, as a schedule writes them. Raises CannotForge if it needs an unknown quorum."""
-        fields = {name: self.value(name, field_types(kind)[name]) for name in told(kind)}
+        fields = {name: self.value(name, field_types(kind)[name]) for name in encoded_field_names(kind)}
         if issubclass(kind, Word):
             del fields["round"]
         if issubclass(kind, BlockWord):
@@ -156,7 +156,7 @@ class _FieldDraw:
     def _draw_quorum(self, kind: type) -> str:
         """Draw a quorum for the block. A few are for any block, in case the protocol does not compare the two."""
         known = self.knowledge.quorums_of(kind)
-        if hashes_of(kind) and self.random.chance(5, 6):
+        if hash_field_names(kind) and self.random.chance(5, 6):
             known = {name: quorum for name, quorum in known.items() if block_hash_of(quorum.word) == self.header.hash}
         if not known:
             raise CannotForge
@@ -229,7 +229,7 @@ class _CertificateDraw(_ReportDraw):
 
 def _report_rank(word: Word) -> tuple[int, ...]:
     """Return a sort key for how much a word reports: the latest round that it proves, then its numbers."""
-    numbers = (value for name in told(type(word)) if isinstance(value := getattr(word, name), int))
+    numbers = (value for name in encoded_field_names(type(word)) if isinstance(value := getattr(word, name), int))
     return max((quorum.word.round for quorum in quorums_in(word)), default=0), *numbers
 
 

@@ -15,8 +15,8 @@ from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
 from raclette.protocols.blocks import import_block
 from raclette.protocols.kit import BlockWord, Quorum, Word
-from raclette.protocols.kit.field_encodings import hashes_of
-from raclette.protocols.kit.words import UNSIGNED, quorums_in, told
+from raclette.protocols.kit.field_encodings import hash_field_names
+from raclette.protocols.kit.words import UNSIGNED, encoded_field_names, quorums_in
 from raclette.sim.harness.world import Replica
 
 T = TypeVar("T")
@@ -28,7 +28,7 @@ def block_hash_of(word: Word) -> bytes:
     """Return the hash of the block that a word proposes, votes for or reports; empty if there is none."""
     if isinstance(word, BlockWord):
         return word.header.hash
-    names = hashes_of(type(word))
+    names = hash_field_names(type(word))
     block_hash: bytes = getattr(word, names[0]) if names else b""
     return block_hash if any(block_hash) else b""
 
@@ -55,7 +55,7 @@ class Knowledge:
     def learn(self, word: Word, height: int) -> None:
         """Learn the word of an honest replica that works on `height`."""
         self.height = height
-        for name in told(type(word)):
+        for name in encoded_field_names(type(word)):
             self.field_is_height[name] = self.field_is_height.get(name, True) and getattr(word, name) == height
         for quorum in quorums_in(word):
             self._add_quorum(quorum)

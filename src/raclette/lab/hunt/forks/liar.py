@@ -4,8 +4,8 @@ A *schedule*, the script of an attack, gives each forged message as JSON (`Say`)
 the liar has heard (see `knowledge`). This module turns that form into a message, with the liar's key and the signatures
 that it has heard. The liar's consensus engine only signs and encodes.
 
-A `Word` is a signed message, a `Note` an unsigned one, and a `BlockWord` a proposal. `told(kind)` lists a message
-class's fields. A schedule counts rounds from 1; the protocol's rounds are `rounds_before` higher.
+A `Word` is a signed message, a `Note` an unsigned one, and a `BlockWord` a proposal. A schedule counts rounds from 1;
+the protocol's rounds are `rounds_before` higher.
 """
 
 from collections.abc import Mapping
@@ -22,7 +22,7 @@ from raclette.primitives.errors import Misuse
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.finalisation import extra_data
-from raclette.protocols.kit.words import told
+from raclette.protocols.kit.words import encoded_field_names
 from raclette.sim.harness.world import Replica
 
 T = TypeVar("T")
@@ -65,8 +65,10 @@ class Liar:
     def _build(self, kind: type, fields: Mapping[str, Any], round: int) -> Any:
         """Return a note, or a signed word. Without the field `round`, a word is of the step's `round`."""
         fields = {"round": f"round {round}", **fields} if issubclass(kind, Word) else dict(fields)
-        if set(fields) != set(told(kind)):
-            raise CannotForge(f"{kind.__name__} has the fields {', '.join(told(kind))}, not {', '.join(fields)}")
+        if set(fields) != set(encoded_field_names(kind)):
+            raise CannotForge(
+                f"{kind.__name__} has the fields {', '.join(encoded_field_names(kind))}, not {', '.join(fields)}"
+            )
         block_name = fields.pop("header") if issubclass(kind, BlockWord) else None
         values = {name: self._decode_field(field_types(kind)[name], value, round) for name, value in fields.items()}
         if issubclass(kind, BlockWord):

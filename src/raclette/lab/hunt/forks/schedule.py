@@ -22,7 +22,7 @@ from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import Committee
 from raclette.protocols.kit import Parameters, Word
-from raclette.protocols.kit.words import told
+from raclette.protocols.kit.words import encoded_field_names
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
@@ -265,7 +265,7 @@ class ForkSchedule(Schedule):
             if not self.lies:
                 raise ConfigError(f"{path}: only a liar can say this; set the key `liar` to a replica's number")
             optional = {"round"} if issubclass(messages[step.phase], Word) else set()
-            fields = [name for name in told(messages[step.phase]) if name not in optional]
+            fields = [name for name in encoded_field_names(messages[step.phase]) if name not in optional]
             if set(step.fields) - optional != set(fields):
                 given, accepted = (", ".join(keys) or "none" for keys in (step.fields, fields))
                 raise ConfigError(f"{path}.fields: {given}; a {step.phase} needs {accepted}")

@@ -2,7 +2,7 @@
 
 A line has the round, the replicas and what they did, such as "round 2   r0, r1   prevote A". A *place* is a replica's
 index. A *word* is a signed message, whose `claim` is its signature, and a *note* an unsigned message or stored record.
-Either may *carry* words in its fields, which `told` lists. A `BlockWord` is a proposal.
+Either may *carry* words in its fields. A `BlockWord` is a proposal.
 """
 
 from collections.abc import Sequence
@@ -14,8 +14,8 @@ from raclette.lab.hunt.forks.knowledge import block_hash_of
 from raclette.lab.hunt.forks.schedule import format_replicas
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
-from raclette.protocols.kit.field_encodings import hashes_of
-from raclette.protocols.kit.words import UNSIGNED, carried_by, told
+from raclette.protocols.kit.field_encodings import hash_field_names
+from raclette.protocols.kit.words import UNSIGNED, carried_by, encoded_field_names
 
 _LINES_MAX = 100
 # What the story says of a carried word: its author, its round, and its kind and block.
@@ -62,7 +62,7 @@ class Story:
 
     def add_stored_note(self, round: int, place: int, note: Note) -> None:
         """Add a note that a replica has stored, such as a lock, if it has a field for a block's hash."""
-        for name in hashes_of(type(note))[:1]:
+        for name in hash_field_names(type(note))[:1]:
             self._add_carried(note)
             self._events.append(_Event(round, (place,), f"store {note.kind} {self._letter(getattr(note, name))}", note))
 
@@ -116,7 +116,7 @@ class Story:
 
     def _describe_fields(self, message: Word | Note) -> str:
         """Describe a message's numbers and proofs."""
-        fields = (name for name in told(type(message)) if name != "round" or isinstance(message, Note))
+        fields = (name for name in encoded_field_names(type(message)) if name != "round" or isinstance(message, Note))
         return "".join(f", {text}" for name in fields if (text := self._describe_field(name, getattr(message, name))))
 
     def _describe_field(self, name: str, value: Any) -> str:

@@ -2,7 +2,7 @@
 
 A `Word` is a signed message of a round, a `Note` an unsigned message, and a `Quorum` one word with a quorum's
 signatures. A *scalar* field is a number, hash or header. All other fields count as *proofs*; the forger draws them
-first, and derives the scalars from them. `told(kind)` lists the names of a class's encoded fields.
+first, and derives the scalars from them.
 """
 
 from collections.abc import Callable, Iterator
@@ -14,7 +14,7 @@ from raclette.lab.hunt.forks.liar import present_type
 from raclette.lab.hunt.probes.odds import ODDS
 from raclette.protocols.kit import Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types
-from raclette.protocols.kit.words import told
+from raclette.protocols.kit.words import encoded_field_names
 
 A = TypeVar("A")
 R = TypeVar("R")
@@ -59,7 +59,7 @@ def shape_of(annotation: Any) -> Shape:
 @_cached
 def shapes_of(kind: Kind) -> dict[str, Shape]:
     """Return a message's fields without a word's round, in the order of drawing: proofs, blocks, numbers."""
-    names = [name for name in told(kind) if name != "round" or issubclass(kind, Note)]
+    names = [name for name in encoded_field_names(kind) if name != "round" or issubclass(kind, Note)]
     shapes = {name: shape_of(field_types(kind)[name]) for name in names}
     return dict(sorted(shapes.items(), key=lambda field: (field[1].is_scalar, field[1].base is int)))
 

@@ -6,8 +6,7 @@ and a *forgery* is made on request. The base class supplies `changed` (copy a me
 
 The *kit* is the set of base classes for writing protocols. A `Word` is a signed message of a round, and its `claim` is
 (author, digest, signature). A `BlockWord` proposes a block. A `Note` is an unsigned message or nested record. A
-`Quorum` is a certificate: one word with many signatures. `told(cls)` names a class's encoded fields, and
-`hashes_of(cls)` its hashes.
+`Quorum` is a certificate: one word with many signatures.
 """
 
 from collections import deque
@@ -23,9 +22,9 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
-from raclette.protocols.kit.field_encodings import hashes_of
+from raclette.protocols.kit.field_encodings import hash_field_names
 from raclette.protocols.kit.replica import Standing
-from raclette.protocols.kit.words import carried_by, quorums_in, told
+from raclette.protocols.kit.words import carried_by, encoded_field_names, quorums_in
 from raclette.sim.harness.adversary import FAR, Adversary, Position
 
 
@@ -116,7 +115,7 @@ class KitAdversary(Adversary[None]):
         def signed_only_by_us(quorum: Quorum[Any]) -> Quorum[Any]:
             word = quorum.word
             if _block_of(quorum) and random.chance(1, 2):
-                word = replace(word, **{hashes_of(type(word))[0]: random.choice(hashes)})
+                word = replace(word, **{hash_field_names(type(word))[0]: random.choice(hashes)})
             return Quorum(word, (self.signed(word).claim,))
 
         return _with_quorums(message, signed_only_by_us)
@@ -207,16 +206,20 @@ class KitAdversary(Adversary[None]):
         current, random = self.replica.engine.round, self.random
         round = random.choice((current, current + 1 + random.below(100), 1 + random.below(FAR)))
         # Only words whose fields are the round and hashes can be invented without knowing the protocol.
-        inventable = [kind for kind in self._words if len(told(kind)) == 1 + len(hashes_of(kind))]
+        inventable = [kind for kind in self._words if len(encoded_field_names(kind)) == 1 + len(hash_field_names(kind))]
         if not self.has_vote or not inventable or random.chance(1, 4):
             return Standing(round, round)
         kind = random.choice(inventable)
-        return self.signed(kind(round, *(random.bytes(HASH_BYTES) for _ in told(kind)[1:])))
+        return self.signed(kind(round, *(random.bytes(HASH_BYTES) for _ in encoded_field_names(kind)[1:])))
 
 
 def _fields(thing: Any) -> dict[str, Any]:
     """Return the encoded fields of a message or record of the kit by name; none for anything else."""
-    return {name: getattr(thing, name) for name in told(type(thing))} if isinstance(thing, Word | Note) else {}
+    return (
+        {name: getattr(thing, name) for name in encoded_field_names(type(thing))}
+        if isinstance(thing, Word | Note)
+        else {}
+    )
 
 
 def _invent_record_like(item: Any, random: Random) -> Any:
@@ -232,7 +235,7 @@ def _invent_record_like(item: Any, random: Random) -> Any:
 
 def _block_of(quorum: Quorum[Any]) -> bytes:
     """Return the certified block's hash, taken to be the word's first hash field; empty if it has none."""
-    hash_fields = hashes_of(type(quorum.word))
+    hash_fields = hash_field_names(type(quorum.word))
     return getattr(quorum.word, hash_fields[0]) if hash_fields else b""
 
 
