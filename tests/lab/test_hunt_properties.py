@@ -99,7 +99,7 @@ def forget_later_terms(instance, records, own=Instance._own):
     return {} if instance.term.number else own(instance, records)
 
 
-def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
+def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._set_answers_owed):
     owe(relay, peer, min(answers, 1))
 
 
@@ -107,12 +107,12 @@ def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
 @pytest.mark.parametrize(
     ("bug", "tactic", "checker"),
     [
-        (Swap(ConsensusRelay, "_owe", owe_one_answer), "routines", "honest-blamed"),
+        (Swap(ConsensusRelay, "_set_answers_owed", owe_one_answer), "routines", "honest-blamed"),
         (Swap(idle, "deadline_after", do_nothing), "routines", "liveness"),
         (Swap(PbftEngine, "_omits_transactions", do_nothing), "routines", "liveness"),
         (Swap(TransactionHandler, "_hand_on", drop_replacements), "ledger", "ledger-pool"),
         (Swap(Executor, "check_form", do_nothing), "ledger", "validity"),
-        (Swap(idle, "PATIENCE", 10**9), "routines", "liveness"),
+        (Swap(idle, "REQUESTS_BEFORE_SUSPICION", 10**9), "routines", "liveness"),
         (Swap(Scores, "_load", lambda *_: []), "ledger", "bans"),
         (Swap(SeenSet, "_rotate", do_nothing), "gossip", "memory"),
         (Swap(Instance, "_own", forget_later_terms), "terms", "equivocation"),

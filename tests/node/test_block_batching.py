@@ -7,7 +7,7 @@ import pytest
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.consensus.block_batching import LOOK_INTERVAL, MANY
+from raclette.node.consensus.block_batching import MANY, POLL_INTERVAL
 from raclette.node.health.health_facts import facts_of
 from raclette.primitives.units import MILLISECOND
 
@@ -40,7 +40,7 @@ def test_single_transaction_waits_at_most_two_look_intervals(before: int) -> Non
         cluster.submit(0, raw)
     cluster.run_until(lambda: not len(cluster.node(0).mempool), ms=1_000)
     cluster.submit(0, last)
-    cluster.run((2 * LOOK_INTERVAL if before > MANY else 0) // MILLISECOND + 4)
+    cluster.run((2 * POLL_INTERVAL if before > MANY else 0) // MILLISECOND + 4)
     assert not len(cluster.node(0).mempool)
 
 
@@ -56,7 +56,7 @@ def test_proposer_waits_longer_only_while_peer_frames_are_queued() -> None:
     cluster.run(3 * GATHER // 2 // MILLISECOND)
     assert len(pool)
     cluster.unheard = frozenset()
-    cluster.run(LOOK_INTERVAL // MILLISECOND + 4)
+    cluster.run(POLL_INTERVAL // MILLISECOND + 4)
     assert not len(pool)
 
 

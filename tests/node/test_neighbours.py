@@ -5,7 +5,7 @@ from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.neighbours import Neighbourhood
-from raclette.node.consensus.vote_relay import PATIENCE
+from raclette.node.consensus.vote_relay import OVERDUE_AFTER
 from raclette.node.host import Connected, Disconnected, Transmit
 from raclette.node.peers.links import Links
 from raclette.node.wire import Frame, Neighbours, encode_status
@@ -24,7 +24,9 @@ def seen_by(me: int, lacks: dict[int, set[int]], *, silent: frozenset[int] = fro
             links.up(IDS[peer])
     for peer in range(len(IDS)):
         if IDS[peer] in links and peer not in silent:
-            found.said(IDS[peer], Neighbours(frozenset(IDS[other] for other in lacks.get(peer, set())), all_but=True))
+            found.set_report(
+                IDS[peer], Neighbours(frozenset(IDS[other] for other in lacks.get(peer, set())), all_but=True)
+            )
     return found
 
 
@@ -73,7 +75,7 @@ def test_relay_that_strips_the_body_does_not_suppress_the_proposal() -> None:
     cluster = Cluster(accounts=20).start()
     for index, other in ((0, 3), (3, 0)):
         cluster._do(index, cluster.node(index).handle(Disconnected(cluster.now, cluster.signers[other].public_key)))
-    cluster.run(2 * PATIENCE // MILLISECOND)
+    cluster.run(2 * OVERDUE_AFTER // MILLISECOND)
     lied = []
 
     def race(sender: int, receiver: int, sent: Transmit) -> bool:
@@ -97,7 +99,7 @@ def test_early_copy_from_a_non_validator_does_not_keep_a_vote_from_being_relayed
     cluster = Cluster(observers=1).start()
     for index, other in ((2, 3), (3, 2)):
         cluster._do(index, cluster.node(index).handle(Disconnected(cluster.now, cluster.signers[other].public_key)))
-    cluster.run(2 * PATIENCE // MILLISECOND)
+    cluster.run(2 * OVERDUE_AFTER // MILLISECOND)
     votes = []
 
     def race(sender: int, receiver: int, sent: Transmit) -> bool:
@@ -128,7 +130,7 @@ class Watched(tuple):
 
 @pytest.mark.parametrize("absent", [0, 1])
 def test_statuses_and_links_cause_no_scan_of_the_validators(absent: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = Cluster(7).start(*range(7 - absent)).run(2 * PATIENCE // MILLISECOND)
+    cluster = Cluster(7).start(*range(7 - absent)).run(2 * OVERDUE_AFTER // MILLISECOND)
     node = cluster.node(0)
     validators = Watched(node.engine.validators())
     monkeypatch.setattr(node.engine, "validators", lambda: validators)

@@ -36,7 +36,7 @@ from raclette.node.sync import (
     serve_bodies,
     serve_headers,
 )
-from raclette.node.sync.requests import LISTEN, MOVING_TIME_MAX, Effects
+from raclette.node.sync.requests import MOVING_TIME_MAX, TICK_TIMER, Effects
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 
@@ -396,7 +396,7 @@ def test_blocks_that_a_crash_left_without_certificates_get_them_from_a_peer() ->
     world.chain.certificate = lambda block_hash: b""  # type: ignore[method-assign]
     given: list[int] = []
     sync = Sync(world.chain, world.engine, Random(1, 1), lambda: 40)
-    sync.start(0, bare=40)
+    sync.start(0, uncertified_height=40)
     sync.up(0, b"a")
     assert sync.status(0, b"a", HISTORY[39].hash, 40, 40, 30) == ()
     (ask,) = [e for e in sync.status(0, b"a", HISTORY[39].hash, 40, 40, 40) if isinstance(e, Ask)]
@@ -418,7 +418,7 @@ def test_sync_pauses_while_the_engine_refuses_the_certificates_of_several_stored
         world.chain.insert(block)
     world.chain.certificate = lambda block_hash: b""  # type: ignore[method-assign]
     world.unwanted.update(block.hash for block in HISTORY[:4])
-    world.carry(world.sync.start(0, bare=4))
+    world.carry(world.sync.start(0, uncertified_height=4))
     server = world.serve(b"a", HISTORY[:5], height=4, head=HISTORY[3].hash)
     world.carry(world.sync.status(0, b"a", server.head, 4, 4, final=4))
     world.run(seconds=10)
@@ -570,9 +570,9 @@ def test_answer_queued_locally_does_not_count_as_late() -> None:
     world.serve(b"a", HISTORY[:10], silent)
     limits = world.sync.limits
     for _ in range(limits.unheard_ticks):
-        assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, LISTEN, {b"a"}))
+        assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, TICK_TIMER, {b"a"}))
     # Queued frames postpone the timeout only for a limited time.
-    said = [e for _ in range(10) for e in world.sync.fired(world.now, LISTEN, {b"a"})]
+    said = [e for _ in range(10) for e in world.sync.fired(world.now, TICK_TIMER, {b"a"})]
     assert Penalise(b"a", "stalled") in said
 
 
@@ -581,8 +581,8 @@ def test_answer_over_a_busy_link_is_late_only_after_the_time_of_the_slowest_link
     world.serve(b"a", HISTORY[:10], silent)
     limits = world.sync.limits
     for _ in range(limits.unheard_ticks + MOVING_TIME_MAX // limits.tick):
-        assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, LISTEN, (), {b"a"}))
-    said = [e for _ in range(10) for e in world.sync.fired(world.now, LISTEN, (), {b"a"})]
+        assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, TICK_TIMER, (), {b"a"}))
+    said = [e for _ in range(10) for e in world.sync.fired(world.now, TICK_TIMER, (), {b"a"})]
     assert Penalise(b"a", "stalled") in said
 
 

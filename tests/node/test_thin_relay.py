@@ -4,7 +4,7 @@ import pytest
 from term_cluster import TermCluster
 
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.consensus.vote_relay import PATIENCE
+from raclette.node.consensus.vote_relay import OVERDUE_AFTER
 from raclette.node.health.health_facts import evidence_of
 from raclette.node.wire import encode_transactions
 from raclette.primitives.units import MILLISECOND
@@ -74,7 +74,7 @@ def test_news_of_a_non_validator_goes_to_all() -> None:
 def test_missing_link_ends_the_thin_relay_but_an_absent_validator_does_not(is_absent: bool) -> None:
     cluster = started()
     cluster.crash(9) if is_absent else cluster.unlink(8, 9)
-    cluster.run(2 * PATIENCE // MILLISECOND)
+    cluster.run(2 * OVERDUE_AFTER // MILLISECOND)
     hand_over(cluster, 4, 5)
     assert (len(receivers(cluster, 5, "transactions")) < SIZE - 3) == is_absent
 

@@ -82,7 +82,7 @@ class WithAnOldNode(Simulation):
     def _make_honest(self, index: int, store: MemoryStore) -> Node:
         node = super()._make_honest(index, store)
         if index == self.config.nodes - 1:
-            for action in ("heard", "look", "pass_on", "hand_out", "up", "down"):
+            for action in ("record_report", "schedule_report", "forward", "send_via_bridges", "up", "down"):
                 setattr(node.vote_relay, action, lambda *_: None)
         return node
 

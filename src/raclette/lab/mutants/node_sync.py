@@ -196,7 +196,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "gossiped blocks of any fork depth are executed and relayed: one on genesis walks the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
-        swaps=(Swap(ConsensusRelay, "_leaves_deep", _never_deep),),
+        swaps=(Swap(ConsensusRelay, "_forks_far_below_head", _never_deep),),
     ),
     mutant(
         "N22",

@@ -45,7 +45,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R100", "mysticeti", "TERM-36", "sync stops for good at a final block without a certificate of its own",
          Swap(HeaderCheck, "_admits", _admits_certified), Swap(BlockQueue, "prove", do_nothing)),
     _bug("R101", "mysticeti", "TERM-37", "sync asks again at once after an answer that brought nothing",
-         Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "fell_short", do_nothing)),
+         Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "note_unfulfilled_claim", do_nothing)),
     _bug("R102", "pbft", "TERM-36", "a certificate also proves the headers that follow it in the answer",
          Swap(HeaderCheck, "_release", _release_whole_answer)),
     _bug("R160", "nakamoto", "REP-6", "sync backs off an honest peer that lacks the bodies of another peer's branch",

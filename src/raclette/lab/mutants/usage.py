@@ -201,7 +201,7 @@ MUTANTS = (
         "a block waits ten times as long while frames are queued at the gate",
         _EDIT,
         "batching",
-        Swap(block_batching, "PATIENCE", 20),  # the real factor is 2
+        Swap(block_batching, "BACKLOG_DELAY_FACTOR", 20),  # the real factor is 2
     ),
     _bug(
         "Q10",

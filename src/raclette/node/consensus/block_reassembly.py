@@ -195,7 +195,7 @@ class Assemblies:
             pending.offers[peer] = offer
             return None
         offer = pending.offers[peer] = _Offer(reassembly)
-        ready = self._completed(block_hash, pending, peer, offer)
+        ready = self._take_if_complete(block_hash, pending, peer, offer)
         if ready is not None:
             return ready
         if was_pending:
@@ -210,7 +210,7 @@ class Assemblies:
                 if not self._fill_from_gossip(offer, transactions):
                     continue
                 try:
-                    done = self._completed(block_hash, pending, peer, offer)
+                    done = self._take_if_complete(block_hash, pending, peer, offer)
                 except InvalidBlock:
                     continue  # the offer was false; the peer that gossiped is not at fault
                 if done is not None:
@@ -234,7 +234,7 @@ class Assemblies:
         except InvalidBlock:
             self._withdraw(block_hash, pending, peer)
             raise
-        ready = self._completed(block_hash, pending, peer, offer)
+        ready = self._take_if_complete(block_hash, pending, peer, offer)
         return ready if ready is not None or is_late else self.ask(block_hash)
 
     def timed_out(self, block_hash: bytes, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Step:
@@ -262,7 +262,7 @@ class Assemblies:
         return self.ask(block_hash, everything=True)
 
     def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:
-        """Request the rest of each block that waits in vain for announced transactions.
+        """Ask the senders of the blocks that wait for announced transactions which gossip can no longer bring.
 
         `expects(transaction_hash)` returns whether gossip can still bring that transaction.
         """
@@ -287,7 +287,10 @@ class Assemblies:
         return self.ask(block_hash)
 
     def ask(self, block_hash: bytes, *, everything: bool = False) -> Ask | None:
-        """Ask the next peer for what is missing (on a retry, optionally `everything`); None if the block is dropped."""
+        """Ask the block's next sender for the missing transactions. With `everything`, a retry asks for the whole body.
+
+        Return None if the block is not pending, or has just been given up after `ATTEMPTS_MAX` requests.
+        """
         pending = self._pending.get(block_hash)
         if pending is None:
             return None
@@ -348,7 +351,7 @@ class Assemblies:
             return False
         return not offer.missing
 
-    def _completed(self, block_hash: bytes, pending: _Pending, peer: bytes, offer: _Offer) -> Ready | None:
+    def _take_if_complete(self, block_hash: bytes, pending: _Pending, peer: bytes, offer: _Offer) -> Ready | None:
         """Remove and return the block if the offer completes it. A false offer is withdrawn and raises InvalidBlock."""
         try:
             block = offer.reassembly.block()

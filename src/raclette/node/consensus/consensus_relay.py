@@ -84,12 +84,12 @@ class ConsensusRelay:
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), gossip.pulls.hurry)
         gossip.pulls.validators = lambda: port.engine.validators()
         # Gossiped blocks: block hash -> (frame, message kind).
-        self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
+        self._block_frames: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Statements by their hash: (frame, message kind) of published ones, and the sender of those only received.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         self._statement_senders: OrderedDict[bytes, bytes] = OrderedDict()
         # Hashes of the statements published since the head last moved, as an ordered set.
-        self._open: OrderedDict[bytes, None] = OrderedDict()
+        self._statements_to_repeat: OrderedDict[bytes, None] = OrderedDict()
         # Public messages that the engine is validating: block hash -> sender, frame, kind.
         self.judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Peer -> number of our requests for transactions that it may still answer, however late or after reconnecting.
@@ -102,7 +102,7 @@ class ConsensusRelay:
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
         # Whether a block was completed since sync last looked at these.
         self.has_assembled = False
-        gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
+        gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._block_frames or item in self._statements)
 
     @property
     def waits(self) -> bool:
@@ -145,80 +145,86 @@ class ConsensusRelay:
         if not carries_block(message):
             payload = self._port.engine.encode(message)
             item = keccak256(payload)
-            _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
-            _keep(self._open, item, None, STATEMENTS_MAX)
+            _cache_put(
+                self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX
+            )
+            _cache_put(self._statements_to_repeat, item, None, STATEMENTS_MAX)
             self._gossip.publish(Topic.BLOCKS, (item,), self._statement_senders.pop(item, None))
             return
         block_hash = message.header.hash
-        self._keep_public(block_hash, self.frame(message, public=True), message.kind)
+        self._cache_block_frame(block_hash, self.frame(message, public=True), message.kind)
         self._gossip.publish(Topic.BLOCKS, (block_hash,))
 
     def repeat(self) -> None:
         """Announce again the statements that have not led to a new head; a peer requests those it lacks (REP-4)."""
-        self._gossip.announce(self._links.all(), Topic.BLOCKS, tuple(self._open))
+        self._gossip.announce(self._links.all(), Topic.BLOCKS, tuple(self._statements_to_repeat))
 
     def head_moved(self) -> None:
         """Stop repeating the statements so far. A peer that lacks them learns of the new head, and syncs its block."""
-        self._open.clear()
+        self._statements_to_repeat.clear()
 
-    def _keep_public(self, block_hash: bytes, frame: bytes, kind: str) -> None:
-        self._public[block_hash] = (frame, kind)
-        if len(self._public) > PUBLIC_FRAMES_MAX:
-            self._public.popitem(last=False)
+    def _cache_block_frame(self, block_hash: bytes, frame: bytes, kind: str) -> None:
+        self._block_frames[block_hash] = (frame, kind)
+        if len(self._block_frames) > PUBLIC_FRAMES_MAX:
+            self._block_frames.popitem(last=False)
 
     def _payloads(self, ids: Sequence[bytes]) -> list[tuple[bytes, str]]:
-        held = (self._public.get(item) or self._statements.get(item) for item in ids)
+        held = (self._block_frames.get(item) or self._statements.get(item) for item in ids)
         return [frame for frame in held if frame is not None]
 
     # Receiving
 
-    def received(self, peer: bytes, said: ConsensusMessage) -> None:
-        """Queue a peer's message for the engine, at once or when its block is complete. Raises PeerFault."""
-        message = said.message
+    def received(self, peer: bytes, parsed: ConsensusMessage) -> None:
+        """Queue a peer's message for the engine, at once or when its block is complete. Raises PeerFault.
+
+        Duplicates from gossip are dropped. A message is queued at once if it has no block, if the chain has its block,
+        or if it has only a header. Any other message waits until its block's body has been reassembled.
+        """
+        message = parsed.message
         if not carries_block(message):
-            if not said.public or self._is_news(peer, message):
-                self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
+            if not parsed.public or self._is_new_statement(peer, message):
+                self._port.enqueue(Received(self._out.now, peer, message), straight=not parsed.public)
             return
-        if said.public and self._port.engine.needs_certificate and author_of(message) is not None:
+        if parsed.public and self._port.engine.needs_certificate and author_of(message) is not None:
             # Where certificates make blocks final, only final blocks are gossiped. A message that one validator has
             # signed is about a block that is not final yet, so it counts as direct whatever its flag says.
-            said = said._replace(public=False)
+            parsed = parsed._replace(public=False)
         block_hash = message.header.hash
-        if said.public and said.short_ids is not None:  # a bare header is no copy of the block
+        if parsed.public and parsed.short_ids is not None:  # a header alone must not mark the block as seen
             # `fresh` marks the ids as seen, and returns the new ones. A duplicate still counts while its block is
             # incomplete, since the first sender's list of short ids may have been false.
             is_fresh = self._gossip.fresh(peer, Topic.BLOCKS, (block_hash,))
             if not is_fresh and block_hash not in self._assemblies:
                 return
-        if said.public and self._is_stale(message.header):
+        if parsed.public and self._is_stale(message.header):
             return
-        waiting = Waiting(peer, message, said.public)
+        waiting = Waiting(peer, message, parsed.public)
         block = self._chain.block(block_hash)
         if block is not None:
             self._deliver(block, (waiting,))
             return
         # Only a direct message under a protocol with certificates skips the check of its header here.
-        unsigned = said.public or not self._port.engine.needs_certificate
-        if unsigned and not self._plausible(peer, message.header):
+        must_check_header = parsed.public or not self._port.engine.needs_certificate
+        if must_check_header and not self._should_reassemble(peer, message.header):
             return
-        if said.short_ids is None:
-            self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
+        if parsed.short_ids is None:
+            self._port.enqueue(Received(self._out.now, peer, message), straight=not parsed.public)
             return
         lookup = self._by_short_id if self._included else self._mempool.by_short_id
-        reassembly = Reassembly(message.header, said.short_ids, lookup)
-        self._act(self._assemblies.add(waiting, reassembly))
+        reassembly = Reassembly(message.header, parsed.short_ids, lookup)
+        self._execute_step(self._assemblies.add(waiting, reassembly))
 
-    def passed_by(self, peer: bytes, said: FarAhead) -> None:
+    def skip_far_block(self, peer: bytes, parsed: FarAhead) -> None:
         """Mark a block far above the head as seen by gossip; sync will fetch it."""
-        if said.block_hash:
-            self._gossip.fresh(peer, Topic.BLOCKS, (said.block_hash,))
+        if parsed.block_hash:
+            self._gossip.fresh(peer, Topic.BLOCKS, (parsed.block_hash,))
 
-    def _is_news(self, peer: bytes, statement: Message) -> bool:
+    def _is_new_statement(self, peer: bytes, statement: Message) -> bool:
         """Return whether a public statement is new, and remember its sender in case the engine publishes it."""
         item = keccak256(self._port.engine.encode(statement))
         if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
-        _keep(self._statement_senders, item, peer, STATEMENTS_MAX)
+        _cache_put(self._statement_senders, item, peer, STATEMENTS_MAX)
         return True
 
     def _is_stale(self, header: Header) -> bool:
@@ -227,8 +233,8 @@ class ConsensusRelay:
             self._chain.header(header.hash) is not None
         )
 
-    def _plausible(self, peer: bytes, header: Header) -> bool:
-        """Check an unsigned block's header, and return whether its body should be reconstructed.
+    def _should_reassemble(self, peer: bytes, header: Header) -> bool:
+        """Check a block's header, and return whether its body should be reconstructed.
 
         Raises PeerFault. A block on an unknown parent, or far below the head, is left to sync.
         """
@@ -242,13 +248,13 @@ class ConsensusRelay:
             return False
         if header.number != parent.number + 1:
             raise InvalidHeader("header-number", f"{header.number} after {parent.number}")
-        if self._leaves_deep(parent):
+        if self._forks_far_below_head(parent):
             return False
         with suppress(NotYet):  # the header cannot be judged yet; the engine decides whether to keep the block
             self._port.engine.check_header(header, parent, self._chain.header, self._out.now)
         return True
 
-    def _leaves_deep(self, parent: Header) -> bool:
+    def _forks_far_below_head(self, parent: Header) -> bool:
         """Return whether the branch of `parent` forks far below the head.
 
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
@@ -273,12 +279,12 @@ class ConsensusRelay:
         owed = self._owed.get(peer, 0)
         if not owed:
             raise PeerFault("unasked-answer", f"transactions of block {answer.block_hash.hex()[:16]}")
-        self._owe(peer, owed - 1)
+        self._set_answers_owed(peer, owed - 1)
         try:
-            self._act(self._assemblies.answered(peer, answer.block_hash, answer.transactions))
+            self._execute_step(self._assemblies.answered(peer, answer.block_hash, answer.transactions))
         except PeerFault as fault:
             self._penalties.fault(peer, fault.reason, fault.detail)
-            self._act(self._assemblies.ask(answer.block_hash))
+            self._execute_step(self._assemblies.ask(answer.block_hash))
 
     def refused(self, peer: bytes, refusal: Gone) -> None:
         """Ask elsewhere for the transactions or the block that a peer cannot send (REP-14)."""
@@ -286,18 +292,18 @@ class ConsensusRelay:
             self._gossip.pulls.refused(peer, refusal.ids)
             self.resume()
         else:
-            self._act(self._assemblies.refused(peer, refusal.ids[0]))
+            self._execute_step(self._assemblies.refused(peer, refusal.ids[0]))
 
     def resume(self) -> None:
         """Request what blocks still lack if gossip will not bring it. Call when gossip's requests end or fail."""
         for step in self._assemblies.resume(self._gossip.pulls.expects):
-            self._act(step)
+            self._execute_step(step)
 
     def is_owed(self, peer: bytes) -> bool:
         """Return whether the peer has an unanswered request for transactions."""
         return peer in self._owed
 
-    def _owe(self, peer: bytes, answers: int) -> None:
+    def _set_answers_owed(self, peer: bytes, answers: int) -> None:
         """Set the number of answers that the peer may still send."""
         self._owed.pop(peer, None)
         if answers:
@@ -308,7 +314,7 @@ class ConsensusRelay:
     def fired(self, name: str) -> None:
         """Handle the timeout of a block's reconstruction."""
         # The timer's name is the block's hash. `unheard` holds the peers whose frames still wait to be decoded here.
-        self._act(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard, self._links.moving))
+        self._execute_step(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard, self._links.moving))
 
     def arrived(self, block: Block) -> None:
         """Release the messages that waited for a block that sync fetched."""
@@ -316,7 +322,7 @@ class ConsensusRelay:
 
     def asked(self, peer: bytes, ask: GetBlockTransactions) -> None:
         """Answer a request for transactions of a block; refuse it if the block is unknown."""
-        block = self._chain.block(ask.block_hash) or self._carried(ask.block_hash)
+        block = self._chain.block(ask.block_hash) or self._block_from_engine(ask.block_hash)
         if block is None:
             self._out.transmit((peer,), Lane.BLOCKS, encode_gone(Topic.BLOCKS, (ask.block_hash,)), "gone")
             return
@@ -334,17 +340,17 @@ class ConsensusRelay:
         frame = encode_block_transactions(ask.block_hash, items)
         self._out.transmit((peer,), Lane.BLOCKS, frame, "block-transactions")
 
-    def _carried(self, block_hash: bytes) -> Block | None:
+    def _block_from_engine(self, block_hash: bytes) -> Block | None:
         """Return a block that the engine's messages carry but the chain never stores."""
         carried = optional_members(self._port.engine).carried
         return carried(block_hash) if carried is not None else None
 
-    def judged(self) -> None:
+    def gossip_accepted(self) -> None:
         """Gossip the public blocks that the engine accepted. Call after it has handled all queued events."""
         judged, self.judging = self.judging, {}
         for block_hash, (peer, frame, kind) in judged.items():
             if self._chain.header(block_hash) is not None:
-                self._keep_public(block_hash, frame, kind)
+                self._cache_block_frame(block_hash, frame, kind)
                 self._gossip.publish(Topic.BLOCKS, (block_hash,), peer)
 
     def drop(self, block_hash: bytes) -> None:
@@ -354,21 +360,21 @@ class ConsensusRelay:
     def gossiped(self, transactions: Sequence[Transaction]) -> None:
         """Offer gossiped transactions to the blocks that wait for them."""
         for step in self._assemblies.gossiped(transactions):
-            self._act(step)
+            self._execute_step(step)
 
-    def _act(self, step: Step) -> None:
+    def _execute_step(self, step: Step) -> None:
         if isinstance(step, Wait):
             self._out.set_timer(ASSEMBLY, step.block_hash.hex(), step.delay)
         elif isinstance(step, Ask):
             frame = encode_get_block_transactions(step.request)
             if step.peer in self._links:
-                self._owe(step.peer, self._owed.get(step.peer, 0) + 1)
+                self._set_answers_owed(step.peer, self._owed.get(step.peer, 0) + 1)
                 self._out.transmit((step.peer,), Lane.BLOCKS, frame, "get-block-transactions")
             self._out.set_timer(ASSEMBLY, step.request.block_hash.hex(), step.timeout)
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
-            _keep(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
+            _cache_put(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
             self.has_assembled = True
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
@@ -380,7 +386,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _keep(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
+def _cache_put(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
     cache[key] = value
     if len(cache) > max_entries:
         cache.popitem(last=False)

@@ -7,11 +7,12 @@ The event during which an engine fails need not be the cause: engines buffer mes
 message may have damaged their state. So an error bans no peer, and an author is muted in one of two ways:
 
 - An error that the event raises in a fresh engine too is *reproducible*. Its author is muted, twice as long each time.
-  Node ids are free and each restart cancels the view timer, so after a few such non-validators all are muted together.
+  An attacker can make any number of node ids, and each restart cancels the view timer. So once a few non-validators
+  have caused such errors, all non-validators are muted together.
 - Any other error starts the next *trial*, which mutes one group for seconds: first the peer whose message the engine
   was working on, then the non-validators, then the other validators, f (the tolerated number of faults) at a time.
   One pass through these groups is a *round*. A trial under which the chain grows is repeated a few times. An honest
-  validator is thus muted only in turns, and a single culprit in every round.
+  validator is thus muted only part of the time, and a single culprit is muted at some point of every round.
 """
 
 from collections.abc import Callable
@@ -24,10 +25,10 @@ from raclette.engine.message import author_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MINUTE, SECOND
 
-# The first and the longest muting after a reproducible error. A muting is twice as long as the previous one if its
-# error comes within `CALM` times that one's length after its end.
+# The first and the longest muting after a reproducible error. If a muting of length L has ended less than
+# `RELAPSE_FACTOR` * L ago, the next muting of the same author lasts 2 * L.
 MUTE_FIRST, MUTE_MAX = 1 * SECOND, 64 * SECOND
-CALM = 4
+RELAPSE_FACTOR = 4
 # Most authors and blocks whose muting is remembered.
 AUTHORS_MAX = 1_024
 # NON_VALIDATORS is a pseudo-author that stands for all non-validators. It is muted once NON_VALIDATORS_MAX of them have
@@ -37,7 +38,7 @@ NON_VALIDATORS, NON_VALIDATORS_MAX = b"non-validators", 4
 TRIAL_FIRST, TRIAL_MAX = 1 * SECOND, 16 * SECOND
 REPETITIONS_MAX = 3
 # After so long without an error, trials begin anew.
-TRIALS_FORGOTTEN = 2 * MINUTE
+TRIALS_RESET_AFTER = 2 * MINUTE
 
 
 def sender_of(event: Event) -> bytes | None:
@@ -83,7 +84,7 @@ class Trials:
 
     def failed(self, now: int, suspect: bytes | None, others: list[bytes], height: int) -> None:
         """Choose the next trial after an error. `others` are the other validators, and `height` is the head's."""
-        if now >= self.until + TRIALS_FORGOTTEN:
+        if now >= self.until + TRIALS_RESET_AFTER:
             self._untried, self._rounds, self._length = [], 0, TRIAL_FIRST
         tolerated = max(1, len(others) // 3)
         is_running = now < self.until
@@ -116,7 +117,7 @@ class Muted:
     def __init__(self, own_id: bytes, validators: Callable[[], tuple[bytes, ...]]) -> None:
         self._own_id, self._validators = own_id, validators
         # Author or block hash -> until when it is muted, and for how long this time.
-        self._until: dict[bytes, tuple[int, int]] = {}
+        self._mutings: dict[bytes, tuple[int, int]] = {}
         self._trials = Trials()
         # The end of all muting.
         self.until = 0
@@ -124,13 +125,13 @@ class Muted:
     def reproduced(self, event: Event) -> None:
         """Mute the cause of a reproducible error: the message's author, or the block, whichever peer sends it."""
         if isinstance(event, BlockReceived):
-            self._add(event.now, event.block.hash)
+            self._mute(event.now, event.block.hash)
         elif (author := sender_of(event)) is not None:
-            self._add(event.now, author)
+            self._mute(event.now, author)
             validators = set(self._validators())
-            recent = [name for name in self._until if name not in validators and self._is_recent(event.now, name)]
+            recent = [name for name in self._mutings if name not in validators and self._is_recent(event.now, name)]
             if author not in validators and (NON_VALIDATORS in recent or len(recent) >= NON_VALIDATORS_MAX):
-                self._add(event.now, NON_VALIDATORS)
+                self._mute(event.now, NON_VALIDATORS)
 
     def suspected(self, now: int, suspect: bytes | None, height: int) -> None:
         """Start the next trial after an error that is not reproducible. `height` is that of the head."""
@@ -139,16 +140,16 @@ class Muted:
 
     def _is_recent(self, now: int, name: bytes) -> bool:
         """Return whether this author or block is muted, or was so lately that its next muting doubles."""
-        until, length = self._until.get(name, (0, 0))
-        return now < until + CALM * length
+        until, length = self._mutings.get(name, (0, 0))
+        return now < until + RELAPSE_FACTOR * length
 
-    def _add(self, now: int, name: bytes) -> None:
-        length = min(2 * self._until[name][1], MUTE_MAX) if self._is_recent(now, name) else MUTE_FIRST
-        self._until.pop(name, None)
-        self._until[name] = now + length, length
+    def _mute(self, now: int, name: bytes) -> None:
+        length = min(2 * self._mutings[name][1], MUTE_MAX) if self._is_recent(now, name) else MUTE_FIRST
+        self._mutings.pop(name, None)
+        self._mutings[name] = now + length, length
         self.until = max(self.until, now + length)
-        if len(self._until) > AUTHORS_MAX:
-            del self._until[next(iter(self._until))]
+        if len(self._mutings) > AUTHORS_MAX:
+            del self._mutings[next(iter(self._mutings))]
 
     def covers(self, event: Event) -> bool:
         """Return whether this event is to be dropped."""
@@ -163,4 +164,4 @@ class Muted:
         return self._is_muted(event.now, NON_VALIDATORS) and author not in self._validators()
 
     def _is_muted(self, now: int, name: bytes) -> bool:
-        return now < self._until.get(name, (0, 0))[0] or (now < self._trials.until and name in self._trials.group)
+        return now < self._mutings.get(name, (0, 0))[0] or (now < self._trials.until and name in self._trials.group)

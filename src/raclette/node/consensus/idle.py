@@ -11,9 +11,9 @@ them. `IdleHandler` then makes the chain report pending work (`Chain.due` is the
 The engine proposes, or *suspects* and replaces its leader, as for a transaction; so it needs no timer of its own.
 `IdleFrame` is the engine's *frame*, the hook that it asks whether a block may be empty.
 
-Each node measures from the moment at which it adopted its head. Header times alone would stall the chain for an hour
-after clocks ran an hour ahead. A hasty leader can make two empty blocks per interval on average. Empty blocks do not
-count as progress while transactions wait.
+Each node measures from the moment at which it adopted its head. If it relied on timestamps alone, a block from a clock
+that was an hour ahead would stall the chain for an hour. A leader that proposes as early as it may can make two empty
+blocks per interval on average. Empty blocks do not count as progress while transactions wait.
 
 A *term* is the period of one validator set. MYS-n are rules of spec/mysticeti.md, and REP-n of spec/repetition.md.
 """
@@ -43,7 +43,7 @@ OWNER = "idle"
 # Timers for a block that the ledger awaits, and for one that is due by the interval alone.
 AWAITED, INTERVAL = "block", "interval"
 # Unanswered requests for an awaited block before the leader is suspected.
-PATIENCE = 5
+REQUESTS_BEFORE_SUSPICION = 5
 # Seconds after a deadline in which the leader is not suspected, since its clock may be behind this node's.
 CLOCK_GRACE_S = 15
 
@@ -182,7 +182,7 @@ class IdleHandler:
             self._demand_block(suspect_from=1)
             self._set_timer(INTERVAL, min(self._interval, SECOND))
         elif is_awaited(self._chain, self._chain.ledger, self._chain.head):
-            self._demand_block(PATIENCE)
+            self._demand_block(REQUESTS_BEFORE_SUSPICION)
             self._set_timer(AWAITED, self._poll_seconds * SECOND)
         elif (deadline := deadline_after(self._chain, self._chain.ledger, self._chain.head)) is not None:
             # The clock is read again each time, since a long timer would miss a correction of it.
@@ -193,7 +193,7 @@ class IdleHandler:
                 self._chain.mark_due()
                 self._port.enqueue(Pending(self._out.now))
             elif overdue >= CLOCK_GRACE_S:
-                self._demand_block(PATIENCE)
+                self._demand_block(REQUESTS_BEFORE_SUSPICION)
             elif overdue >= 0:
                 self.request()
             self._set_timer(AWAITED, self._poll_seconds * SECOND)

@@ -132,11 +132,11 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
     """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); `Silence()` if it may."""
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
     own = _own_salts(store)
-    held = own | _salts(store, WAIVED_KEY)
+    known_salts = own | _salts(store, WAIVED_KEY)
     is_awaited, is_replaced = bool(salt), False
     for term in terms.all if terms else ():
         codes = term.record.codes
-        if any(replaces(code, node_id, held) for code in codes):
+        if any(replaces(code, node_id, known_salts) for code in codes):
             is_replaced = True
         # A full code names salt and node. The short form `Code(salt)` names no node, so it would not silence another
         # database with this key. It therefore counts only while the renewal is awaited: if it revived a replaced
@@ -146,9 +146,9 @@ def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Sil
     return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
 
 
-def replaces(code: Code, node_id: bytes, held: set[str]) -> bool:
-    """Return whether the code gives this node's seat to a database that has none of the `held` salts."""
-    return code.names(node_id) and code.salt not in held
+def replaces(code: Code, node_id: bytes, known_salts: set[str]) -> bool:
+    """Return whether the code gives this node's seat to a database that has none of the `known_salts`."""
+    return code.names(node_id) and code.salt not in known_salts
 
 
 def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
@@ -188,6 +188,7 @@ class VotingRecord:
         row = store.get(Table.META, NEW_KEY) or b""
         self.is_new = bool(row) and keeps_votes(protocol)
         self._random = row[:RANDOM_BYTES]
+        # The first bytes of each digest that this new database has signed.
         self._signed = [row[at : at + PREFIX_BYTES] for at in range(RANDOM_BYTES, len(row), PREFIX_BYTES)]
 
     @property
@@ -215,17 +216,17 @@ class VotingRecord:
         return self._signer.sign(digest)
 
     def draw(self, alpha: bytes) -> bytes:
-        """Return the key's verifiable random draw (VRF) for the input `alpha`. It is no vote, so it is not noted."""
+        """Return the key's verifiable random draw (VRF) for the input `alpha`. It is not a vote, so it is not noted."""
         return self._signer.draw(alpha)
 
     def notice_loss(self, claims: Iterable[Claim]) -> bool:
-        """Mark the record as lost and return True if a verified claim is of this key but not of this new database."""
+        """Mark the record as lost and return True if this key has made a signature that this new database lacks."""
         # The test of the length leaves out claims that are not signatures, such as VRF proofs.
         own = (one for one in claims if one.author == self.public_key and len(one.signature) == SIGNATURE_BYTES)
         # A replaced database sees the signatures of the one that took its seat. They do not show a loss.
         if not self.is_new or self.silence.is_replaced or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
             return False
-        self._lose()
+        self._mark_lost()
         return True
 
     def start(self, seconds: int) -> None:
@@ -245,10 +246,10 @@ class VotingRecord:
         waived, waived_at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
         if waived is not None and (waived_at is None or message.header.timestamp <= int(waived_at)):
             return False
-        self._lose()
+        self._mark_lost()
         return True
 
-    def _lose(self) -> None:
+    def _mark_lost(self) -> None:
         """Mark the record as lost, and have the mark flushed to disk before any later effect."""
         # The salt depends on the time, so that two copies of one database get different salts.
         draw_code(self._store, digest_of("raclette/record/salt", self.public_key, self._random, self._out.now))

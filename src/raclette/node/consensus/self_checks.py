@@ -60,7 +60,7 @@ class WatchedSigner:
         return signature
 
     def draw(self, alpha: bytes) -> bytes:
-        """Return the key's verifiable random draw (VRF) for the input `alpha`. It is no promise, so it is not noted."""
+        """Return the key's verifiable random draw (VRF) for the input `alpha`. Draws are not tracked in `recent`."""
         return self._signer.draw(alpha)
 
 
@@ -82,8 +82,8 @@ class SelfChecks:
         self._scopes: dict[bytes, _Stored] = {}
         self._may_exceed_limits = False
         # The engine if it supports changes of the validator set, and its terms as of the last check.
-        self._outer = engine if isinstance(engine, TermsEngine) else None
-        self._terms = None if self._outer is None else self._outer.terms
+        self._terms_engine = engine if isinstance(engine, TermsEngine) else None
+        self._terms = None if self._terms_engine is None else self._terms_engine.terms
         if self._terms is not None:
             self._check_order(self._terms)
 
@@ -94,15 +94,15 @@ class SelfChecks:
             if type(effect) is Persist:
                 key, value = effect
                 if value is not None and (promises := self._reader.in_record(key, value)):
-                    self._check_stored(promises, b"")
+                    self._check_stored(promises, scope=b"")
             elif type(effect) is Broadcast or type(effect) is Send or type(effect) is Publish:
                 self._check_message(effect.message, final)
             elif type(effect) is Adopt:
                 head = self._check_adopted(effect.block_hash, head, final)
             elif type(effect) is Finalize:
                 final = self._check_finalised(effect.block_hash, head, final)
-        if self._outer is not None and self._outer.terms is not self._terms:
-            self._check_terms(self._outer.terms, final)
+        if self._terms_engine is not None and self._terms_engine.terms is not self._terms:
+            self._check_terms(self._terms_engine.terms, final)
         if self._may_exceed_limits or len(self._signer.recent) > SIGNATURES_MAX:
             self._forget_oldest()
 
@@ -248,7 +248,7 @@ class SelfChecks:
 
 
 def _in_scope(promises: Iterable[Promise], wanted: bytes, scope: bytes) -> Iterator[Promise]:
-    """Yield the votes and locks of the `wanted` scope among promises of `scope`."""
+    """Yield the votes and locks of the `wanted` scope. `promises` belong to `scope`, but may contain inner scopes."""
     for promise in promises:
         if isinstance(promise, InnerPromises):
             yield from _in_scope(promise.promises, wanted, promise.scope)

@@ -56,13 +56,13 @@ class TermHandler:
         self.newcomers: tuple[bytes, ...] = ()
         self._term = engine.terms.current
         # The book and its change counter at the last call of `look`. A counter of 0 means that it never had approvals.
-        self._last_book = engine.book, 0
+        self._last_book, self._last_version = engine.book, 0
         # Peer -> the approvals that it was sent.
         self._sent: dict[bytes, list[Approvals]] = {}
         # Whether the timers "relay" and "repeat" are running.
         self._relay_scheduled = self._repeat_scheduled = False
         # The hash of the record that this node would approve as a newcomer, and since when it waits for links (ns).
-        self._link_wait = b"", 0
+        self._awaited_record, self._awaited_since = b"", 0
 
     def submit(self, approvals: Approvals, verifier: Verifier) -> None:
         """Queue a client's approvals for the engine. Raises Refused."""
@@ -80,11 +80,11 @@ class TermHandler:
 
     def has_links(self, record: TermRecord) -> bool:
         """Return whether this newcomer is linked to a quorum of the record's seats, or has waited long enough."""
-        if self._link_wait[0] != record.hash:
-            self._link_wait = record.hash, self._out.now
+        if self._awaited_record != record.hash:
+            self._awaited_record, self._awaited_since = record.hash, self._out.now
         committee = self.engine.terms.current.committee_of(record)
         linked = seats_of(committee, {self._links.node_id, *self._links})
-        return linked >= committee.quorum or self._out.now >= self._link_wait[1] + LINK_PATIENCE
+        return linked >= committee.quorum or self._out.now >= self._awaited_since + LINK_PATIENCE
 
     def knows_rules(self) -> bool:
         """Return whether this release can follow the current term."""
@@ -100,9 +100,9 @@ class TermHandler:
     def look(self) -> None:
         """React to a new term or changed approvals. Call after the node has handled an event."""
         book = self.engine.book
-        if book is self._last_book[0] and book.version == self._last_book[1]:
+        if book is self._last_book and book.version == self._last_version:
             return
-        self._last_book = book, book.version
+        self._last_book, self._last_version = book, book.version
         self.newcomers = self.engine.newcomers()
         self.schedule()
         term = book.term

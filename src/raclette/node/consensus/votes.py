@@ -36,7 +36,7 @@ from raclette.protocols.committee import OWN_BYTES
 
 # Before an engine timeout, deferred votes are delivered if their statement's first vote is at least this old. Younger
 # ones stay deferred, which to the engine is no different from a network delay.
-WAIT = 100 * MILLISECOND
+RELEASE_AFTER = 100 * MILLISECOND
 # Most tracked places that one author may *open* by casting their first vote: more than an honest author does.
 PLACES_MAX = 512
 # For each author, the most remembered places that it could not open. Fewer places than this are voted on at once.
@@ -46,7 +46,7 @@ UNCOUNTED_MAX = 64
 class _Box:
     """A ballot box: the votes for one statement at one place."""
 
-    __slots__ = ("ballot", "heard", "kind", "place", "since", "waiting")
+    __slots__ = ("ballot", "deferred", "delivered", "kind", "place", "since")
 
     def __init__(self, ballot: VoteInfo, since: int, place: "dict[bytes, _Box]") -> None:
         self.ballot = ballot  # describes the first vote
@@ -54,26 +54,26 @@ class _Box:
         # All boxes of this place by their statement, including this one.
         self.place = place
         self.kind = ""  # the votes' message kind; empty until a plain vote has been counted
-        self.heard: set[bytes] = set()  # authors whose votes the engine has
-        self.waiting: dict[bytes, bytes] = {}  # peer -> its deferred, unverified frame
+        self.delivered: set[bytes] = set()  # authors whose votes the engine has
+        self.deferred: dict[bytes, bytes] = {}  # peer -> its deferred, unverified frame
 
     def contradicts(self, author: bytes) -> bool:
         """Return whether the author has voted for another statement at this place."""
         return len(self.place) > 1 and any(
-            author in other.heard or author in other.waiting for other in self.place.values() if other is not self
+            author in other.delivered or author in other.deferred for other in self.place.values() if other is not self
         )
 
     def is_due(self) -> bool:
         """Return whether the deferred votes would take the engine over a threshold."""
-        heard = len(self.heard)
-        return any(heard < count <= heard + len(self.waiting) for count in self.ballot.acts_at)
+        delivered = len(self.delivered)
+        return any(delivered < count <= delivered + len(self.deferred) for count in self.ballot.acts_at)
 
     def is_useless(self, final: int) -> bool:
         """Return whether the deferred votes are obsolete once block `final` is final."""
         ballot = self.ballot
         # The votes are obsolete once the block with the number `useless_from` is final. If the engine has reached its
         # last threshold, the block `spent_from` suffices.
-        return final >= (ballot.spent_from if len(self.heard) >= ballot.acts_at[-1] else ballot.useless_from)
+        return final >= (ballot.spent_from if len(self.delivered) >= ballot.acts_at[-1] else ballot.useless_from)
 
 
 class Votes:
@@ -112,26 +112,26 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
-        if box is None or peer in box.heard or peer not in self._links.statuses:
+        if box is None or peer in box.delivered or peer not in self._links.statuses:
             return ""
         # If validators have reported missing links, this vote may have to be relayed.
         if self._vote_relay.reports and not self._vote_relay.is_idle:
             return ""
-        earlier_frame = box.waiting.get(peer)
+        earlier_frame = box.deferred.get(peer)
         if earlier_frame is None:
             # A vote that would reach a threshold, or that shows equivocation, is verified at once.
-            if len(box.heard) + len(box.waiting) + 1 in box.ballot.acts_at or box.contradicts(peer):
+            if len(box.delivered) + len(box.deferred) + 1 in box.ballot.acts_at or box.contradicts(peer):
                 return ""
-            if not box.waiting:
+            if not box.deferred:
                 self._recent.append(box)
-            box.waiting[peer] = frame
+            box.deferred[peer] = frame
             self._links.heard[peer] = self._out.now  # the time of the peer's last message
         elif earlier_frame != frame:
             return ""
         return box.kind
 
     def join(self, event: Received) -> Received | Gathered:
-        """Return the event for the engine: a verified vote is joined by the deferred ones that it makes due."""
+        """Return the event for the engine: `Gathered` if deferred votes must accompany this one, else `event`."""
         ballot = self._engine.ballot(event.message)
         votes = () if ballot is None else self._count(ballot, event.message)
         if ballot is not None and ballot.alone:
@@ -141,7 +141,7 @@ class Votes:
             return Gathered(event.now, (*votes, event.message))
         return event
 
-    def said(self, message: Message, frame: bytes) -> None:
+    def count_own_vote(self, message: Message, frame: bytes) -> None:
         """Count our own vote; `frame` is empty if it had no receiver."""
         ballot = self._engine.ballot(message)
         if ballot is not None:
@@ -154,10 +154,10 @@ class Votes:
         now, final = self._out.now, self._chain.finalized.number
         boxes, self._recent = self._recent, []
         for box in boxes:
-            if box.waiting and not box.is_useless(final):
-                if box.since + WAIT <= now:
+            if box.deferred and not box.is_useless(final):
+                if box.since + RELEASE_AFTER <= now:
                     mark("deferred-votes-released")
-                    self._deliver(self._verify_deferred(box, tuple(box.waiting)))
+                    self._deliver(self._verify_deferred(box, tuple(box.deferred)))
                 else:
                     self._recent.append(box)
 
@@ -173,7 +173,7 @@ class Votes:
                 return ()
             place = self._places[ballot.place] = {}
         for statement, other in place.items():
-            if statement != ballot.statement and (author in other.heard or author in other.waiting):
+            if statement != ballot.statement and (author in other.delivered or author in other.deferred):
                 mark("deferred-vote-contradicted")
                 # The author equivocates. Release its other vote, so that the engine sees both.
                 return self._verify_deferred(other, (author,))
@@ -186,9 +186,9 @@ class Votes:
             frame = frame or self._blocks.frame(message, public=False)
             if frame.endswith(message.claims()[0].signature):
                 self._boxes[frame[:-OWN_BYTES]] = box
-        box.heard.add(author)
-        box.waiting.pop(author, None)
-        return self._verify_deferred(box, tuple(box.waiting)) if box.waiting and box.is_due() else ()
+        box.delivered.add(author)
+        box.deferred.pop(author, None)
+        return self._verify_deferred(box, tuple(box.deferred)) if box.deferred and box.is_due() else ()
 
     def _may_open(self, author: bytes, place: Hashable) -> bool:
         """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
@@ -216,13 +216,13 @@ class Votes:
         """Verify and return these peers' deferred votes; penalise the senders of invalid ones."""
         votes = []
         for peer in peers:
-            frame = box.waiting.pop(peer, b"")
+            frame = box.deferred.pop(peer, b"")
             try:
                 content = self._gate.open(frame, self._verifier).content if frame else None
             except PeerFault as fault:
                 self._penalties.fault(peer, fault.reason, fault.detail)
                 continue
             if isinstance(content, ConsensusMessage):
-                box.heard.update([claim.author for claim in content.message.claims()])
+                box.delivered.update([claim.author for claim in content.message.claims()])
                 votes.append(content.message)
         return tuple(votes)

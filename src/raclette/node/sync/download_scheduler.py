@@ -7,16 +7,16 @@ or proven by a certificate (a quorum's signatures), and then *releases* them int
 A branch too long to hold is *folded* into one hash per *span* of headers; a second pass checks against these `marks`.
 
 A main download yields to other peers after its *turn* (`turn_headers` or `turn_time`), and resumes later. Fetches start
-at our head, so far behind they would repeat the main download; they are deferred (*put off*) then.
+at our head, so they are deferred while the node is far behind: they would only repeat the main download.
 
-An answer is *barren* if it releases no header and brings no missing certificate. A peer is backed off (it *rests*) if
+An answer is *barren* if it releases no header and brings no missing certificate. A peer is backed off if
 its main download ends with one, or after a long run of them where headers need no proof of work. So a peer that invents
 headers gets about one request a second (TERM-37). A *doubted* claim was not fulfilled, and is ignored for a while.
 
 A *border* is the last block of one validator set. TERM-n are rules of spec/terms.md. Times are in nanoseconds.
 
-A peer has three back-offs: `failed` doubles with each failure in a row, `hold` is short and fixed, and `pause` delays
-only its main downloads. A download's `tip` is its last header, and `taken` counts its headers. It has `ended` if it
+`SyncPeer.failed` starts a back-off that doubles with each failure in a row; `SyncPeer.pause` delays only that peer's
+main downloads. A download's `tip` is its last header, and `taken` counts its headers. It has `ended` if it
 cannot go on for now, as at a border. `mark` labels a rare branch that randomised tests must reach.
 """
 
@@ -39,7 +39,7 @@ from raclette.primitives.marks import mark
 from raclette.primitives.randomness import Random
 
 # The timer after which one deferred fetch starts in any case.
-PUT_OFF = "put-off"
+DEFERRED_TIMER = "put-off"
 _DOUBTED = attrgetter("doubted")
 
 
@@ -57,17 +57,17 @@ class DownloadScheduler:
         requests: Requests,
     ) -> None:
         # Up to this height, the engine's previous run may have left blocks without their certificates.
-        self.bare = 0
+        self.uncertified_height = 0
         self.main: HeaderDownload | None = None
         # Active fetches by the hash of their target.
         self.fetches: dict[bytes, HeaderDownload] = {}
         # Deferred fetches: block hash -> the peer that named the block.
-        self.put_off: dict[bytes, bytes] = {}
+        self.deferred: dict[bytes, bytes] = {}
         # Main downloads between their turns, by peer.
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that had the last turn.
-        self._last = b""
-        self._put_off_timer_runs = False
+        self._last_main_peer = b""
+        self._deferred_timer_runs = False
         self._chain = chain
         self._engine = engine
         self._ends_term = optional_members(engine).ends_term
@@ -82,7 +82,7 @@ class DownloadScheduler:
 
         With `only`, no other peer's claim is examined.
         """
-        if self.main or self.fetches or self.put_off or self.waiting or not self._queue.is_unused():
+        if self.main or self.fetches or self.deferred or self.waiting or not self._queue.is_unused():
             return False
         peers = self._requests.peers.values() if only is None else (only,)
         return not (any(map(_DOUBTED, peers)) or any(map(self.is_better, peers)))
@@ -91,17 +91,17 @@ class DownloadScheduler:
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> None:
         """Fetch the headers up to this block, from `peer` first. Ignored if in progress or beyond the limits."""
-        if self._is_coming(block_hash) or block_hash in self.fetches or block_hash in self.put_off:
+        if self._is_stored_or_queued(block_hash) or block_hash in self.fetches or block_hash in self.deferred:
             return
-        if len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
+        if len(self.deferred) + len(self.fetches) >= self._limits.fetches_max:
             self._forget_known()
-        fetch_counts = Counter(download.owner for download in self.fetches.values()) + Counter(self.put_off.values())
+        fetch_counts = Counter(download.owner for download in self.fetches.values()) + Counter(self.deferred.values())
         if fetch_counts[peer] >= self._limits.fetches_per_peer:
             return
         if fetch_counts.total() >= self._limits.fetches_max and not self._make_room(peer, fetch_counts):
             return
-        if self._has_room() and not self._is_resting(now, peer):
-            self._begin(now, peer, block_hash)
+        if self._may_start_fetch() and not self._is_backed_off(now, peer):
+            self._start_fetch(now, peer, block_hash)
         else:
             self._defer(peer, block_hash)
 
@@ -112,70 +112,70 @@ class DownloadScheduler:
         def rank(owner: bytes) -> tuple[bool, int]:
             return owner not in validators, fetch_counts[owner] + (owner == peer)
 
-        evicted = max(reversed(self.put_off), key=lambda block_hash: rank(self.put_off[block_hash]), default=None)
-        if evicted is None or rank(self.put_off[evicted]) <= rank(peer):
+        evicted = max(reversed(self.deferred), key=lambda block_hash: rank(self.deferred[block_hash]), default=None)
+        if evicted is None or rank(self.deferred[evicted]) <= rank(peer):
             return False
-        del self.put_off[evicted]
+        del self.deferred[evicted]
         return True
 
-    def _is_coming(self, block_hash: bytes) -> bool:
+    def _is_stored_or_queued(self, block_hash: bytes) -> bool:
         """Return whether the block is already stored or queued."""
         return self._chain.header(block_hash) is not None or block_hash in self._queue
 
-    def _is_resting(self, now: int, peer: bytes) -> bool:
+    def _is_backed_off(self, now: int, peer: bytes) -> bool:
         sync_peer = self._requests.peers.get(peer)
-        return sync_peer is not None and sync_peer.rest_until > now
+        return sync_peer is not None and sync_peer.backoff_end > now
 
-    def _has_room(self) -> bool:
+    def _may_start_fetch(self) -> bool:
         """Return whether another fetch may start now. None does while this node is over `fetch_gap` blocks behind."""
         gap = self._limits.fetch_gap
         downloads = [self.main] if self.main is not None else []
         lags = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
         return not lags and len(self.fetches) < self._limits.fetches_at_once
 
-    def _begin(self, now: int, peer: bytes, block_hash: bytes) -> None:
+    def _start_fetch(self, now: int, peer: bytes, block_hash: bytes) -> None:
         download = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
         if peer in self._requests.peers:
             self._ask_headers(now, download)
         else:
-            self._try_other(now, download)
+            self._reassign_fetch(now, download)
 
     def _defer(self, peer: bytes, block_hash: bytes) -> None:
-        self.put_off[block_hash] = peer
-        if not self._put_off_timer_runs:
-            self._put_off_timer_runs = True
-            self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
+        self.deferred[block_hash] = peer
+        if not self._deferred_timer_runs:
+            self._deferred_timer_runs = True
+            self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
 
     def _forget_known(self) -> None:
-        for block_hash in [target for target in self.put_off if self._is_coming(target)]:
-            del self.put_off[block_hash]
+        for block_hash in [target for target in self.deferred if self._is_stored_or_queued(target)]:
+            del self.deferred[block_hash]
 
-    def take_up(self, now: int, *, paused: bool = False) -> None:
+    def start_deferred(self, now: int, *, timer_fired: bool = False) -> None:
         """Start deferred fetches if there is room and their peer is not backed off.
 
-        `paused` means that the timer `PUT_OFF` has fired; the first fetch then starts regardless of both conditions.
+        If `DEFERRED_TIMER` has fired, the first fetch starts regardless of both conditions.
         """
-        if paused:
-            self._put_off_timer_runs = False
-        for block_hash, peer in self._deferred_by_priority() if self.put_off else ():
-            if not paused and not self._has_room():
+        if timer_fired:
+            self._deferred_timer_runs = False
+        for block_hash, peer in self._deferred_by_priority() if self.deferred else ():
+            if not timer_fired and not self._may_start_fetch():
                 break
-            if self._is_coming(block_hash):
-                del self.put_off[block_hash]
-            elif paused or not self._is_resting(now, peer):
-                del self.put_off[block_hash]
-                self._begin(now, peer, block_hash)
-                paused = False
-        if self.put_off and not self._put_off_timer_runs:
-            self._put_off_timer_runs = True
-            self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
+            if self._is_stored_or_queued(block_hash):
+                del self.deferred[block_hash]
+            elif timer_fired or not self._is_backed_off(now, peer):
+                del self.deferred[block_hash]
+                self._start_fetch(now, peer, block_hash)
+                timer_fired = False
+        if self.deferred and not self._deferred_timer_runs:
+            self._deferred_timer_runs = True
+            self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
 
     def _deferred_by_priority(self) -> list[tuple[bytes, bytes]]:
         """Return the deferred fetches, those of validators first."""
         validators = self._engine.validators()
-        return sorted(self.put_off.items(), key=lambda fetch: fetch[1] not in validators)
+        return sorted(self.deferred.items(), key=lambda fetch: fetch[1] not in validators)
 
-    def goes_on_from(self, block_hash: bytes) -> bool:
+    def continues_from(self, block_hash: bytes) -> bool:
         """Return whether a main download's held or folded headers begin right after this block, its `fork`."""
         downloads = (self.main, *self.waiting.values())
         return any(
@@ -185,7 +185,7 @@ class DownloadScheduler:
 
     # Answers
 
-    def go_on(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
+    def after_answer(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
         """Continue or end a download after an answer with `useful` headers; `quickly` if within `limits.slow`."""
         if download.target:
             self._after_fetch(now, download, useful)
@@ -199,27 +199,30 @@ class DownloadScheduler:
         if useful:
             sync_peer.delivered()
         if useful and not download.ended and tip is not None and not self._is_at_head(download, tip):
+            # The peer has more headers. Decide whether it keeps its turn.
             if self._engine.needs_certificate and download.barren >= self._limits.barren_max:
                 sync_peer.pause(now, download.barren, self._limits)
                 mark("barren-run-paused")
                 download.barren = 0
-                self._wait(now, download)
+                self._suspend_main(now, download)
             elif self._is_turn_over(now, download) and download.released:
-                self.main, self._last = None, download.peer  # the next download continues from the queued headers
+                # The next download continues from the queued headers.
+                self.main, self._last_main_peer = None, download.peer
             elif self._is_turn_over(now, download):
-                self._wait(now, download)
+                self._suspend_main(now, download)
             elif quickly or not download.released:
                 self._continue(now, download)
             else:
                 self.main = None  # the peer is slow, and its headers are queued, so any peer may continue from there
             return
+        # The download is over. Compare what the peer has delivered with what it claimed.
         self.main = None
         if download.barren and self.is_better(sync_peer):
             # With certificates, headers cost no work to invent, so each barren answer lengthens the pause.
             sync_peer.pause(now, download.barren if self._engine.needs_certificate else 1, self._limits)
             mark("claim-fell-short")
             # This marks the claim as refuted, and doubles the pause each time that the same claim is not fulfilled.
-            sync_peer.fell_short(now, self._limits)
+            sync_peer.note_unfulfilled_claim(now, self._limits)
         if useful and self._engine.needs_certificate:
             return  # an honest peer's last blocks may get their certificates later, without another status
         if not download.ended and (tip is None or not download.released):
@@ -240,29 +243,29 @@ class DownloadScheduler:
 
     def _is_turn_over(self, now: int, download: HeaderDownload) -> bool:
         """Return whether the main download has used up its turn and another peer claims a better head."""
-        has_many = not download.released and download.taken - download.turn >= self._limits.turn_headers
-        if not has_many and now - download.turn_since < self._limits.turn_time:
+        is_over_quota = not download.released and download.taken - download.turn >= self._limits.turn_headers
+        if not is_over_quota and now - download.turn_since < self._limits.turn_time:
             return False
         return any(peer != download.peer for peer in self._better_peers(now))
 
     def _better_peers(self, now: int) -> list[bytes]:
         """Return the available peers that claim a better head and have our next block; slow ones only if no other."""
         peers = self._requests.peers
-        # `follow_from` is the end of a peer's pause, and `first` is its lowest unpruned block.
-        ready = [peer for peer, state in peers.items() if max(state.rest_until, state.follow_from) <= now]
+        # `first` is a peer's lowest unpruned block.
+        ready = [peer for peer, state in peers.items() if max(state.backoff_end, state.main_download_from) <= now]
         better = [peer for peer in ready if self.is_better(peers[peer])]
         usable = [peer for peer in better if peers[peer].first <= self._chain.head.number + 1]
         return [peer for peer in usable if peers[peer].slow_until <= now] or usable
 
-    def able(self, now: int, download: HeaderDownload) -> list[bytes]:
+    def candidate_peers(self, now: int, download: HeaderDownload) -> list[bytes]:
         """Return the peers that could take over the download."""
         if not download.target:
             return self._better_peers(now) if download is self.main else []
-        return [p for p, state in self._requests.peers.items() if p not in download.tried and state.rest_until <= now]
+        return [p for p, state in self._requests.peers.items() if p not in download.tried and state.backoff_end <= now]
 
-    def _wait(self, now: int, download: HeaderDownload) -> None:
+    def _suspend_main(self, now: int, download: HeaderDownload) -> None:
         """Suspend the main download, so that another gets a turn. It keeps its progress, but folds older headers."""
-        self.main, self._last = None, download.peer
+        self.main, self._last_main_peer = None, download.peer
         span = self._limits.headers_max // 2
         if not download.marks:
             download.fold(span, keep=span)
@@ -279,7 +282,7 @@ class DownloadScheduler:
                 weakest.fold(self._limits.headers_max // 2, keep=1)
             else:
                 del self.waiting[weakest.peer]
-                # The peer's next download counts barren answers from zero, so pause it now as for one (TERM-37).
+                # The peer's next download counts barren answers from zero, so charge it for one now (TERM-37).
                 self._requests.peers[weakest.peer].pause(now, 1, self._limits)
 
     def holding(self) -> list[HeaderDownload]:
@@ -288,7 +291,7 @@ class DownloadScheduler:
 
     def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
         """End, continue or reassign a fetch. A branch that forks far below our head is left to the main download."""
-        if self._is_coming(download.target) or (download.ended and download.deep):
+        if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
             self._continue(now, download)
@@ -297,17 +300,17 @@ class DownloadScheduler:
                 # The peer's branch leaves ours below our final block, and the peer will stay on it for a while.
                 self._requests.peers[download.peer].failed(now, self._limits)
             elif download.ended and download.barren:
-                self._requests.peers[download.peer].hold(now, self._limits)
-            self._try_other(now, download)
+                self._requests.peers[download.peer].back_off_briefly(now, self._limits)
+            self._reassign_fetch(now, download)
 
-    def give_up(self, now: int, download: HeaderDownload) -> None:
+    def on_timeout(self, now: int, download: HeaderDownload) -> None:
         """Handle a download's timeout; a fetch continues with another peer."""
         if download is self.main and download.is_long:
-            self._wait(now, download)
+            self._suspend_main(now, download)
         elif download is self.main:
             self.main, download.held = None, []  # a late answer begins anew
         elif self.fetches.get(download.target) is download:
-            self._try_other(now, download)
+            self._reassign_fetch(now, download)
 
     def abandon(self, now: int, peer: bytes) -> None:
         """End the peer's main download and move its fetches to other peers."""
@@ -318,14 +321,14 @@ class DownloadScheduler:
         for download in list(self.fetches.values()):
             if download.peer == peer:
                 self._requests.drop(download)
-                self._try_other(now, download)
+                self._reassign_fetch(now, download)
 
-    def _try_other(self, now: int, download: HeaderDownload) -> None:
+    def _reassign_fetch(self, now: int, download: HeaderDownload) -> None:
         """Ask another peer for the fetch, or give it up."""
         download.tried[download.peer] = None
         download.restart()
         download.ended = download.lost = False
-        others = [p for p, state in self._requests.peers.items() if p not in download.tried and state.rest_until <= now]
+        others = [p for p, one in self._requests.peers.items() if p not in download.tried and one.backoff_end <= now]
         if not others or len(download.tried) >= self._limits.fetch_peers_max:
             self.fetches.pop(download.target, None)
             return
@@ -349,9 +352,8 @@ class DownloadScheduler:
             # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
-        # Register the request for its deadline. The empty tuple means that it asks for no bodies.
-        download.request = number = self._requests.open(now, download.peer, download, (), locator)
-        count = min(self._requests.peers[download.peer].headers, self._limits.headers_per_request)
+        download.request = number = self._requests.open(now, download.peer, download, hashes=(), locator=locator)
+        count = min(self._requests.peers[download.peer].header_batch, self._limits.headers_per_request)
         if download.target and not download.taken:
             # A short first answer suffices for a target near our head. For a distant one, more headers would only
             # repeat the main download.
@@ -361,17 +363,17 @@ class DownloadScheduler:
     @property
     def _lacks_proof(self) -> bool:
         """Whether stored blocks above the final one may still lack their certificates."""
-        return self.bare > self._chain.finalized.number
+        return self.uncertified_height > self._chain.finalized.number
 
-    def is_better(self, known: SyncPeer) -> bool:
+    def is_better(self, sync_peer: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that we lack."""
-        if known.final > self._chain.finalized.number and (self._lacks_proof or self._is_at_border(known)):
+        if sync_peer.final > self._chain.finalized.number and (self._lacks_proof or self._is_at_border(sync_peer)):
             return True
         if self._engine.needs_certificate:
-            claims_more = known.height > self._chain.head.number
+            claims_more = sync_peer.height > self._chain.head.number
         else:
-            claims_more = known.weight > self._total_weight()
-        return claims_more and bool(known.head_hash) and not self._is_coming(known.head_hash)
+            claims_more = sync_peer.weight > self._total_weight()
+        return claims_more and bool(sync_peer.head_hash) and not self._is_stored_or_queued(sync_peer.head_hash)
 
     def _is_at_border(self, sync_peer: SyncPeer) -> bool:
         """Return whether the peer's head is a border that we store, but that is not final here.
@@ -400,8 +402,8 @@ class DownloadScheduler:
         # not the best, another download follows.
         better = self._better_peers(now)
         if better:
-            peer = self._random.choice([p for p in better if p != self._last] or better)
-            self._last = b""
+            peer = self._random.choice([p for p in better if p != self._last_main_peer] or better)
+            self._last_main_peer = b""
             self.main = self.waiting.pop(peer, None) or HeaderDownload(peer)
             self.main.turn, self.main.turn_since = self.main.taken, now
             self._ask_headers(now, self.main)

@@ -123,23 +123,26 @@ class HeaderCheck:
         self._queue = queue
         self._limits = limits
         # Hash of an invalid block -> until when (ns) its header is refused.
-        self._bad: OrderedDict[bytes, int] = OrderedDict()
+        self._invalid_until: OrderedDict[bytes, int] = OrderedDict()
         # Returns whether a header is the last of its term. None if the protocol has no terms.
         self._ends_term = optional_members(engine).ends_term
         # The hash of the last block that an answer has proven to end a term.
         self.border = b""
 
-    def condemn(self, now: int, block_hash: bytes) -> None:
+    def mark_invalid(self, now: int, block_hash: bytes) -> None:
         """Refuse an invalid block's header for a while."""
-        self._bad[block_hash] = now + self._limits.bad_age
-        if len(self._bad) > self._limits.bad_max:
-            self._bad.popitem(last=False)
+        self._invalid_until[block_hash] = now + self._limits.bad_age
+        if len(self._invalid_until) > self._limits.bad_max:
+            self._invalid_until.popitem(last=False)
 
     def accept(self, now: int, download: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
         """Validate the answer to a request with `locator`; return the number of useful headers.
 
         The locator is the list of our block hashes after which the peer could begin. Returns 0 if the headers make no
         progress. Raises PeerFault, and then queues none.
+
+        Each header must link to its parent. A new one is validated and held; of a stored one, only a missing
+        certificate is taken. The headers' weights are summed, and at the end `_release` queues those that qualify.
         """
         download.queued = []
         old_tip, has_news, has_restarted = download.tip, False, False
@@ -249,7 +252,7 @@ class HeaderCheck:
         return is_needed and not self._chain.certificate(header.hash)
 
     def _check(self, now: int, header: Header, certificate: bytes, parent: Header, lookup: Lookup) -> None:
-        if now < self._bad.get(header.hash, 0):
+        if now < self._invalid_until.get(header.hash, 0):
             raise InvalidHeader("known-bad", f"block {header.number}")
         _check_number(header, parent)
         if header.number <= self._chain.finalized.number:
@@ -271,7 +274,7 @@ class HeaderCheck:
             download.released = download.released or self._needs_no_weight(download) or self._is_heavier(download)
             count = len(download.held) if download.released else 0
         if count and download.noted:
-            self._repeat(download, count)
+            self._start_second_pass(download, count)
         elif count:
             self._enqueue(download, count)
         elif download.target and download.held:
@@ -303,7 +306,7 @@ class HeaderCheck:
     def _lacks(self, block_hash: bytes) -> bool:
         return block_hash not in self._queue and self._chain.header(block_hash) is None
 
-    def _repeat(self, download: HeaderDownload, count: int) -> None:
+    def _start_second_pass(self, download: HeaderDownload, count: int) -> None:
         """Start the second pass at the fork, since the branch is heavier or proven up to the `count`th held header."""
         span = self._limits.headers_max // 2
         ends = (download.held[min(end, count) - 1][0].hash for end in range(span, count + span, span))

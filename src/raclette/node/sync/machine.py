@@ -14,7 +14,7 @@ is the operator's replacement of that set. The *engine* is the consensus protoco
 frames. TERM-n are rules of spec/terms.md, and REP-n of spec/repetition.md.
 
 `node.sync_handler` drives this machine. Each method that handles an event takes `now` (ns), and returns effects in
-order. It ends with `_turn`, which starts whatever the event has made possible.
+order. It ends with `_finish_event`, which starts whatever the event has made possible.
 
 `mark` labels a rare branch that randomised tests must reach.
 """
@@ -25,14 +25,14 @@ from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
-from raclette.node.sync.download_scheduler import PUT_OFF, DownloadScheduler
+from raclette.node.sync.download_scheduler import DEFERRED_TIMER, DownloadScheduler
 from raclette.node.sync.effects import Ask, Import, Penalise
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
-from raclette.node.sync.requests import LISTEN, Effects, Request, Requests
+from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
 from raclette.node.view import SyncProgress
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.marks import mark
@@ -40,7 +40,7 @@ from raclette.primitives.randomness import Random
 
 # Timers: for the end of a wait or back-off, and for the next batch of imports.
 RETRY = "retry"
-GO_ON = "go-on"
+IMPORT_TIMER = "go-on"
 # A node that lacks more blocks than this waits for no body that arrives outside sync, as a compact block. The
 # reassembly of compact blocks holds only this many for each peer.
 AWAITED_MAX = 16
@@ -78,13 +78,13 @@ class Sync:
             chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
         self._retry_at: int | None = None
-        # How many more small blocks may be imported before the timer `GO_ON` must fire. `_ready` is the ordered set of
-        # the blocks whose children are imported then.
+        # How many more small blocks may be imported before the timer `IMPORT_TIMER` must fire. `_paused_parents` is the
+        # ordered set of the blocks whose children are imported then.
         self._import_budget = self.limits.imports_at_once
-        self._ready: dict[bytes, None] = {}
+        self._paused_parents: dict[bytes, None] = {}
         # Our height when the current catch-up began, for `progress`.
         self._start_height: int | None = None
-        # The head and the final height at the last turn, if that found nothing to do.
+        # The head and the final height at the last event, if sync had nothing to do then.
         self._idle_at: tuple[bytes, int] | None = None
         # The height of the highest stored block whose certificate a peer has sent.
         self._proven_height = 0
@@ -93,10 +93,10 @@ class Sync:
         # The hashes of the last invalid block and of its queued descendants.
         self.invalid_branch: Container[bytes] = ()
 
-    def start(self, now: int, bare: int) -> Effects:
-        """Note that the engine has started. Its previous run may have left blocks up to height `bare` uncertified."""
-        self._downloads.bare = bare
-        return self._turn(now)
+    def start(self, now: int, uncertified_height: int) -> Effects:
+        """Note that the engine has started. Stored blocks up to `uncertified_height` may lack their certificates."""
+        self._downloads.uncertified_height = uncertified_height
+        return self._finish_event(now)
 
     # Queries
 
@@ -136,8 +136,7 @@ class Sync:
 
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
-        # `failures` counts timeouts and bad answers, and `fruitless` the downloads that did not fulfil the claim.
-        untried = (sync_peer for sync_peer in self._peers.values() if not (sync_peer.failures or sync_peer.fruitless))
+        untried = (state for state in self._peers.values() if not (state.failures or state.unfulfilled_downloads))
         return any(map(self._downloads.is_better, untried))
 
     def is_behind(self, validators: Container[bytes] = ()) -> bool:
@@ -160,7 +159,7 @@ class Sync:
 
     def awaits(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is being fetched, so that the block must be kept."""
-        return self._queue.has_child(block_hash) or self._downloads.goes_on_from(block_hash)
+        return self._queue.has_child(block_hash) or self._downloads.continues_from(block_hash)
 
     def ceiling(self) -> int | None:
         """Return the height above which votes are useless while many decided blocks await import; else None."""
@@ -175,7 +174,7 @@ class Sync:
             "held": len(self._downloads.main.held) if self._downloads.main else 0,
             "waiting": len(self._downloads.holding()),
             "fetches": len(self._downloads.fetches),
-            "put_off": len(self._downloads.put_off),
+            "put_off": len(self._downloads.deferred),
             "requests": len(self._requests),
         }
 
@@ -184,7 +183,7 @@ class Sync:
     def up(self, now: int, peer: bytes) -> Effects:
         """Add a peer."""
         self._requests.link(peer)
-        return self._turn(now, self._peers.get(peer))
+        return self._finish_event(now, self._peers.get(peer))
 
     def down(self, now: int, peer: bytes) -> Effects:
         """Remove a peer and reassign its requests."""
@@ -194,7 +193,7 @@ class Sync:
         for request in lost:
             self._queue.put_back(request.hashes)
         self._downloads.abandon(now, peer)
-        return self._turn(now)
+        return self._finish_event(now)
 
     def status(
         self, now: int, peer: bytes, head_hash: bytes, height: int, weight: int, final: int = 0, first: int = 0
@@ -203,9 +202,9 @@ class Sync:
         sync_peer = self._peers.get(peer)
         if sync_peer is None:
             return ()
-        sync_peer.says((head_hash, height, weight, final))
+        sync_peer.record_status((head_hash, height, weight, final))
         sync_peer.first = first
-        return self._turn(now, sync_peer)
+        return self._finish_event(now, sync_peer)
 
     def retry(self, now: int) -> Effects:
         """Drop the downloads after a reset, since blocks above the reset's block may be queued as proven (TERM-36).
@@ -217,15 +216,15 @@ class Sync:
         for peer, sync_peer in self._peers.items():
             self._downloads.abandon(now, peer)
             sync_peer.delivered()
-            sync_peer.doubted_until, sync_peer.follow_from = now, sync_peer.paused_until
-        return self._turn(now)
+            sync_peer.doubted_until, sync_peer.main_download_from = now, sync_peer.paused_until
+        return self._finish_event(now)
 
     # Block requests
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> Effects:
         """Get this block and its missing ancestors, from `peer` first. Ignored if under way, or beyond the bounds."""
         self._downloads.fetch(now, peer, block_hash)
-        return self._turn(now)
+        return self._finish_event(now)
 
     # Answers
 
@@ -233,22 +232,21 @@ class Sync:
         """Handle an answer with headers."""
         # `count_answer` penalises an answer that was never requested.
         if not self._requests.count_answer(peer):
-            return self._turn(now)
+            return self._finish_event(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
         if request is None or request.download is None:
-            return self._turn(now)
+            return self._finish_event(now)
         download = self._download_of(request, request.download)
         if len(answer.items) > HEADERS_PER_REQUEST_MAX:
             self._punish(now, peer, "too-many-headers")
-            return self._turn(now)
+            return self._finish_event(now)
         try:
             useful = self._check.accept(now, download, answer, request.locator)
         except PeerFault as fault:
             self._punish(now, peer, fault.reason)
-            return self._turn(now)
+            return self._finish_event(now)
         quickly = now - request.asked <= self.limits.slow
-        # Adapt the size of the next request to this peer.
-        self._peers[peer].gave_headers(len(answer.items), quickly=quickly)
+        self._peers[peer].adapt_header_batch(len(answer.items), quickly=quickly)
         # `accept` has left two lists in the download: `proven` has stored blocks with their newly received
         # certificates, and `queued` the headers that it has added to the queue.
         for header, certificate in download.proven:
@@ -261,17 +259,17 @@ class Sync:
         download.proven = []
         if not download.target:
             self.useful_answers += bool(download.queued)
-            self._peers[peer].showed(len(download.queued))
+            self._peers[peer].note_new_headers(len(download.queued))
         for header in download.queued:
             wanted = self._queue.get(header.hash)
             # An empty block needs no body, so it is complete as soon as it is queued.
             if wanted is not None and wanted.state is State.HERE:
                 self._import_ready(header.parent_hash)
         if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
-            self._downloads.go_on(now, download, useful, quickly=quickly)
+            self._downloads.after_answer(now, download, useful, quickly=quickly)
         else:
             self._downloads.limit_waiting(now)  # a late answer may have extended a waiting download
-        return self._turn(now)
+        return self._finish_event(now)
 
     def _note_proven(self, now: int, peer: bytes, first: int, last: int) -> None:
         """Note that the peer sent certificates for our stored blocks from height `first` to `last`.
@@ -279,7 +277,7 @@ class Sync:
         If such heights were proven before, the engine has declined their certificates, so the peer is paused.
         """
         if first <= self._proven_height:
-            self._peers[peer].hold(now, self.limits)
+            self._peers[peer].back_off_briefly(now, self.limits)
         self._proven_height = max(self._proven_height, last)
 
     def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
@@ -296,10 +294,10 @@ class Sync:
     def bodies(self, now: int, peer: bytes, answer: Bodies) -> Effects:
         """Handle an answer with bodies."""
         if not self._requests.count_answer(peer):
-            return self._turn(now)
+            return self._finish_event(now)
         request = self._requests.answered(answer.request, peer, bodies=True)
         if request is None:
-            return self._turn(now)
+            return self._finish_event(now)
         missing = dict.fromkeys(request.hashes)
         sync_peer = self._peers[peer]
         delivered, is_useful = 0, False
@@ -315,7 +313,7 @@ class Sync:
                 continue  # it came by another way meanwhile
             if self._root(body) != wanted.header.transactions_root:
                 mark("wrong-body")
-                self._queue.put_back((block_hash,), peer)
+                self._queue.put_back((block_hash,), refused_by=peer)
                 self._punish(now, peer, "wrong-body")
                 break
             self._queue.fill(block_hash, body)
@@ -326,15 +324,15 @@ class Sync:
         if not request.late:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.
-            self._queue.put_back(tuple(missing), None if delivered else peer)
+            self._queue.put_back(tuple(missing), refused_by=None if delivered else peer)
         if delivered:
             sync_peer.delivered()
-            sync_peer.gave_bodies(delivered, whole=not missing)
+            sync_peer.adapt_body_batch(delivered, whole=not missing)
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
             sync_peer.failed(now, self.limits)
-        return self._turn(now)
+        return self._finish_event(now)
 
     # Results of imports
 
@@ -345,7 +343,7 @@ class Sync:
             self._downloads.fetches.pop(block_hash, None)
         for block_hash in block_hashes:
             self._import_ready(block_hash)
-        return self._turn(now)
+        return self._finish_event(now)
 
     def failed(self, now: int, block_hash: bytes, reason: str | None) -> Effects:
         """Drop a block that the node refused, with its descendants.
@@ -359,39 +357,39 @@ class Sync:
         if reason is not None:
             self.invalid_branch = {one.header.hash for one in dropped}
             mark("invalid-block-from-sync")
-            self._check.condemn(now, block_hash)
+            self._check.mark_invalid(now, block_hash)
             self._punish(now, wanted.source, reason)
         elif wanted.source in self._peers:
             mark("block-not-taken")
-            self._peers[wanted.source].hold(now, self.limits)
-        return self._turn(now)
+            self._peers[wanted.source].back_off_briefly(now, self.limits)
+        return self._finish_event(now)
 
     def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Effects:
         """Handle a timer. The peers in `unheard` have frames queued at the gate, and those in `moving` a busy link."""
         if name == RETRY:
             self._retry_at = None
-        elif name == PUT_OFF:
+        elif name == DEFERRED_TIMER:
             # Fetches are deferred while the node is far behind. This timer starts one of them anyway.
-            self._downloads.take_up(now, paused=True)
-        elif name == GO_ON:
+            self._downloads.start_deferred(now, timer_fired=True)
+        elif name == IMPORT_TIMER:
             self._import_budget = self.limits.imports_at_once
-            ready, self._ready = self._ready, {}
+            ready, self._paused_parents = self._paused_parents, {}
             for parent_hash in ready:
                 self._import_ready(parent_hash)
-        elif name == LISTEN:
+        elif name == TICK_TIMER:
             # One tick of the deadlines. Reassign the expired requests, and those that a faster peer can take over.
             expired = self._requests.tick(now, unheard, moving)
             for request in (*expired, *self._requests.overtake(now, lambda request: self._has_faster(now, request))):
-                self._queue.put_back(request.hashes, request.peer)
+                self._queue.put_back(request.hashes, refused_by=request.peer)
                 if request.download is not None:
                     request.download.request = None
                     mark("headers-timed-out")
-                    self._downloads.give_up(now, request.download)
-        return self._turn(now)
+                    self._downloads.on_timeout(now, request.download)
+        return self._finish_event(now)
 
-    # End of the turn: use free capacity
+    # End of each event: use free capacity
 
-    def _turn(self, now: int, changed_peer: SyncPeer | None = None) -> Effects:
+    def _finish_event(self, now: int, changed_peer: SyncPeer | None = None) -> Effects:
         """Start all possible downloads and requests, and return the effects collected for this event.
 
         If given, `changed_peer` is the only peer whose claim has changed, which spares an idle node a scan of all.
@@ -401,16 +399,15 @@ class Sync:
             self._start_height, self._idle_at = None, position
             return self._requests.take_effects()
         self._idle_at = None
-        # Restore the claims whose time of doubt is over, and resume the downloads that a full queue has paused.
         for sync_peer in self._peers.values():
-            sync_peer.reconsider(now)
-        self._downloads.resume(now)
+            sync_peer.restore_doubted_claim(now)
+        self._downloads.resume(now)  # those that a full queue has paused
         # TERM-35: headers above a border can be checked only after its import.
         if self._check.border not in self._queue:
             self._downloads.start(now)
-        self._downloads.take_up(now)  # starts deferred fetches
+        self._downloads.start_deferred(now)
         self._ask_bodies(now)
-        self._wake(now)
+        self._schedule_wake_up(now)
         if self._downloads.main is not None and self._start_height is None:
             self._start_height = self._chain.head.number
         elif self._downloads.main is None and not len(self._queue):
@@ -419,7 +416,7 @@ class Sync:
 
     def _ask_bodies(self, now: int) -> None:
         """Request bodies in the queue's order, while its memory limits allow and a peer is free."""
-        while self._queue.is_open():
+        while self._queue.can_request():
             wanted = self._queue.first_waiting()
             if wanted is None or self._awaits_arrival(now, wanted):
                 return
@@ -432,8 +429,8 @@ class Sync:
                 if not self._next_round(now, wanted):
                     return
                 continue
-            hashes = self._queue.ask(peer, min(self._peers[peer].batch, self.limits.bodies_per_request))
-            number = self._requests.open(now, peer, None, hashes)  # None: it belongs to no header download
+            hashes = self._queue.ask(peer, min(self._peers[peer].body_batch, self.limits.bodies_per_request))
+            number = self._requests.open(now, peer, download=None, hashes=hashes)
             self._out.append(Ask(peer, GetBodies(number, hashes)))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
@@ -444,18 +441,18 @@ class Sync:
             wanted.awaited_since = now
         if now - wanted.awaited_since >= self.limits.unheard_ticks * self.limits.tick:
             return False
-        self._retry(now, now + self.limits.tick)
+        self._set_retry_timer(now, now + self.limits.tick)
         return True
 
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy peer that may have the body; a slow one only if no other is left."""
-        able = self._body_sources(now, wanted)
-        quick = [peer for peer in able if self._peers[peer].slow_until <= now]
+        candidates = self._body_sources(now, wanted)
+        quick = [peer for peer in candidates if self._peers[peer].slow_until <= now]
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
         # in turn could delay the block by an empty answer.
         if wanted.refused and wanted.source in quick:
             quick = [wanted.source]
-        free = [peer for peer in quick or able if not self._peers[peer].is_busy(self.limits)]
+        free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: self._peers[peer].requests, default=None)
 
     def _body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
@@ -464,7 +461,7 @@ class Sync:
             peer
             for peer, state in self._peers.items()
             if (peer == wanted.source or state.may_have(wanted.header.number))
-            and state.rest_until <= now
+            and state.backoff_end <= now
             and peer not in wanted.refused
         ]
 
@@ -476,11 +473,11 @@ class Sync:
     def _has_faster(self, now: int, request: Request) -> bool:
         """Return whether a peer that was not slow recently can answer this request too."""
         if request.download is not None:
-            able = self._downloads.able(now, request.download)
+            candidates = self._downloads.candidate_peers(now, request.download)
         else:
             front = next((wanted for one in request.hashes if (wanted := self._queue.get(one)) is not None), None)
-            able = [] if front is None else self._body_sources(now, front)
-        return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in able)
+            candidates = [] if front is None else self._body_sources(now, front)
+        return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in candidates)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.
@@ -492,7 +489,7 @@ class Sync:
         failures_max = 2 * self.limits.rounds_max
         awaited = (p for p in holders if p not in wanted.refused and self._peers[p].failures < failures_max)
         if self._body_sources(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
-            return False  # some are only busy or resting
+            return False  # some are only busy or backed off
         wanted.refused.clear()
         wanted.rounds += 1
         if holders and wanted.rounds < self.limits.rounds_max:
@@ -505,16 +502,16 @@ class Sync:
             self._peers[wanted.source].failed(now, self.limits)
         return True
 
-    def _wake(self, now: int) -> None:
+    def _schedule_wake_up(self, now: int) -> None:
         """Set a timer for the next end of a relevant back-off or of a doubted claim."""
         peers, downloads = self._peers.values(), self._downloads
         times = [state.doubted_until for state in peers if state.doubted is not None]
-        if self._queue.is_open() or (downloads.main is None and any(map(downloads.is_better, peers))):
-            times += [at for state in peers for at in (state.rest_until, state.follow_from) if at > now]
+        if self._queue.can_request() or (downloads.main is None and any(map(downloads.is_better, peers))):
+            times += [at for state in peers for at in (state.backoff_end, state.main_download_from) if at > now]
         if times:
-            self._retry(now, min(times))
+            self._set_retry_timer(now, min(times))
 
-    def _retry(self, now: int, at: int) -> None:
+    def _set_retry_timer(self, now: int, at: int) -> None:
         """Make the timer `RETRY` fire no later than `at`."""
         if self._retry_at is None or at < self._retry_at:
             self._retry_at = at
@@ -533,10 +530,10 @@ class Sync:
             self._import_budget -= self._queue.work_of(wanted)
             self._out.append(Import(as_block(wanted), wanted.certificate, wanted.source, wanted.proven))
         if self._import_budget <= 0:
-            if not self._ready:
-                self._out.append(SetTimer(GO_ON, 0))
+            if not self._paused_parents:
+                self._out.append(SetTimer(IMPORT_TIMER, 0))
             mark("imports-paused")
-            self._ready[parent_hash] = None
+            self._paused_parents[parent_hash] = None
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
         """Penalise the peer for an invalid answer, back off and end its downloads."""

@@ -33,8 +33,8 @@ class Wanted:
         "awaited_since",
         "body",
         "certificate",
-        "counted",
         "header",
+        "in_window",
         "proven",
         "refused",
         "rounds",
@@ -53,7 +53,7 @@ class Wanted:
         self.refused: dict[bytes, None] = {}
         self.rounds = 0  # failed rounds
         self.state = State.WAITING
-        self.counted = False  # whether the block counts in the window
+        self.in_window = False
         # Whether this block or a descendant is known to be final, which proves all ancestors (TERM-36).
         self.proven = False
         # Since when (ns) the request is held back because the body is arriving outside sync, as a compact block.
@@ -68,9 +68,9 @@ class BlockQueue:
         self._wanted: dict[bytes, Wanted] = {}
         self._children: dict[bytes, list[bytes]] = {}  # parent's hash -> hashes of its wanted children
         # Hashes in the order of requesting. Entries that are no longer waiting are dropped when they reach the front.
-        self._todo: deque[bytes] = deque()
-        self._ahead = 0  # blocks in the window
-        self._asked = 0  # blocks in the state ASKED
+        self._to_request: deque[bytes] = deque()
+        self._window_count = 0
+        self._asked_count = 0  # blocks in the state ASKED
         self._bytes = 0  # total size of the stored bodies
         # The number of wanted blocks that are decided.
         self.decided = 0
@@ -83,7 +83,7 @@ class BlockQueue:
 
     def is_unused(self) -> bool:
         """Return whether no block is wanted, and no earlier one is still listed for a request."""
-        return not (self._wanted or self._todo)
+        return not (self._wanted or self._to_request)
 
     def get(self, block_hash: bytes) -> Wanted | None:
         """Return the wanted block with this hash."""
@@ -122,7 +122,7 @@ class BlockQueue:
         if header.transactions_root == EMPTY_ROOT:
             wanted.state = State.HERE
         else:
-            self._todo.append(header.hash)
+            self._to_request.append(header.hash)
 
     def certify(self, block_hash: bytes, certificate: bytes) -> None:
         """Keep the certificate of a block that was queued without one."""
@@ -139,32 +139,32 @@ class BlockQueue:
             self.decided += not wanted.certificate
             wanted = self._wanted.get(wanted.header.parent_hash)
 
-    def is_open(self) -> bool:
+    def can_request(self) -> bool:
         """Return whether a body is to be requested and the window has room."""
         self._skip_done()
         # With no request open, even a full window allows one: the stored blocks may all be waiting for that body.
-        has_room = self._ahead < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
-        return bool(self._todo) and (has_room or self._asked == 0)
+        has_room = self._window_count < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
+        return bool(self._to_request) and (has_room or self._asked_count == 0)
 
     def first_waiting(self) -> Wanted | None:
         """Return the next block whose body is to be requested."""
         self._skip_done()
-        return self._wanted[self._todo[0]] if self._todo else None
+        return self._wanted[self._to_request[0]] if self._to_request else None
 
     def _skip_done(self) -> None:
-        while self._todo:
-            wanted = self._wanted.get(self._todo[0])
+        while self._to_request:
+            wanted = self._wanted.get(self._to_request[0])
             if wanted is not None and wanted.state is State.WAITING:
                 return
-            self._todo.popleft()
+            self._to_request.popleft()
 
     def ask(self, peer: bytes, count: int) -> tuple[bytes, ...]:
         """Mark as asked, and return, up to `count` hashes from the front that `peer` has not refused."""
         hashes: list[bytes] = []
         skipped: list[bytes] = []
-        count = max(1, min(count, self._limits.bodies_ahead_max - self._ahead))
-        while self._todo and len(hashes) < count and len(skipped) < count:
-            block_hash = self._todo.popleft()
+        count = max(1, min(count, self._limits.bodies_ahead_max - self._window_count))
+        while self._to_request and len(hashes) < count and len(skipped) < count:
+            block_hash = self._to_request.popleft()
             wanted = self._wanted.get(block_hash)
             if wanted is None or wanted.state is not State.WAITING:
                 continue
@@ -172,11 +172,11 @@ class BlockQueue:
                 skipped.append(block_hash)
                 continue
             wanted.state = State.ASKED
-            wanted.counted = True
+            wanted.in_window = True
             hashes.append(block_hash)
-        self._todo.extendleft(reversed(skipped))
-        self._ahead += len(hashes)
-        self._asked += len(hashes)
+        self._to_request.extendleft(reversed(skipped))
+        self._window_count += len(hashes)
+        self._asked_count += len(hashes)
         return tuple(hashes)
 
     def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
@@ -186,22 +186,22 @@ class BlockQueue:
             wanted = self._wanted.get(block_hash)
             if wanted is not None and wanted.state is State.ASKED:
                 wanted.state = State.WAITING
-                wanted.counted = False
+                wanted.in_window = False
                 if refused_by is not None:
                     wanted.refused[refused_by] = None
                 requeued.append(block_hash)
-        self._ahead -= len(requeued)
-        self._asked -= len(requeued)
-        self._todo.extendleft(reversed(requeued))
+        self._window_count -= len(requeued)
+        self._asked_count -= len(requeued)
+        self._to_request.extendleft(reversed(requeued))
 
     def fill(self, block_hash: bytes, body: tuple[bytes, ...]) -> None:
         """Store a body that matches its header."""
         wanted = self._wanted[block_hash]
         wanted.body = body
         wanted.size = sum(map(len, body))
-        self._asked -= wanted.state is State.ASKED
-        self._ahead += not wanted.counted
-        wanted.counted = True
+        self._asked_count -= wanted.state is State.ASKED
+        self._window_count += not wanted.in_window
+        wanted.in_window = True
         wanted.state = State.HERE
         self._bytes += wanted.size
 
@@ -209,18 +209,18 @@ class BlockQueue:
         """Return the cost of importing the block, in units of a small block."""
         return 1 + wanted.size // self._limits.bytes_like_a_block
 
-    def take_ready(self, parent_hash: bytes, room: int) -> list[Wanted]:
+    def take_ready(self, parent_hash: bytes, budget: int) -> list[Wanted]:
         """Mark as importing, and return in order, the downloaded descendants of a stored or importing block.
 
-        `room` is the budget in units of `work_of`; the last block may exceed it.
+        `budget` is in units of `work_of`; the last block may exceed it.
         """
         ready: list[Wanted] = []
         parents = deque([parent_hash])
         while parents:
             for child in self._children.get(parents.popleft(), ()):
                 wanted = self._wanted[child]
-                if wanted.state is State.HERE and room > 0:
-                    room -= self.work_of(wanted)
+                if wanted.state is State.HERE and budget > 0:
+                    budget -= self.work_of(wanted)
                     wanted.state = State.IMPORTING
                     ready.append(wanted)
                     parents.append(child)
@@ -236,8 +236,8 @@ class BlockQueue:
         if not siblings:
             del self._children[wanted.header.parent_hash]
         self.decided -= wanted.proven or bool(wanted.certificate)
-        self._ahead -= wanted.counted
-        self._asked -= wanted.state is State.ASKED
+        self._window_count -= wanted.in_window
+        self._asked_count -= wanted.state is State.ASKED
         self._bytes -= wanted.size
         return wanted
 

@@ -28,7 +28,7 @@ from raclette.primitives.slow_links import time_to_carry
 Effects: TypeAlias = tuple[SyncEffect, ...]
 
 # The timer whose firing is one tick.
-LISTEN = "listen"
+TICK_TIMER = "listen"
 # The most expired requests that are remembered, so that their late answers can still be used.
 LATE_MAX = 256
 # Most former peers whose outstanding answers are remembered.
@@ -69,10 +69,9 @@ class Requests:
         self._open: dict[int, Request] = {}
         self._late: OrderedDict[int, Request] = OrderedDict()
         # Disconnected peer -> number of answers that it may still send.
-        self._gone: OrderedDict[bytes, int] = OrderedDict()
+        self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
-        # Whether the timer LISTEN is running.
-        self._listening = False
+        self._tick_scheduled = False
 
     def __len__(self) -> int:
         return len(self._open)
@@ -86,7 +85,7 @@ class Requests:
     def link(self, peer: bytes) -> None:
         """Add a peer. It may still answer requests made over an earlier link."""
         if peer not in self.peers:
-            self.peers[peer] = SyncPeer(self._gone.pop(peer, 0))
+            self.peers[peer] = SyncPeer(owed=self._owed_by_disconnected.pop(peer, 0))
 
     def open(
         self,
@@ -111,15 +110,14 @@ class Requests:
         return number
 
     def _schedule_tick(self) -> None:
-        if self._open and not self._listening:
-            self._listening = True
-            self.out.append(SetTimer(LISTEN, self._limits.tick))
+        if self._open and not self._tick_scheduled:
+            self._tick_scheduled = True
+            self.out.append(SetTimer(TICK_TIMER, self._limits.tick))
 
     def count_answer(self, peer: bytes) -> bool:
         """Count an answer; penalise the peer and return False if it owed none."""
         state = self.peers.get(peer)
-        # `answers` decrements the number of answers that the peer owes, or returns False if that is 0.
-        if state is not None and state.answers():
+        if state is not None and state.count_answer():
             return True
         self.out.append(Penalise(peer, "unasked-answer"))
         return False
@@ -131,11 +129,11 @@ class Requests:
             return None
         if request.late:
             del self._late[number]
-            # Both calls end the peer's back-off. `late` also gives it a longer deadline from now on.
+            # Both calls end the peer's back-off. The second also gives it a longer deadline from now on.
             if request.overtaken:
                 self.peers[peer].delivered()
             else:
-                self.peers[peer].late(request.patience, self._limits)
+                self.peers[peer].note_late_answer(request.patience, self._limits)
         else:
             self.close(number)
         return request
@@ -155,7 +153,7 @@ class Requests:
 
     def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
-        self._listening = False
+        self._tick_scheduled = False
         expired: list[Request] = []
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
@@ -210,9 +208,9 @@ class Requests:
         if state is None:
             return None
         if state.owed:
-            self._gone[peer] = state.owed
-            if len(self._gone) > GONE_MAX:
-                self._gone.popitem(last=False)
+            self._owed_by_disconnected[peer] = state.owed
+            if len(self._owed_by_disconnected) > GONE_MAX:
+                self._owed_by_disconnected.popitem(last=False)
         for number in [number for number, request in self._late.items() if request.peer == peer]:
             del self._late[number]
         lost = [(number, request) for number, request in self._open.items() if request.peer == peer]

@@ -67,12 +67,12 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     if anchor not in client_hashes:
         # Send the canonical blocks after the last common one (`fork`), up to the anchor.
         base = chain.header(anchor)
-        fork = None if base is None or not _is_canonical(chain, base) else _fork(chain, ask.locator, base.number)
+        fork = None if base is None or not _is_canonical(chain, base) else _fork_number(chain, ask.locator, base.number)
         if base is None or fork is None or fork + 1 < first:
             return Headers(ask.request, ())
         start, last = fork + 1, base.number
     count = min(ask.count, HEADERS_PER_REQUEST_MAX)
-    canonical = (read or _decoded(chain))(start, min(count, last - start + 1))
+    canonical = (read or _decoding_reader(chain))(start, min(count, last - start + 1))
     side_items = ((header, chain.certificate(header.hash)) for header in reversed(side))
     items: list[tuple[Header, bytes]] = []
     bytes_left = ANSWER_BYTES_MAX
@@ -84,7 +84,7 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     return Headers(ask.request, tuple(items))
 
 
-def _decoded(chain: ChainView) -> ReadHeaders:
+def _decoding_reader(chain: ChainView) -> ReadHeaders:
     """Return the default reader of canonical headers, which decodes each one."""
 
     def read(number: int, count: int) -> Iterator[tuple[Header, bytes]]:
@@ -111,7 +111,7 @@ def _side_branch(chain: ChainView, target: Header, client_hashes: set[bytes]) ->
     return side
 
 
-def _fork(chain: ChainView, locator: tuple[bytes, ...], max_number: int) -> int | None:
+def _fork_number(chain: ChainView, locator: tuple[bytes, ...], max_number: int) -> int | None:
     """Return the number of the newest canonical block of `locator`, capped at `max_number`; None if it has none."""
     for block_hash in locator[:LOCATOR_MAX]:
         header = chain.header(block_hash)

@@ -40,7 +40,7 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("mempool.count", pool["pending"] + pool["queued"], pool_limits.count_max)
     yield Size("mempool.bytes", pool["bytes"], pool_limits.bytes_max)
     yield Size("assembly.blocks", len(node.blocks._assemblies), ASSEMBLIES_MAX)
-    yield Size("blocks.public", len(node.blocks._public), PUBLIC_FRAMES_MAX)
+    yield Size("blocks.public", len(node.blocks._block_frames), PUBLIC_FRAMES_MAX)
     yield Size("conduct.evidence", len(node.penalties._evidence), EVIDENCE_COUNT_MAX)
     scores = node.penalties._scores
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
@@ -67,7 +67,7 @@ def sync_sizes(node: Node) -> Iterable[Size]:
     yield Size("sync.headers", stats["wanted"], limits.headers_max + held_max)
     yield Size("sync.held", stats["held"], held_max)
     yield Size("sync.waiting", stats["waiting"], limits.waiting_max)
-    yield Size("sync.bodies", sync._queue._asked, limits.bodies_ahead_max)
+    yield Size("sync.bodies", sync._queue._asked_count, limits.bodies_ahead_max)
     yield Size("sync.fetches", stats["fetches"] + stats["put_off"], limits.fetches_max)
 
 

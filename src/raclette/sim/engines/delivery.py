@@ -59,7 +59,7 @@ class VoteForwarding:
             neighbourhood = Neighbourhood(links)
             for peer in row:
                 links.up(ids[peer])
-                neighbourhood.said(ids[peer], announced[peer])
+                neighbourhood.set_report(ids[peer], announced[peer])
             self._neighbourhoods.append(neighbourhood)
 
     def hear(self, now: int, node: int, giver: int, author: int, word: int) -> RelayStatus:

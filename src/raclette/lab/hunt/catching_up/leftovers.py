@@ -17,11 +17,11 @@ def leftover_sync_state(node: Node, liars: Container[bytes] = ()) -> dict[str, i
     sizes |= {
         "peers followed": int(sync._downloads.main is not None),  # the download of a peer's best chain
         "queue.children": len(queue._children),
-        "queue.ahead": queue._ahead,  # blocks whose body is requested or has arrived
-        "queue.asked": queue._asked,  # blocks whose body is requested
+        "queue.ahead": queue._window_count,  # blocks whose body is requested or has arrived
+        "queue.asked": queue._asked_count,  # blocks whose body is requested
         "queue.bytes": queue._bytes,
         "queue.decided": queue.decided,  # blocks that are proven to be final
-        "ready": len(sync._ready),  # blocks whose children wait for the next batch of imports
+        "ready": len(sync._paused_parents),  # blocks whose children wait for the next batch of imports
         "importing": len(node.sync.importing),
         "assemblies": len(blocks._assemblies),  # compact blocks that lack transactions
         "judging": len(blocks.judging),  # gossiped blocks that the engine is validating

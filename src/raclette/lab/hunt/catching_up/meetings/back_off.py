@@ -66,20 +66,20 @@ class BackOff:
                 yield f"{turn.peer!r} is not blamed for lacking bodies that it must have, or is blamed for others"
         for peer, state in node.sync._peers.items():
             # Until `doubted_until`, sync disbelieves a head that the peer has claimed and not delivered.
-            if max(state.rest_until, state.doubted_until) > node.now + limits.backoff_max:
+            if max(state.backoff_end, state.doubted_until) > node.now + limits.backoff_max:
                 yield f"{peer!r} rests longer than the longest back-off"
             # A request is `late` if it has timed out, or if it was `overtaken`: repeated to a faster peer.
             has_timed_out = any(
                 sent.peer == peer and sent.late and not sent.overtaken for sent in turn.requests_before.values()
             )
-            if has_timed_out and state.rest_until <= node.now:
+            if has_timed_out and state.backoff_end <= node.now:
                 yield f"{peer!r} does not rest after a timeout"
             # The entries of `queue_before` are shared with sync, so they show the bodies that this call has brought.
             has_delivered = peer == turn.peer and any(
                 turn.queue_before[block_hash].body for block_hash in turn.missing_bodies_before
             )
             # The short pause after a declined block (`untaken_rest`) may remain.
-            if has_delivered and not turn.penalty_reasons(peer) and state.rest_until > node.now + limits.untaken_rest:
+            if has_delivered and not turn.penalty_reasons(peer) and state.backoff_end > node.now + limits.untaken_rest:
                 yield f"{peer!r} is still backed off after it has delivered a body"
 
     def _record(self, node: SyncingNode, turn: Turn) -> None:

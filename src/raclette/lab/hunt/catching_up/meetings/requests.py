@@ -8,7 +8,7 @@ and the call's effects. `SyncingNode` has the state after it, and computes which
 - The *main* download *follows* one of the peers that claim a better chain. A download has `taken` some
   number of headers, the last being its `tip`; the `held` ones are not queued yet.
 - A *fetch* downloads a `target` block that the engine wants. Its `owner` is the peer that named the block. Without room
-  it is deferred (`put_off`), and the timer PUT_OFF later starts one deferred fetch in any case.
+  it is deferred, and DEFERRED_TIMER later starts one deferred fetch in any case.
 - A peer *rests* during its back-off. A slow request is *overtaken* if sync repeats it to a faster peer.
 """
 
@@ -18,9 +18,9 @@ from collections.abc import Iterator
 from raclette.lab.hunt.catching_up.meetings.serving import expected_locator
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
 from raclette.node.sync import GetBodies, GetHeaders
-from raclette.node.sync.download_scheduler import PUT_OFF
+from raclette.node.sync.download_scheduler import DEFERRED_TIMER
 from raclette.node.sync.header_download import HeaderDownload
-from raclette.node.sync.requests import LISTEN, Request
+from raclette.node.sync.requests import TICK_TIMER, Request
 
 
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
@@ -37,7 +37,7 @@ def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield f"block {wanted.header.number} is given up in round {wanted.rounds}"
         if wanted.source in node.sync._peers and "headers-without-bodies" not in turn.penalty_reasons(wanted.source):
             yield f"block {wanted.header.number} is given up, but its source is not noted"
-    if turn.event == LISTEN:  # the timer whose ticks measure the deadlines
+    if turn.event == TICK_TIMER:  # the timer whose ticks measure the deadlines
         for request_id, request in turn.requests_before.items():
             yield from _check_deadline(node, turn, request_id, request)
     yield from _check_fetches(node, turn)
@@ -47,8 +47,8 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
     wanted = [queue._wanted[block_hash] for block_hash in ask.hashes]
-    # `batch` is the peer's own limit of bodies in one request.
-    if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].batch):
+    # `body_batch` is the peer's own limit of bodies in one request.
+    if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].body_batch):
         yield f"{len(wanted)} bodies are requested at once"
     elif peer not in node.peers_to_ask(wanted[0]):
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
@@ -56,16 +56,16 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
     if node.is_busy(peer, sent=1):
         yield f"{peer!r} has too many open requests"
-    # `_ahead` counts the bodies that are requested or await import, and `_asked` only the requested ones.
-    is_too_many = queue._ahead > limits.bodies_ahead_max and queue._asked > 1
-    if is_too_many or (queue._bytes >= limits.bytes_ahead_max and queue._asked > len(wanted)):
-        yield f"bodies are requested with {queue._ahead} blocks and {queue._bytes} bytes ahead"
+    # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
+    is_too_many = queue._window_count > limits.bodies_ahead_max and queue._asked_count > 1
+    if is_too_many or (queue._bytes >= limits.bytes_ahead_max and queue._asked_count > len(wanted)):
+        yield f"bodies are requested with {queue._window_count} blocks and {queue._bytes} bytes ahead"
 
 
 def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: HeaderDownload) -> Iterator[str]:
     """Check the size and locator (the node's known hashes) of a request for headers, and that it may be sent now."""
     limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]
-    count = min(limits.headers_per_request, node.sync._peers[download.peer].headers)
+    count = min(limits.headers_per_request, node.sync._peers[download.peer].header_batch)
     if ask.count != (min(count, limits.fetch_gap) if download.target and not download.taken else count):
         yield f"{ask.count} headers are requested at once"
     # The queued hashes at distances 0, 1, 3, 7, ... from the newest.
@@ -143,7 +143,7 @@ def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[
         return [] if first_block is None else node.ready_peers(node.body_holders(first_block))
     if not download.target:
         return node.ready_peers(node.peers_ahead())
-    return node.ready_peers({peer: state.rest_until for peer, state in peers.items() if peer not in download.tried})
+    return node.ready_peers({peer: state.backoff_end for peer, state in peers.items() if peer not in download.tried})
 
 
 def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
@@ -151,17 +151,17 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
     limits, downloads, peers = node.sync.limits, node.sync._downloads, node.sync._peers
     if not (turn.fetches_before or turn.deferred_before or turn.event == "fetch"):
         return
-    owners = {**downloads.put_off, **{target: download.owner for target, download in downloads.fetches.items()}}
+    owners = {**downloads.deferred, **{target: download.owner for target, download in downloads.fetches.items()}}
     if len(owners) > limits.fetches_max or max(Counter(owners.values()).values(), default=0) > limits.fetches_per_peer:
         yield f"sync keeps {len(owners)} fetches, more than its limits allow in all or for a peer"
     started = [
         download for target, download in downloads.fetches.items() if download is not turn.fetches_before.get(target)
     ]
-    # In both comparisons the Boolean counts as 1: the timer PUT_OFF may start one fetch regardless of room and rest.
-    if len(started) > (turn.event == PUT_OFF) and not turn.given_up:
+    # In both comparisons the Boolean counts as 1: DEFERRED_TIMER may start one fetch regardless of room and rest.
+    if len(started) > (turn.event == DEFERRED_TIMER) and not turn.given_up:
         if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
             yield "a fetch starts although there is no room for it"
-        if sum(peers[download.peer].rest_until > node.now for download in started) > (turn.event == PUT_OFF):
+        if sum(peers[download.peer].backoff_end > node.now for download in started) > (turn.event == DEFERRED_TIMER):
             yield "a fetch starts with a peer that rests"
     for target, download in downloads.fetches.items():
         # `tried` has the peers that this fetch has asked in vain.
@@ -175,12 +175,12 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
             _is_stored_or_queued(node, target) or download.deep or turn.given_up
         ):
             untried = (
-                peer for peer, state in peers.items() if peer not in download.tried and state.rest_until <= node.now
+                peer for peer, state in peers.items() if peer not in download.tried and state.backoff_end <= node.now
             )
             if len(download.tried) < limits.fetch_peers_max and any(untried):
                 yield "a fetch is given up although another peer could be asked"
     still_needed = [target for target in turn.deferred_before if not _is_stored_or_queued(node, target)]
-    if turn.event == PUT_OFF and still_needed and all(target in downloads.put_off for target in still_needed):
+    if turn.event == DEFERRED_TIMER and still_needed and all(target in downloads.deferred for target in still_needed):
         yield "no deferred fetch starts after the pause"
     if turn.event == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.deferred_before.values()):
         yield from _check_admission(node, turn, owners)

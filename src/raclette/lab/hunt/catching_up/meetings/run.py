@@ -37,7 +37,7 @@ from raclette.lab.hunt.catching_up.meetings.schedule import INVALID, TERMS, TRUE
 from raclette.lab.hunt.catching_up.meetings.state import check_state
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
 from raclette.node.sync import Ask, Headers, Import, Sync, SyncEffect, SyncLimits
-from raclette.node.sync.machine import GO_ON
+from raclette.node.sync.machine import IMPORT_TIMER
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
 from raclette.sim.harness.checker import Violation
@@ -204,8 +204,8 @@ class MeetingRun:
     def _send_status(self, name: bytes) -> None:
         status = self._peers[name].status()
         self._finish_turn(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
-        # `said` is the peer's last claim of its chain, and `first` its lowest unpruned height.
-        if (known := self._sync._peers.get(name)) is not None and (*(known.said or ()), known.first) != status:
+        # `last_claim` is the peer's last claim of its chain, and `first` its lowest unpruned height.
+        if (known := self._sync._peers.get(name)) is not None and (*(known.last_claim or ()), known.first) != status:
             Violation("sync-state", f"the status of {name!r} is not recorded").report()
 
     # Effects
@@ -252,7 +252,7 @@ class MeetingRun:
         node = self.node
         if node.timers.get(name) == node.now:
             del node.timers[name]
-            node.imported = 0 if name == GO_ON else node.imported  # GO_ON starts the next batch of imports
+            node.imported = 0 if name == IMPORT_TIMER else node.imported  # that timer starts a new batch
             backlogged_peers = [peer for peer, until in self._queued_until.items() if until > node.now]
             self._finish_turn(
                 Turn(node, name, backlogged_peers=backlogged_peers), self._sync.fired(node.now, name, backlogged_peers)

@@ -4,8 +4,9 @@ It runs after each *turn* (one call of sync) of a test against scripted peers, a
 *queue* (`_wanted`) has the blocks whose headers are checked and that are not imported yet. The `main` download
 *follows* a peer that claims a better chain; a *fetch* downloads one `target` block for the engine.
 
-Sync has four timers: GO_ON for the next batch of imports, LISTEN for the deadlines of requests, PUT_OFF for deferred
-fetches, and RETRY for the end of a back-off. A turn that has `given_up` blocks uses the freed room only at the next
+Sync has four timers: IMPORT_TIMER for the next batch of imports, TICK_TIMER for the deadlines of requests,
+DEFERRED_TIMER for deferred fetches, and RETRY for the end of a back-off.
+A turn that has `given_up` blocks uses the freed room only at the next
 status, so two checks skip such turns.
 """
 
@@ -13,10 +14,10 @@ from collections import Counter
 from collections.abc import Iterator
 
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have_body
-from raclette.node.sync.download_scheduler import PUT_OFF
-from raclette.node.sync.machine import GO_ON, RETRY
+from raclette.node.sync.download_scheduler import DEFERRED_TIMER
+from raclette.node.sync.machine import IMPORT_TIMER, RETRY
 from raclette.node.sync.queue import State
-from raclette.node.sync.requests import LISTEN
+from raclette.node.sync.requests import TICK_TIMER
 
 
 def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
@@ -45,15 +46,16 @@ def _check_queue(node: SyncingNode) -> Iterator[str]:
         is_above_stored = header.parent_hash in node.chain.blocks
         if block_hash in node.chain.blocks or not (is_above_stored or header.parent_hash in queue._wanted):
             yield f"block {header.number} is queued, although it is stored or its parent is gone"
-        if (state is State.WAITING and block_hash not in queue._todo) or (
+        if (state is State.WAITING and block_hash not in queue._to_request) or (
             state is State.ASKED and block_hash not in requested
         ):
             yield f"the body of block {header.number} is neither requested nor listed for a request"
-        if state is State.HERE and is_above_stored and GO_ON not in node.timers:
+        if state is State.HERE and is_above_stored and IMPORT_TIMER not in node.timers:
             yield f"block {header.number} is ready, but its import is not due"
         if wanted.rounds >= sync.limits.rounds_max:
             yield f"the body of block {header.number} is requested in round {wanted.rounds + 1}"
-    if (counts := (queue._ahead, queue._asked, queue._bytes, queue.decided)) != (ahead, asked, size, decided):
+    counts = (queue._window_count, queue._asked_count, queue._bytes, queue.decided)
+    if counts != (ahead, asked, size, decided):
         yield f"the blocks ahead, asked, their bytes and the decided are {(ahead, asked, size, decided)}, not {counts}"
     # While many decided blocks await import, the node ignores votes above the height `ceiling()`.
     if sync.ceiling() != (node.chain.head.number + sync.limits.fetch_gap if decided > sync.limits.fetch_gap else None):
@@ -122,7 +124,8 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
         yield f"`is_behind` is wrong where {sorted(claiming_more)} of {counted_peers} claim more"
     # A claim counts here only if the peer has had neither failed requests nor downloads without a result.
     if sync.may_be_shown_more() != any(
-        not (sync._peers[claimant].failures or sync._peers[claimant].fruitless) for claimant in claiming_more
+        not (sync._peers[claimant].failures or sync._peers[claimant].unfulfilled_downloads)
+        for claimant in claiming_more
     ):
         yield f"`may_be_shown_more` is wrong where {sorted(claiming_more)} claim more"
 
@@ -130,9 +133,9 @@ def _check_queries(node: SyncingNode) -> Iterator[str]:
 def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Check that sync does all that it can do now, and has a timer for all that it must do later."""
     sync, limits, queue = node.sync, node.sync.limits, node.sync._queue
-    if sync._requests._open and LISTEN not in node.timers:
+    if sync._requests._open and TICK_TIMER not in node.timers:
         yield "open requests have no deadline"
-    if sync._downloads.put_off and PUT_OFF not in node.timers:
+    if sync._downloads.deferred and DEFERRED_TIMER not in node.timers:
         yield "deferred fetches have no timer"
     # Collect the times at which sync must act. First: when it stops disbelieving a peer's `doubted` claim.
     wake_times = [state.doubted_until for state in sync._peers.values() if state.doubted is not None]
@@ -141,10 +144,10 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     if sync._downloads.main is None and has_room and not node.awaits_border() and not turn.given_up:
         wake_times += node.peers_ahead().values()
     # If the next body could be requested: when the back-off of each peer that may have it ends.
-    waiting = (queue._wanted[block_hash] for block_hash in queue._todo if block_hash in queue._wanted)
+    waiting = (queue._wanted[block_hash] for block_hash in queue._to_request if block_hash in queue._wanted)
     next_block = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
-    has_room = queue._ahead < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
-    if next_block is not None and (has_room or not queue._asked):
+    has_room = queue._window_count < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
+    if next_block is not None and (has_room or not queue._asked_count):
         holders = node.body_holders(next_block)
         wake_times += [at for at in holders.values() if at > node.now]
         ready = node.peers_to_ask(next_block)

@@ -66,7 +66,7 @@ class SyncingNode:
     def peers_ahead(self) -> dict[bytes, int]:
         """Return the peers that claim more and have not pruned the next block, each with its earliest download time."""
         return {
-            peer: max(state.rest_until, state.follow_from)
+            peer: max(state.backoff_end, state.main_download_from)
             for peer, state in self.sync._peers.items()
             if state.first <= self.chain.head.number + 1 and self.claims_more(state)
         }
@@ -74,7 +74,7 @@ class SyncingNode:
     def body_holders(self, wanted: Wanted) -> dict[bytes, int]:
         """Return the peers that may have the body and have not refused it, each with the end of its back-off."""
         return {
-            peer: state.rest_until
+            peer: state.backoff_end
             for peer, state in self.sync._peers.items()
             if peer == wanted.source or state.first <= wanted.header.number <= state.height
             if peer not in wanted.refused
@@ -142,7 +142,7 @@ class Turn:
         self.requests_before = dict(sync._requests._open)
         self.main_before = sync._downloads.main  # the download of a peer's best chain
         # The running and the deferred downloads of single blocks that the engine wants.
-        self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.put_off)
+        self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.deferred)
         self.useful_answers_before = sync.useful_answers
         self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
         request_id = 0 if answer is None or self.is_unasked else answer.request
