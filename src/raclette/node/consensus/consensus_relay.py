@@ -145,10 +145,8 @@ class ConsensusRelay:
         if not carries_block(message):
             payload = self._port.engine.encode(message)
             item = keccak256(payload)
-            _cache_put(
-                self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX
-            )
-            _cache_put(self._statements_to_repeat, item, None, STATEMENTS_MAX)
+            _cache(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
+            _cache(self._statements_to_repeat, item, None, STATEMENTS_MAX)
             self._gossip.publish(Topic.BLOCKS, (item,), self._statement_senders.pop(item, None))
             return
         block_hash = message.header.hash
@@ -224,7 +222,7 @@ class ConsensusRelay:
         item = keccak256(self._port.engine.encode(statement))
         if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
-        _cache_put(self._statement_senders, item, peer, STATEMENTS_MAX)
+        _cache(self._statement_senders, item, peer, STATEMENTS_MAX)
         return True
 
     def _is_stale(self, header: Header) -> bool:
@@ -374,7 +372,7 @@ class ConsensusRelay:
         elif isinstance(step, Ready):
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
-            _cache_put(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
+            _cache(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
             self.has_assembled = True
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
@@ -386,7 +384,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _cache_put(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
+def _cache(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
     cache[key] = value
     if len(cache) > max_entries:
         cache.popitem(last=False)
