@@ -27,7 +27,7 @@ class Checkpoints:
         self.votes: dict[int, dict[int, CheckpointVote]] = {}
         self.kept_max = core.parameters.window // self.interval + 1
         # The highest known stable checkpoint above the last final block. It is applied once its block is final.
-        self.ahead: Certificate | None = None
+        self.pending_stable: Certificate | None = None
 
     def on_final(self, path: list[Header]) -> None:
         """Sign the checkpoints among these newly final blocks (oldest first)."""
@@ -43,8 +43,8 @@ class Checkpoints:
             # PBFT-30: sync has taken us beyond the high watermark. The block's commit certificate proves as much as a
             # stable checkpoint, so move the low watermark to the last multiple of K without one.
             core.raise_low(core.final.number - core.final.number % self.interval)
-        if self.ahead is not None:
-            self.learn(self.ahead)
+        if self.pending_stable is not None:
+            self.learn(self.pending_stable)
 
     def on_checkpoint(self, vote: CheckpointVote) -> None:
         """Process one CHECKPOINT."""
@@ -67,8 +67,8 @@ class Checkpoints:
         If all replicas crashed, the votes are lost: the watermarks would never advance, and voting would stop.
         """
         core = self.core
-        first = core.low - core.low % self.interval + self.interval
-        for height in range(first, core.final.number + 1, self.interval):
+        first_height = core.low - core.low % self.interval + self.interval
+        for height in range(first_height, core.final.number + 1, self.interval):
             header = core.chain.canonical(height)
             if core.me is not None and header is not None:
                 vote = core.own_checkpoint(height, header.hash, core.me)
@@ -88,9 +88,9 @@ class Checkpoints:
             return
         if certificate.height > core.final.number:
             # PBFT-30: a quorum is ahead of us. Catch up by fetching the block, its ancestors and their certificates.
-            if self.ahead is None or certificate.height > self.ahead.height:
-                self.ahead = certificate
-                # Fetch the block from the certificate's first signer.
+            if self.pending_stable is None or certificate.height > self.pending_stable.height:
+                self.pending_stable = certificate
+                # Fetch the block from the first signer. Each of `votes` is (replica number, signature).
                 core.want(certificate.block_hash, core.committee.ids[certificate.votes[0][0]])
             return
         own_vote = self.votes.get(core.me, {}).get(certificate.height) if core.me is not None else None
@@ -101,11 +101,11 @@ class Checkpoints:
         core.checkpoint = certificate
         core.persist(records.CHECKPOINT, records.encode_certificate(core.codec, certificate))
         core.raise_low(certificate.height)
-        if self.ahead is not None and self.ahead.height <= core.low:
-            self.ahead = None
+        if self.pending_stable is not None and self.pending_stable.height <= core.low:
+            self.pending_stable = None
         low = core.low
-        for votes, old in [(held, height) for held in self.votes.values() for height in held if height < low]:
-            del votes[old]
+        for votes, stale_height in [(held, height) for held in self.votes.values() for height in held if height < low]:
+            del votes[stale_height]
 
     def _record_vote(self, vote: CheckpointVote) -> bool:
         """Store the vote unless its sender has one at that height; return whether it is new and was retained."""

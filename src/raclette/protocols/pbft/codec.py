@@ -56,9 +56,9 @@ CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
 # The RLP prefix of a signature. 0x80 is RLP's offset for the length of a string.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
-# Most entries in the cache of decoded vote prefixes: enough for the blocks in flight.
+# Maximum entries in the cache of decoded vote prefixes: enough for the blocks in flight.
 ALIKE_MAX = 256
-# Most signatures in the cache of certificates whose blocks await import. With four validators, this covers the whole
+# Maximum signatures in the cache of certificates whose blocks await import. With four validators, this covers the whole
 # queue of blocks that sync has downloaded.
 AWAITED_VOTES_MAX = 16_384
 
@@ -70,7 +70,7 @@ _signed_fields = attrgetter(*Statement._fields)
 
 
 @lru_cache(maxsize=256)
-def _around_sender(fields: tuple[Any, ...], signature_size: int) -> tuple[bytes, bytes]:
+def _vote_template(fields: tuple[Any, ...], signature_size: int) -> tuple[bytes, bytes]:
     """Return the bytes of an encoded vote between kind and sender, and those between sender and signature.
 
     Both are the same for all votes with the statement `fields`, given that the sender's number takes one byte.
@@ -120,14 +120,14 @@ class Codec(Immutable):
         view_change_max = 2 * certificate_max + VOTE_BYTES_MAX
         # PBFT-52: kind byte -> (largest payload in bytes, decoder of its RLP items).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
-            PRE_PREPARE: (HEADER_BYTES_MAX + VOTE_BYTES_MAX, self._pre_prepare),
-            PREPARE: (VOTE_BYTES_MAX, self._prepare),
-            COMMIT: (VOTE_BYTES_MAX, self._commit),
-            CHECKPOINT: (VOTE_BYTES_MAX, self._checkpoint),
+            PRE_PREPARE: (HEADER_BYTES_MAX + VOTE_BYTES_MAX, self._decode_pre_prepare),
+            PREPARE: (VOTE_BYTES_MAX, self._decode_prepare),
+            COMMIT: (VOTE_BYTES_MAX, self._decode_commit),
+            CHECKPOINT: (VOTE_BYTES_MAX, self._decode_checkpoint),
             VIEW_CHANGE: (view_change_max, self._view_change),
-            NEW_VIEW: (committee.size * (view_change_max + 8) + VOTE_BYTES_MAX, self._new_view),
-            COMMITTED: ((window + 2) * (HEADER_BYTES_MAX + 4) + certificate_max, self._committed),
-            STATUS: (VOTE_BYTES_MAX, self._status),
+            NEW_VIEW: (committee.size * (view_change_max + 8) + VOTE_BYTES_MAX, self._decode_new_view),
+            COMMITTED: ((window + 2) * (HEADER_BYTES_MAX + 4) + certificate_max, self._decode_committed),
+            STATUS: (VOTE_BYTES_MAX, self._decode_status),
         }
 
     # --- to bytes -------------------------------------------------------------------------------------------------
@@ -137,7 +137,7 @@ class Codec(Immutable):
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
-            before_sender, after_sender = _around_sender(_signed_fields(message), len(signature))
+            before_sender, after_sender = _vote_template(_signed_fields(message), len(signature))
             return bytes((kind,)) + before_sender + _encode_number(number) + after_sender + signature
         if isinstance(message, PrePrepare):
             # A statement has `ITEMS` RLP items. The short form (`SHORT_ITEMS`) omits height and hash, which the header
@@ -219,9 +219,9 @@ class Codec(Immutable):
         items = as_list(item)
         if not items:
             return None
-        *signed, signers, signatures = expect(items, ITEMS + 2)
+        *statement_items, signers, signatures = expect(items, ITEMS + 2)
         votes = self._votes(signers, signatures)
-        return Certificate(Statement.decode(signed), votes)
+        return Certificate(Statement.decode(statement_items), votes)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
@@ -256,11 +256,11 @@ class Codec(Immutable):
         if len(certificate) > size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {size_max}")
         try:
-            *short, signers, signatures, chain = rlp.decode_list(certificate, SHORT_ITEMS + 3)
+            *short_statement, signers, signatures, header_items = rlp.decode_list(certificate, SHORT_ITEMS + 3)
             votes = self._votes(signers, signatures)
-            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
+            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(header_items))
             top = descendants[-1] if descendants else header
-            statement = Statement.decode_short(short, top)
+            statement = Statement.decode_short(short_statement, top)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
         claims = self.committee.claims(self.committee.commit_digest(statement), votes)
@@ -274,12 +274,12 @@ class Codec(Immutable):
             is_nested, view_start, view_end = rlp.header_at(certificate, start, end)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
-        if not is_list or is_nested or view_end - view_start > 8:
+        if not is_list or is_nested or view_end - view_start > 8:  # a view has at most 64 bits
             raise InvalidCertificate("certificate-view", "does not begin with a view")
         return int.from_bytes(certificate[view_start:view_end], "big")
 
     def _votes(self, signers: Item, signatures: Item) -> tuple[tuple[int, bytes], ...]:
-        # PBFT-4: a quorum of distinct replicas, or it is not a certificate.
+        # PBFT-4: this raises DecodeError unless the signers are a quorum of distinct replicas.
         return decode_votes(self.committee, signers, signatures)
 
     def _sender(self, item: Item) -> int:
@@ -288,20 +288,20 @@ class Codec(Immutable):
     def _claim(self, sender: int, digest: bytes, signature: Item) -> Claim:
         return Claim(self.committee.ids[sender], digest, as_bytes(signature, SIGNATURE_BYTES))
 
-    def _prepare(self, items: list[Item]) -> Prepare:
-        statement, sender, signature = self._vote(items)
+    def _decode_prepare(self, items: list[Item]) -> Prepare:
+        statement, sender, signature = self._decode_vote_fields(items)
         return Prepare(*statement, sender, self._claim(sender, self.committee.prepare_digest(statement), signature))
 
-    def _commit(self, items: list[Item]) -> Commit:
-        statement, sender, signature = self._vote(items)
+    def _decode_commit(self, items: list[Item]) -> Commit:
+        statement, sender, signature = self._decode_vote_fields(items)
         return Commit(*statement, sender, self._claim(sender, self.committee.commit_digest(statement), signature))
 
-    def _vote(self, items: list[Item]) -> tuple[Statement, int, Item]:
+    def _decode_vote_fields(self, items: list[Item]) -> tuple[Statement, int, Item]:
         """Return the statement, the sender's number and the signature item of a PREPARE or COMMIT."""
-        *signed, sender, signature = expect(items, ITEMS + 2)
-        return Statement.decode(signed), self._sender(sender), signature
+        *statement_items, sender, signature = expect(items, ITEMS + 2)
+        return Statement.decode(statement_items), self._sender(sender), signature
 
-    def _pre_prepare(self, items: list[Item]) -> PrePrepare:
+    def _decode_pre_prepare(self, items: list[Item]) -> PrePrepare:
         *short, header_item, signature = expect(items, SHORT_ITEMS + 2)
         header = read_header(as_bytes(header_item))
         statement = Statement.decode_short(short, header)
@@ -310,7 +310,7 @@ class Codec(Immutable):
         claim = self._claim(sender, self.committee.prepare_digest(statement), signature)
         return PrePrepare.of(Prepare(*statement, sender, claim), header)
 
-    def _checkpoint(self, items: list[Item]) -> CheckpointVote:
+    def _decode_checkpoint(self, items: list[Item]) -> CheckpointVote:
         height_item, hash_item, sender_item, signature = expect(items, 4)
         height, block_hash, sender = u64(height_item), as_bytes(hash_item, 32), self._sender(sender_item)
         digest = self.committee.checkpoint_digest(height, block_hash)
@@ -347,7 +347,7 @@ class Codec(Immutable):
             proof += committee.claims(committee.prepare_digest(prepared.statement), prepared.votes)
         return ViewChange(view, checkpoint, prepared, sender, claim, tuple(proof))
 
-    def _new_view(self, items: list[Item]) -> NewView:
+    def _decode_new_view(self, items: list[Item]) -> NewView:
         view_item, changes_item, signature = expect(items, 3)
         changes = tuple(self._view_change(as_list(item)) for item in as_list(changes_item))
         return self.make_new_view(u64(view_item), changes, as_bytes(signature, SIGNATURE_BYTES))
@@ -360,10 +360,10 @@ class Codec(Immutable):
         proof = dict.fromkeys((claim, *(inner for change in changes for inner in change.proof)))
         return NewView(view, changes, sender, claim, tuple(proof))
 
-    def _committed(self, items: list[Item]) -> Committed:
+    def _decode_committed(self, items: list[Item]) -> Committed:
         return Committed(*read_decided(items, self.finality_claims))
 
-    def _status(self, items: list[Item]) -> Status:
+    def _decode_status(self, items: list[Item]) -> Status:
         view, active, final, tip, low = (u64(item) for item in expect(items, 5))
         if active > 1:
             raise DecodeError("pbft-status", f"active is {active}")

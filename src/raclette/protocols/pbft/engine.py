@@ -75,7 +75,7 @@ class PbftEngine(DecidingEngine):
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
         # Whether transactions are known to wait.
-        self._pending = False
+        self._has_pending = False
         # Whether the batch timer fired in the current event.
         self._batch_due = False
         self._handlers: dict[type, Handler] = {
@@ -106,7 +106,7 @@ class PbftEngine(DecidingEngine):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
             # A `patient` event is excluded: it says that it is too early to suspect the primary.
-            self._pending = core.chain.has_pending(core.final)
+            self._has_pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
         elif isinstance(event, Started):
@@ -121,8 +121,8 @@ class PbftEngine(DecidingEngine):
             self.ordering.propose(self._batch_due)
         self._batch_due = False
         # PBFT-59 exempts synced blocks: no transaction may have been waiting when they were made.
-        left_out = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
-        self._set_timers(left_out=left_out, leads=leads)
+        censored = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
+        self._set_timers(censored=censored, leads=leads)
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
@@ -151,11 +151,11 @@ class PbftEngine(DecidingEngine):
         checkpoint_votes = [vote for vote in votes if isinstance(vote, CheckpointVote)]
         for vote in phase_votes:
             self.ordering.on_vote(vote)
-        self._note_beyond(phase_votes)
-        self._note_beyond(checkpoint_votes)
+        self._note_above_window(phase_votes)
+        self._note_above_window(checkpoint_votes)
         self.checkpoints.on_checkpoints(checkpoint_votes)
 
-    def _note_beyond(self, votes: Iterable[Vote | CheckpointVote]) -> None:
+    def _note_above_window(self, votes: Iterable[Vote | CheckpointVote]) -> None:
         """Report votes above the high watermark to recovery, since they suggest that this replica lags (PBFT-45)."""
         high = self.core.high
         for vote in votes:
@@ -197,9 +197,9 @@ class PbftEngine(DecidingEngine):
         elif name == timers.BATCH:
             self._batch_due = True
         elif name == timers.REPEAT:
-            self.recovery.on_tick(unsettled=self._is_unsettled())
+            self.recovery.on_tick(unsettled=self._is_waiting())
 
-    def _is_unsettled(self) -> bool:
+    def _is_waiting(self) -> bool:
         """Return whether a lost message could be blocking progress."""
         core = self.core
         return (
@@ -213,19 +213,20 @@ class PbftEngine(DecidingEngine):
 
     def _is_work_waiting(self) -> bool:
         """Return whether transactions, the idle interval (PBFT-57) or an enclosing engine (PBFT-73) need a block."""
-        return self._pending or self.core.frame.wanted(self.core.final)
+        return self._has_pending or self.core.frame.wanted(self.core.final)
 
     def _has_block_in_progress(self) -> bool:
         """Return whether the primary has a block in progress. Votes of single backups do not count."""
         core = self.core
-        final = core.final.number
+        final_height = core.final.number
+        # Look for a block above the final one: the view's base, the tip, one that we voted for, or a buffered proposal.
         return (
-            core.base_height > final
-            or (core.tip is not None and core.tip.number > final)
-            or max(core.voted or (0,)) > final
+            core.base_height > final_height
+            or (core.tip is not None and core.tip.number > final_height)
+            or max(core.voted or (0,)) > final_height
             or (
-                max(core.slots or (0,)) > final
-                and any(slot.proposal is not None and height > final for height, slot in core.slots.items())
+                max(core.slots or (0,)) > final_height
+                and any(slot.proposal is not None and height > final_height for height, slot in core.slots.items())
             )
         )
 
@@ -238,18 +239,19 @@ class PbftEngine(DecidingEngine):
     def _omits_mark(self) -> bool:
         """Return whether the last final block is unmarked and the enclosing engine wants a marked one (PBFT-73)."""
         final, frame = self.core.final, self.core.frame
+        # The chained comparison says that the final block is unmarked, and that the next block would be marked.
         return frame.wanted(final) and (final.mix_hash, final.nonce) == UNMARKED != frame.mark(final, self.core.now)
 
-    def _set_timers(self, *, left_out: bool, leads: bool) -> None:
+    def _set_timers(self, *, censored: bool, leads: bool) -> None:
         """Update the timers at the end of an event.
 
-        `left_out` says that the event finalised an empty block although transactions wait. `leads` says that this
+        `censored` says that the event finalised an empty block although transactions wait. `leads` says that this
         replica was the primary when the event reached the proposal step.
         """
         core = self.core
         if core.progressed:
             # The chain sends `Pending` again after adopting the block if transactions remain.
-            self._pending = left_out
+            self._has_pending = censored
             self.timers.on_progress()
         if core.gave_up:
             self.timers.on_view_change()
@@ -257,7 +259,7 @@ class PbftEngine(DecidingEngine):
             view_needed = False
         elif core.active:
             # PBFT-54: the view timer runs only while there is something to order.
-            view_needed = self._pending or self._has_block_in_progress() or self._is_work_waiting()
+            view_needed = self._has_pending or self._has_block_in_progress() or self._is_work_waiting()
         else:
             # PBFT-36: during a view change, the timer runs only once a quorum has left the old view.
             view_needed = self.view_changing.is_quorum_waiting
@@ -266,7 +268,7 @@ class PbftEngine(DecidingEngine):
             batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
             # A block that omits waiting transactions or a wanted mark earns the primary no more time (PBFT-59,
             # PBFT-73).
-            restart_view=(core.progressed and not left_out and not self._omits_mark()) or core.entered_view,
+            restart_view=(core.progressed and not censored and not self._omits_mark()) or core.entered_view,
         )
 
     # --- queries --------------------------------------------------------------------------------------------------

@@ -39,7 +39,7 @@ class Finality:
         if header is None:
             if self.missing is None or statement.height > self.missing.height:
                 self.missing = commits
-            # Fetch the block from the certificate's first signer.
+            # Fetch the block from the first signer. Each of `votes` is (replica number, signature).
             self.core.want(statement.block_hash, self.core.committee.ids[votes[0][0]])
             return
         # The COMMITs name the block itself and are verified, so the proof has no descendants and no claims to verify.
@@ -84,10 +84,10 @@ class Finality:
                 # The block does not descend from our last final block.
                 self.conflicts += 1
                 return
-            # PBFT-25: oldest first, each with its own proof.
+            # PBFT-25: finalise the oldest block first. Each gets its own proof, with the headers above it.
             for index, path_header in enumerate(path):
                 self._finalize_one(path_header, (*path[index + 1 :], *proof.descendants), proof)
-            self._settle(header, path)
+            self._on_new_final(header, path)
         self._follow_view(header, proof)
 
     def overtaken(self) -> None:
@@ -97,11 +97,11 @@ class Finality:
             return
         # If the block is on another branch, pass an empty path, so that no CHECKPOINT is signed: this replica may have
         # signed others for the same heights.
-        self._settle(final, core.path_from_final(final) or [])
+        self._on_new_final(final, core.path_from_final(final) or [])
         if core.me is not None and self._tip_is_stale():
             core.tip = final if core.base_height <= final.number else None
 
-    def _settle(self, final: Header, path: list[Header]) -> None:
+    def _on_new_final(self, final: Header, path: list[Header]) -> None:
         """Advance to the new final block and drop the state of the blocks on `path` (oldest first)."""
         core = self.core
         core.final = final
@@ -109,7 +109,7 @@ class Finality:
         core.progressed = True
         core.forget_bodies(final.number)
         for header in path:
-            core.wanted.pop(header.hash, None)
+            core.wanted.pop(header.hash, None)  # cancel any request for this block
         if self.missing is not None and self.missing.height <= core.final.number:
             self.missing = None
         self.checkpoints.on_final(path)

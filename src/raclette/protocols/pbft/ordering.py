@@ -29,8 +29,8 @@ from raclette.protocols.pbft.quorum import Certificate
 # Proposals are buffered up to this many times `pipeline` heights above the last final block: once for blocks in flight,
 # once for proposals that arrive before their NEW-VIEW or base, and once in case our COMMITs arrive late. Higher blocks
 # are fetched later.
-PROPOSALS_KEPT = 3
-# Accusations remembered so that each is made once; a forgotten one is only repeated.
+BUFFERED_PIPELINES = 3
+# How many accusations are remembered to avoid duplicates. Forgetting one is harmless: it may just be made again.
 ACCUSED_MAX = 1_024
 _HEIGHT = attrgetter("number")
 
@@ -58,7 +58,7 @@ class Ordering:
             return
         if message.view != core.view or message.block is None or (core.tip is not None and height <= core.tip.number):
             return
-        if not core.final.number < height <= core.final.number + PROPOSALS_KEPT * core.parameters.pipeline:
+        if not core.final.number < height <= core.final.number + BUFFERED_PIPELINES * core.parameters.pipeline:
             return
         slot = core.slot(height)
         # PBFT-10: the first proposal of a view for a height is the only one.
@@ -115,7 +115,7 @@ class Ordering:
         self.accused[position] = None
         if len(self.accused) > ACCUSED_MAX:
             del self.accused[next(iter(self.accused))]
-        # PBFT-50: both signed statements, as one proof.
+        # PBFT-50: the evidence consists of both signed votes.
         self.core.accuse(later.sender, f"equivocation-{later.kind}", encode_evidence(earlier, later))
 
     # --- acting ---------------------------------------------------------------------------------------------------
@@ -165,14 +165,14 @@ class Ordering:
         if slot is None or slot.proposal is None or slot.proposal.view != core.view or slot.refused_view == core.view:
             return False
         header, block = slot.proposal.header, slot.proposal.block
-        # PBFT-11: never two PREPAREs for one (view, height), restarts included.
+        # PBFT-11: never prepare two different blocks for one (view, height), even across a restart.
         if block is None or core.voted.get(height, header.hash) != header.hash:
             slot.proposal = None
             return False
         try:
             reason = self._refusal(core.tip, slot.proposal.sender, header, block)
         except NotYet:
-            # PBFT-18, PBFT-58, PBFT-71: not a fault; keep the proposal and check it again at the next event.
+            # PBFT-18, PBFT-58, PBFT-71: the proposal may become valid, so keep it and check it at the next event.
             return False
         slot.proposal = None
         if reason:
@@ -227,6 +227,7 @@ class Ordering:
         slot, block_hash = core.slots.get(height), core.voted.get(height)
         if slot is None or block_hash is None or not core.active or slot.committed_view == core.view:
             return
+        # `weigh` sums voting weights. First count all PREPAREs, which is cheap; then only those for our block.
         if committee.weigh(slot.prepares) < committee.quorum:
             return
         statement = core.statement(core.view, height, block_hash)
@@ -285,14 +286,14 @@ class Ordering:
         if self.in_flight and not (batch_due and self.in_flight < core.parameters.pipeline):
             return
         height = tip.number + 1
-        # PBFT-17: within the watermarks, and never twice for a height of this view.
+        # PBFT-17: propose only between the watermarks, and only once for each height in a view.
         if not core.in_window(height) or height in core.voted:
             return
         if not core.chain.has_pending(tip) and not core.frame.wanted(tip):
             return
         # This sets the timestamp (PBFT-18) and the header fields that `core.frame` supplies (PBFT-72).
         block = build_block(core, tip, core.node_id)
-        if not core.is_worth(block):
+        if not core.is_worth(block):  # the block is empty, and `core.frame` does not allow that
             return
         prepare = self._cast(core.me, block.header)
         core.tip = block.header

@@ -19,12 +19,12 @@ from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepar
 
 
 @lru_cache(maxsize=16)
-def _in_view(view: int) -> LockPromise:
+def _view_lock(view: int) -> LockPromise:
     """Return the lock of a replica that has entered `view`. View 0 has no record, so its rank is all zeros."""
     return LockPromise("view", (view, 1 if view else 0))
 
 
-def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+def _promises_in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     """Return the promises in a stored record, read from its leading RLP strings (records.py has the layouts)."""
     if key.startswith(records.VOTE):
         view, height, block_hash = first_strings(value, 3)
@@ -38,27 +38,27 @@ def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
     if key == records.VIEW:
         number = int.from_bytes(first_strings(value, 1)[0])
         # The record ends with the signature of its NEW-VIEW.
-        return _in_view(number), VotePromise("new-view", (number,), value[-SIGNATURE_BYTES:])
+        return _view_lock(number), VotePromise("new-view", (number,), value[-SIGNATURE_BYTES:])
     return ()
 
 
-def _in_message(message: Message) -> Sequence[Promise]:
+def _promises_in_message(message: Message) -> Sequence[Promise]:
     """Return the promises that must be on disk before this replica sends the message."""
     if isinstance(message, Prepare):
-        return _in_view(message.view), VotePromise("vote", (message.view, message.height), message.block_hash)
+        return _view_lock(message.view), VotePromise("vote", (message.view, message.height), message.block_hash)
     if isinstance(message, Commit):
         slot = message.view, message.height
         # Only the highest prepared certificate is stored, and it may be for a later block than this COMMIT.
         prepared = LockPromise("prepared", slot, or_higher=True)
-        return _in_view(message.view), VotePromise("vote", slot, message.block_hash), prepared
+        return _view_lock(message.view), VotePromise("vote", slot, message.block_hash), prepared
     if isinstance(message, PrePrepare):
-        return _in_view(message.view), VotePromise("vote", (message.view, message.header.number), message.header.hash)
+        return _view_lock(message.view), VotePromise("vote", (message.view, message.header.number), message.header.hash)
     if isinstance(message, ViewChange):
         rank = (0, 0) if message.prepared is None else (message.prepared.view, message.prepared.height)
         return LockPromise("view", (message.view, 0)), LockPromise("prepared", rank)
     if isinstance(message, NewView):
-        return _in_view(message.view), VotePromise("new-view", (message.view,), message.claim.signature)
+        return _view_lock(message.view), VotePromise("new-view", (message.view,), message.claim.signature)
     return ()
 
 
-READER = PromiseReader(_in_record, _in_message)
+READER = PromiseReader(_promises_in_record, _promises_in_message)

@@ -18,9 +18,9 @@ from raclette.protocols.pbft.records import Restored
 from raclette.protocols.retransmission import StatusBackoff, StatusResponder
 
 # One answer repeats our votes for at most this many times `pipeline` heights; `pipeline` limits the blocks in flight.
-HELP_PIPELINES = 2
+RESENT_PIPELINES = 2
 # CHECKPOINTs repeated in one answer.
-HELP_CHECKPOINTS = 4
+RESENT_CHECKPOINTS = 4
 # Ticks between the statuses of an idle replica.
 IDLE_TICKS = 8
 
@@ -35,11 +35,11 @@ class Recovery(StatusResponder[Status]):
         self.finality = finality
         self.checkpoints = checkpoints
         # Replica number -> the highest height that it has voted on above our high watermark.
-        self._beyond: dict[int, int] = {}
+        self._heights_ahead: dict[int, int] = {}
         self._backoff = StatusBackoff(IDLE_TICKS)
         # The final height at the previous tick, and the time (ns) of our last STATUS broadcast.
         self._final_at_tick = -1
-        self._status_sent = -period
+        self._status_sent_at = -period
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
@@ -70,17 +70,20 @@ class Recovery(StatusResponder[Status]):
 
     def send_status(self) -> None:
         """Broadcast this replica's STATUS."""
-        self._status_sent = self.core.now
+        self._status_sent_at = self.core.now
         self.core.broadcast(self.status())
 
     def note_beyond(self, sender: int, height: int) -> None:
-        """Record a vote beyond the window; send STATUS once f+1 replicas, hence an honest one, are there (PBFT-45)."""
+        """Record a vote above the high watermark, and send STATUS once f+1 replicas have voted there (PBFT-45).
+
+        At least one of them is honest, so this replica has fallen behind.
+        """
         core = self.core
         if sender == core.me:
             return
-        self._beyond[sender] = max(height, self._beyond.get(sender, 0))
-        ahead = [replica for replica, highest in self._beyond.items() if highest > core.high]
-        waited = core.now - self._status_sent
+        self._heights_ahead[sender] = max(height, self._heights_ahead.get(sender, 0))
+        ahead = [replica for replica, highest in self._heights_ahead.items() if highest > core.high]
+        waited = core.now - self._status_sent_at
         # Rate limit: wait for half of `pause`, the current number of ticks between the statuses of a stalled replica.
         if core.committee.weigh(ahead) > core.committee.faults and waited >= self._backoff.pause * self.period // 2:
             self.send_status()
@@ -104,7 +107,7 @@ class Recovery(StatusResponder[Status]):
                 answers.append(committed)
         if status.view <= core.view and core.active and core.voted:
             answers += self._votes_above(status, me)
-        answers += self.checkpoints.own_votes_above(status.low)[:HELP_CHECKPOINTS]
+        answers += self.checkpoints.own_votes_above(status.low)[:RESENT_CHECKPOINTS]
         if status.view > core.view or status.final > core.final.number:
             # The peer is ahead: our own status makes it send what we lack.
             answers.append(self.status())
@@ -115,7 +118,7 @@ class Recovery(StatusResponder[Status]):
         core = self.core
         heights = sorted(height for height in core.voted if height > status.final)
         answers: list[PbftMessage] = []
-        for height in heights[: HELP_PIPELINES * core.parameters.pipeline]:
+        for height in heights[: RESENT_PIPELINES * core.parameters.pipeline]:
             slot = core.slots.get(height)
             prepare = slot.prepares.get(me) if slot is not None else None
             if slot is None or prepare is None or prepare.view != core.view:

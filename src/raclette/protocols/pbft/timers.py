@@ -21,7 +21,7 @@ REPEAT = "repeat"
 REPEATS_PER_TIMEOUT = 4
 # While a block is in flight, the primary looks for new transactions each time the batch timer fires. This minimum
 # prevents a busy loop with `batch_delay_ms` 0.
-BATCH_LEAST_MS = 1
+BATCH_DELAY_MIN_MS = 1
 
 
 class Timers:
@@ -117,7 +117,7 @@ class Timers:
             core.emit(SetTimer(VIEW, timeout))
             self._timed_view, self._view_timing = view_state, (core.now, timeout)
         if batch_needed and not self._batch_runs:
-            core.emit(SetTimer(BATCH, max(BATCH_LEAST_MS, core.parameters.batch_delay_ms) * MILLISECOND))
+            core.emit(SetTimer(BATCH, max(BATCH_DELAY_MIN_MS, core.parameters.batch_delay_ms) * MILLISECOND))
             self._batch_runs = True
         if not self._repeat_runs:
             core.emit(SetTimer(REPEAT, self.repeat_period))

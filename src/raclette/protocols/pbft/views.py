@@ -26,10 +26,10 @@ class Base(NamedTuple):
     holder: int | None
 
 
-def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
-    """Return the prepared block of highest (view, height) (PBFT-32), but none below `first` (PBFT-77).
+def choose_base(view_changes: Iterable[ViewChange], final: Header) -> Base:
+    """Return the prepared block of highest (view, height) (PBFT-32), or `final` if that is higher (PBFT-77).
 
-    `first` is the caller's last final block. Castro & Liskov 1999, 4.4: "the one with the highest view number". Within
+    `final` is the caller's last final block. Castro & Liskov 1999, 4.4: "the one with the highest view number". Within
     a view, the higher block covers the lower.
     """
     best = None
@@ -37,8 +37,8 @@ def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
     for change in view_changes:
         if change.prepared is not None and (best is None or change.prepared.rank > best.rank):
             best, holder = change.prepared, change.sender
-    if best is None or best.height < first.number:
-        return Base(first.number, first.hash, holder=None)
+    if best is None or best.height < final.number:
+        return Base(final.number, final.hash, holder=None)
     return Base(best.height, best.block_hash, holder)
 
 

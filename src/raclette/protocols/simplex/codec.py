@@ -66,13 +66,13 @@ class Codec(Immutable):
         proposal_max = HEADER_BYTES_MAX + VOTE_BYTES_MAX + PROOFS_MAX * certificate_max
         # SIM-52: kind byte -> (maximum payload in bytes, decoder).
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
-            PROPOSAL: (proposal_max, self._proposal),
-            VOTE: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.NOTARIZED, items)),
-            DUMMY: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.DUMMY, items)),
-            FINALIZE: (VOTE_BYTES_MAX, lambda items: self._vote(Phase.FINALIZED, items)),
-            NOTARIZED: (certificate_max, self._notarized),
-            FINALIZED: (HEADER_BYTES_MAX + self._finality_max, self._finalized),
-            STATUS: (VOTE_BYTES_MAX, self._status),
+            PROPOSAL: (proposal_max, self._decode_proposal),
+            VOTE: (VOTE_BYTES_MAX, lambda items: self._decode_vote(Phase.NOTARIZED, items)),
+            DUMMY: (VOTE_BYTES_MAX, lambda items: self._decode_vote(Phase.DUMMY, items)),
+            FINALIZE: (VOTE_BYTES_MAX, lambda items: self._decode_vote(Phase.FINALIZED, items)),
+            NOTARIZED: (certificate_max, self._decode_notarized),
+            FINALIZED: (HEADER_BYTES_MAX + self._finality_max, self._decode_finalized),
+            STATUS: (VOTE_BYTES_MAX, self._decode_status),
         }
 
     # --- to bytes -------------------------------------------------------------------------------------------------
@@ -158,7 +158,7 @@ class Codec(Immutable):
     def _claim(self, sender: int, digest: bytes, signature: Item) -> Claim:
         return Claim(self.committee.ids[sender], digest, as_bytes(signature, SIGNATURE_BYTES))
 
-    def _vote(self, phase: Phase, items: list[Item]) -> Vote:
+    def _decode_vote(self, phase: Phase, items: list[Item]) -> Vote:
         """Decode [iteration, sender's number, signature, block hash]; a DUMMY has no hash."""
         expect(items, 3 if phase is Phase.DUMMY else 4)
         iteration, sender = u64(items[0]), decode_sender(self.committee, items[1])
@@ -166,16 +166,16 @@ class Codec(Immutable):
         claim = self._claim(sender, self.committee.digest(phase, iteration, block_hash), items[2])
         return make_vote(phase, iteration, block_hash, sender, claim)
 
-    def _proposal(self, items: list[Item]) -> Proposal:
+    def _decode_proposal(self, items: list[Item]) -> Proposal:
         header_item, signature, certificates_item = expect(items, 3)
         header = Header.decode(as_bytes(header_item))
         if len(header.extra_data) != EXTRA_BYTES or not iteration_of(header, self.start):
             raise DecodeError("proposal-extra", "extra data is not a node id and an iteration")
-        listed = as_list(certificates_item)
-        if len(listed) > PROOFS_MAX:
-            raise DecodeError("proposal-proofs", f"{len(listed)} certificates, at most {PROOFS_MAX}")
+        encoded = as_list(certificates_item)
+        if len(encoded) > PROOFS_MAX:
+            raise DecodeError("proposal-proofs", f"{len(encoded)} certificates, at most {PROOFS_MAX}")
         return self.make_proposal(
-            header, as_bytes(signature, SIGNATURE_BYTES), tuple(self.decode_certificate(item) for item in listed)
+            header, as_bytes(signature, SIGNATURE_BYTES), tuple(self.decode_certificate(item) for item in encoded)
         )
 
     def make_proposal(self, header: Header, signature: bytes, certificates: tuple[Certificate, ...]) -> Proposal:
@@ -189,18 +189,18 @@ class Codec(Immutable):
             proof += self.claims_of(certificate)
         return Proposal(header, sender, claim, certificates, tuple(proof))
 
-    def _notarized(self, items: list[Item]) -> Notarized:
+    def _decode_notarized(self, items: list[Item]) -> Notarized:
         return self.make_notarized(self.decode_certificate(items))
 
     def make_notarized(self, certificate: Certificate) -> Notarized:
         """Wrap a certificate in a message with its claims."""
         return Notarized(certificate, self.claims_of(certificate))
 
-    def _finalized(self, items: list[Item]) -> Finalized:
+    def _decode_finalized(self, items: list[Item]) -> Finalized:
         # `read_decided` returns the header, its encoded certificate, and that certificate's claims.
         return Finalized(*read_decided(items, self.finality_claims))
 
-    def _status(self, items: list[Item]) -> Status:
+    def _decode_status(self, items: list[Item]) -> Status:
         iteration, final, gap = (u64(item) for item in expect(items, 3))
         return Status(iteration, final, gap)
 

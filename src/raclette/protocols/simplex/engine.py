@@ -60,7 +60,7 @@ class SimplexEngine(DecidingEngine):
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
         # Whether transactions are known to wait.
-        self._pending = False
+        self._has_pending = False
         self._handlers: dict[type, Handler] = {
             **dict.fromkeys(VOTES.values(), self._on_vote),
             Proposal: IgnorePeer(self._on_proposal),
@@ -75,21 +75,21 @@ class SimplexEngine(DecidingEngine):
         """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
-        # `progressed` is set if a block becomes final in this event. `overtaken` adopts any block that the enclosing
-        # engine has finalised without us.
+        # `progressed` is set if a block becomes final in this event.
         core.progressed = False
+        # The enclosing engine may have finalised a block without us.
         self.finality.overtaken()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
         elif isinstance(event, Gathered):
             for vote in event.votes:
                 # SIM-8: record each vote as if it arrived singly, and act on them once.
-                self._on_message(b"", vote)
+                self._on_message(peer=b"", message=vote)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
             # A `patient` event only lets the leader propose; it is too early to start the timeout.
-            self._pending = core.chain.has_pending(core.final)
+            self._has_pending = core.chain.has_pending(core.final)
         elif isinstance(event, BlockReceived):
             self.finality.on_block(event.block, event.certificate)
         elif isinstance(event, Started):
@@ -125,29 +125,28 @@ class SimplexEngine(DecidingEngine):
         if name == timers.ITERATION:
             self.voting.time_out()
         elif name == timers.REPEAT:
-            self.recovery.on_tick(unsettled=self._is_unsettled())
+            self.recovery.on_tick(unsettled=self._is_waiting())
 
     @property
-    def _is_unfinal(self) -> bool:
+    def _awaits_finality(self) -> bool:
         """Whether a notarized block waits for finality, or a finalized block is still being fetched."""
         return bool(self.core.notarized) or self.finality.missing is not None
 
     def _is_work_waiting(self) -> bool:
         """Return whether transactions, the idle interval (SIM-57) or an enclosing engine (SIM-73) need a block."""
-        return self._pending or self.core.frame.wanted(self.core.final)
+        return self._has_pending or self.core.frame.wanted(self.core.final)
 
     def _has_work(self) -> bool:
         """Return whether the iteration timer should run (SIM-54). DUMMY votes of only f seats do not suffice."""
         core, voting = self.core, self.voting
         return (
             self._is_work_waiting()
-            or self._is_unfinal
+            or self._awaits_finality
             or voting.has_proposal()
-            # `impatient` counts the seats that have voted DUMMY in this iteration.
             or voting.impatient() > core.committee.faults
         )
 
-    def _is_unsettled(self) -> bool:
+    def _is_waiting(self) -> bool:
         """Return whether a lost message could be blocking progress."""
         core = self.core
         # Besides work: we have voted DUMMY, a block request is open, or an unfinalised iteration has votes.
@@ -157,18 +156,18 @@ class SimplexEngine(DecidingEngine):
         core = self.core
         if core.progressed:
             # The chain sends `Pending` again after adopting the block if transactions remain.
-            self._pending = False
+            self._has_pending = False
             self.timers.on_progress()
-        active = core.me is not None and self._has_work()
-        # `patience` runs the iteration's timeout. `fill` runs the leader's wait before it proposes an empty block, and
-        # `fills_first` lengthens the timeout by that wait.
+        has_work = core.me is not None and self._has_work()
+        # The fill timer is the leader's wait before it proposes an empty block. `fills_first` lengthens the iteration's
+        # timeout by that wait.
         self.timers.update(
-            patience=active and not core.promises.dummied,
+            patience=has_work and not core.promises.dummied,
             fills_first=not self._is_work_waiting(),
-            fill=active
+            fill=has_work
             and core.is_leader
             and not core.promises.voted
-            and self._is_unfinal
+            and self._awaits_finality
             and self.timers.filled_up != core.iteration,
         )
 
@@ -184,9 +183,9 @@ class SimplexEngine(DecidingEngine):
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
         committee = self.core.committee
         check_follows(header, parent)
-        iteration, before = self.core.iteration_of(header), self.core.iteration_of(parent)
-        if iteration <= before:
-            raise InvalidHeader("header-iteration", f"{iteration} after {before}")
+        iteration, parent_iteration = self.core.iteration_of(header), self.core.iteration_of(parent)
+        if iteration <= parent_iteration:
+            raise InvalidHeader("header-iteration", f"{iteration} after {parent_iteration}")
         if header.extra_data != extra_data(committee.ids[committee.leader(iteration)], iteration):
             raise InvalidHeader("header-proposer", "extra data does not name the leader of its iteration")
         self.core.frame.check(header, parent, now)
@@ -217,9 +216,9 @@ class SimplexEngine(DecidingEngine):
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may batch this vote with equal ones (SIM-8); None for no vote or unequal weights.
 
-        `acts_at` are the counts at which the engine must see the batch. Votes beyond a quorum are useless (`spent_from`
-        0). A block's iteration is at least its height above the starting block, so the votes of iteration h are useless
-        once h blocks are final.
+        The host delivers the batch when its size reaches one of `acts_at`, and a proposal at once (`alone`).
+        `spent_from=0` lets it drop the votes beyond a quorum at any height. It may drop all votes of iteration h once
+        h blocks are final (`useless_from`), since a block's iteration is at least its height above the starting block.
         """
         committee = self.core.committee
         vote = message.vote if isinstance(message, Proposal) else message

@@ -57,11 +57,11 @@ def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]
         if (phase is Phase.DUMMY) != (block_hash == DUMMY_HASH):
             raise DecodeError("evidence", "a dummy block has no hash, others have one")
         statements.append((phase, block_hash, as_bytes(items[offset + 2], SIGNATURE_BYTES)))
-    (first, first_hash, first_sign), (second, second_hash, second_sign) = statements
-    if not contradicts(first, first_hash, second, second_hash):
+    (first_phase, first_hash, first_signature), (second_phase, second_hash, second_signature) = statements
+    if not contradicts(first_phase, first_hash, second_phase, second_hash):
         raise DecodeError("evidence", "does not show a contradiction")
     author = committee.ids[sender]
     return (
-        Claim(author, committee.digest(first, iteration, first_hash), first_sign),
-        Claim(author, committee.digest(second, iteration, second_hash), second_sign),
+        Claim(author, committee.digest(first_phase, iteration, first_hash), first_signature),
+        Claim(author, committee.digest(second_phase, iteration, second_hash), second_signature),
     )

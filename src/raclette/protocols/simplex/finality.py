@@ -77,7 +77,7 @@ class Finality:
             # The block does not descend from our last final block.
             self.conflicts += 1
             return
-        # SIM-25: oldest first, each with its own proof.
+        # SIM-25: finalise the oldest block first. Each gets its own proof, with the headers above it.
         for index, ancestor in enumerate(path):
             self._finalize_one(ancestor, (*path[index + 1 :], *proof.descendants), proof)
         core.final, core.final_iteration = header, core.iteration_of(header)

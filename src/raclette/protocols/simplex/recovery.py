@@ -18,10 +18,10 @@ from raclette.protocols.simplex.records import Restored
 from raclette.protocols.simplex.statements import DUMMY_HASH, Phase
 from raclette.protocols.simplex.voting import Voting, own_votes
 
-# One answer has the certificates of up to `HELP_CERTIFICATES` iterations, and our votes of the current iteration and
-# the `HELP_VOTES` before it.
-HELP_CERTIFICATES = 32
-HELP_VOTES = 8
+# One answer has the certificates of up to `RESENT_CERTIFICATES` iterations, and our votes of the current iteration and
+# the `RESENT_VOTES` before it.
+RESENT_CERTIFICATES = 32
+RESENT_VOTES = 8
 # Ticks between the statuses of an idle replica.
 IDLE_TICKS = 16
 
@@ -40,7 +40,7 @@ class Recovery(StatusResponder[Status]):
         self.finality = finality
         self._backoff = StatusBackoff(IDLE_TICKS)
         # (last final iteration, current iteration) at the previous tick.
-        self._at_tick = (-1, -1)
+        self._position_at_tick = (-1, -1)
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
@@ -51,8 +51,8 @@ class Recovery(StatusResponder[Status]):
         """
         core = self.core
         position = (core.final_iteration, core.iteration)
-        stuck = unsettled and position == self._at_tick
-        self._at_tick = position
+        stuck = unsettled and position == self._position_at_tick
+        self._position_at_tick = position
         if core.wanted and stuck:
             core.ask_again()
         # The back-off counts ticks, and says when the next status is due.
@@ -79,7 +79,7 @@ class Recovery(StatusResponder[Status]):
             if final is not None:
                 answers.append(final)
         answers += self._certificates_from(max(status.gap, core.final_iteration + 1), status.iteration)
-        first = max(core.final_iteration + 1, core.iteration - HELP_VOTES)
+        first = max(core.final_iteration + 1, core.iteration - RESENT_VOTES)
         answers += self._own_votes(range(first, core.iteration + 1), me)
         if status.iteration > core.iteration or status.final > core.final_iteration:
             # The peer is ahead, so our own status makes it send what we lack.
@@ -89,7 +89,7 @@ class Recovery(StatusResponder[Status]):
     def _certificates_from(self, gap: int, peer_iteration: int) -> list[SimplexMessage]:
         """Return the notarizations from `gap` on, plus the last one, which brings the peer to our iteration."""
         core = self.core
-        iterations = list(range(gap, core.iteration))[:HELP_CERTIFICATES]
+        iterations = list(range(gap, core.iteration))[:RESENT_CERTIFICATES]
         last = core.iteration - 1
         if peer_iteration < core.iteration and last > core.final_iteration and last not in iterations:
             iterations.append(last)

@@ -33,9 +33,9 @@ class Timers:
         # The iteration for which the iteration timer runs; 0 if it is stopped.
         self._patience_for = 0
         # (Start, duration) of the last iteration timer, in ns. The duration is a divisor, so it starts at 1.
-        self._patience_set = (0, 1)
+        self._iteration_timing = (0, 1)
         # The iteration for which the fill timer runs; 0 if it is stopped.
-        self._fill_for = 0
+        self._fill_iteration = 0
         self._repeat_runs = False
         # The last iteration whose fill timer has expired, so that its leader may propose a filler.
         self.filled_up = 0
@@ -62,8 +62,8 @@ class Timers:
             # Double Delta from the next iteration on.
             self.patience.lengthen(self.core.iteration + 1)
             return True
-        if name == FILL and self._fill_for:
-            self._fill_for, self.filled_up = 0, self._fill_for
+        if name == FILL and self._fill_iteration:
+            self._fill_iteration, self.filled_up = 0, self._fill_iteration
             return True
         if name == REPEAT and self._repeat_runs:
             self._repeat_runs = False
@@ -73,18 +73,18 @@ class Timers:
     def on_progress(self) -> None:
         """Adapt Delta after blocks became final; an expired timer counts as fully used (SIM-56)."""
         if self._patience_for:
-            self._end_turn()
+            self._report_time_used()
         else:
             self.patience.on_turn(1, 1)  # time used, time allowed
         # This halves a doubled Delta if the recent leaders used little of their time.
         self.patience.on_final()
 
-    def _end_turn(self) -> None:
+    def _report_time_used(self) -> None:
         """Note how much of its time the leader has used, if the timer runs and the iteration was not given up."""
         # `core.dummies` has the iterations that a quorum has voted to skip.
         if self._patience_for and self._patience_for not in self.core.dummies:
-            since, timeout = self._patience_set
-            self.patience.on_turn(self.core.now - since, timeout)
+            started_at, timeout = self._iteration_timing
+            self.patience.on_turn(self.core.now - started_at, timeout)
 
     def on_vote(self, vote: Vote) -> None:
         """Treat a new, late vote of an abandoned iteration as proof of a live leader and a slow network (SIM-55).
@@ -104,27 +104,26 @@ class Timers:
     def update(self, *, patience: bool, fills_first: bool, fill: bool) -> None:
         """Start, restart and stop timers so that exactly the needed ones run.
 
-        `patience` and `fill` say whether the iteration timer and the fill timer are needed. `fills_first` adds one
-        Delta to the iteration's timeout, because the leader will first wait for its fill timer.
+        `fills_first` adds one Delta to the iteration's timeout, because the leader will first wait for its fill timer.
         """
         core = self.core
         if not patience:
             if self._patience_for:
-                self._end_turn()
+                self._report_time_used()
                 core.emit(CancelTimer(ITERATION))
                 self._patience_for = 0
         elif self._patience_for != core.iteration:
-            self._end_turn()
+            self._report_time_used()
             timeout = (PATIENCE + fills_first) * self.delta_ms * MILLISECOND
             core.emit(SetTimer(ITERATION, timeout))
-            self._patience_for, self._patience_set = core.iteration, (core.now, timeout)
+            self._patience_for, self._iteration_timing = core.iteration, (core.now, timeout)
         if not fill:
-            if self._fill_for:
+            if self._fill_iteration:
                 core.emit(CancelTimer(FILL))
-                self._fill_for = 0
-        elif self._fill_for != core.iteration:
+                self._fill_iteration = 0
+        elif self._fill_iteration != core.iteration:
             core.emit(SetTimer(FILL, self.delta_ms * MILLISECOND))
-            self._fill_for = core.iteration
+            self._fill_iteration = core.iteration
         if not self._repeat_runs:
             core.emit(SetTimer(REPEAT, self.repeat_period))
             self._repeat_runs = True

@@ -24,7 +24,7 @@ from raclette.protocols.simplex.messages import Proposal, Vote
 from raclette.protocols.simplex.records import Promises
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, extra_data
 
-# Accusations remembered so that each is made once; a forgotten one is only repeated.
+# How many accusations are remembered to avoid duplicates. Forgetting one is harmless: it may just be made again.
 ACCUSED_MAX = 1_024
 
 
@@ -88,7 +88,7 @@ class Voting:
         self.accused[key] = None
         if len(self.accused) > ACCUSED_MAX:
             del self.accused[next(iter(self.accused))]
-        # SIM-50: both signed statements, as one proof.
+        # SIM-50: the evidence consists of both signed votes.
         reason = "equivocation" if earlier.phase is later.phase else "dummy-and-finalize"
         self.core.accuse(later.sender, f"{reason}-{later.kind}", encode_evidence(earlier, later))
 
@@ -131,10 +131,13 @@ class Voting:
             # This is the first FINALIZE since start-up. Remember the iterations since the previous one: a FINALIZE with
             # our key in that gap would show that the voting record is outdated.
             core.missed = range(record.finalized_iteration + 1, certificate.iteration)
-        finalized = (certificate.iteration, certificate.block_hash) if finalizes else ()
-        # The new iteration has no VOTE (b"") and no DUMMY (False) yet. The last two fields are the latest FINALIZE.
+        # The new iteration has no votes yet. The record keeps the latest FINALIZE.
         core.promises = Promises(
-            certificate.iteration + 1, b"", False, *(finalized or (record.finalized_iteration, record.finalized_hash))
+            certificate.iteration + 1,
+            voted=b"",
+            dummied=False,
+            finalized_iteration=certificate.iteration if finalizes else record.finalized_iteration,
+            finalized_hash=certificate.block_hash if finalizes else record.finalized_hash,
         )
         core.forget_old()
         # SIM-42: persist the new iteration before sending anything.
@@ -163,18 +166,18 @@ class Voting:
             while core.touched:
                 iteration, phase = min(core.touched)
                 del core.touched[iteration, phase]
-                self._count(iteration, phase)
-            self._find_tip()
-            if not self._accept(core.me):
+                self._check_quorum(iteration, phase)
+            self._fetch_highest_notarized()
+            if not self._try_vote(core.me):
                 return
 
-    def _count(self, iteration: int, phase: Phase) -> None:
+    def _check_quorum(self, iteration: int, phase: Phase) -> None:
         """Form a certificate if a quorum has cast equal votes (SIM-4)."""
         committee = self.core.committee
         slot = self.core.slots.get(iteration)
         votes = slot.votes[phase] if slot is not None else {}
         if committee.weigh(votes) < committee.quorum or (
-            phase is not Phase.FINALIZED and self._is_known(iteration, phase)
+            phase is not Phase.FINALIZED and self._has_notarization(iteration, phase)
         ):
             return
         for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values()):
@@ -183,10 +186,10 @@ class Voting:
                 self.learn(Certificate(phase, iteration, block_hash, committee.fewest_votes(signatures)))
                 return
 
-    def _is_known(self, iteration: int, phase: Phase) -> bool:
+    def _has_notarization(self, iteration: int, phase: Phase) -> bool:
         return iteration in (self.core.dummies if phase is Phase.DUMMY else self.core.notarized)
 
-    def _find_tip(self) -> None:
+    def _fetch_highest_notarized(self) -> None:
         """Fetch the highest notarized block from a voter if it is missing (SIM-46)."""
         core = self.core
         if not core.notarized:
@@ -195,11 +198,11 @@ class Voting:
         if core.chain.header(highest.block_hash) is None:
             core.want_from(highest)
 
-    def _accept(self, me: int) -> bool:
+    def _try_vote(self, me: int) -> bool:
         """Vote for the current iteration's proposal if the rules allow it, and return whether a vote was sent."""
         core = self.core
         slot = core.slots.get(core.iteration)
-        # SIM-11: never two votes in one iteration, restarts included.
+        # SIM-11: never vote for two blocks in one iteration, even across a restart.
         if slot is None or slot.proposal is None or slot.refused or core.promises.voted:
             return False
         header, block = slot.proposal.header, slot.proposal.block
@@ -210,16 +213,16 @@ class Voting:
             return False
         sender = slot.proposal.sender
         try:
-            reason = self._refusal(parent, header, block)
+            reason = self._rejection_reason(parent, header, block)
         except NotYet:
-            # SIM-18, SIM-71: not a fault; keep the proposal and check it again at the next event.
+            # SIM-18, SIM-71: the proposal may become valid, so keep it and check it again at the next event.
             return False
         slot.proposal = None
         if reason:
             slot.refused = True
             core.accuse(sender, reason)
             return False
-        core.broadcast(self._cast(me, block))
+        core.broadcast(self._record_block_vote(me, block))
         return True
 
     def _fetch_parent(self, header: Header, leader: int) -> None:
@@ -238,7 +241,7 @@ class Voting:
                 return False
         return all(between in core.dummies for between in range(parent_iteration + 1, iteration))
 
-    def _refusal(self, parent: Header, header: Header, block: Block) -> str:
+    def _rejection_reason(self, parent: Header, header: Header, block: Block) -> str:
         """Return why the block is invalid (header, execution, roots: SIM-13); empty if valid. Raises NotYet."""
         try:
             self.check_header(header, parent, self.core.clock)
@@ -249,7 +252,7 @@ class Voting:
             return f"proposal-{fault.reason}"
         return ""
 
-    def _cast(self, me: int, block: Block) -> Vote:
+    def _record_block_vote(self, me: int, block: Block) -> Vote:
         """Record our vote, on disk first; the caller then sends it."""
         core = self.core
         # SIM-14: persist the block and its ancestors, then the vote; only then send.
@@ -273,7 +276,7 @@ class Voting:
 
     # --- proposing ------------------------------------------------------------------------------------------------
 
-    def parent(self) -> Header | None:
+    def _choose_parent(self) -> Header | None:
         """Return the latest notarized or final block that only dummies follow; None if data is missing (SIM-15)."""
         core = self.core
         for iteration in range(core.iteration - 1, core.final_iteration, -1):
@@ -294,11 +297,11 @@ class Voting:
         core = self.core
         if not core.is_leader or core.me is None or core.promises.voted:
             return
-        parent = self.parent()
+        parent = self._choose_parent()
         if parent is None:
             return
-        fills = fill and parent.number > core.final.number
-        if not (core.chain.has_pending(parent) or fills or core.frame.wanted(parent)):
+        needs_filler = fill and parent.number > core.final.number
+        if not (core.chain.has_pending(parent) or needs_filler or core.frame.wanted(parent)):
             return
         # SIM-18, SIM-72: `build_block` sets the timestamp and the header fields of an enclosing engine.
         block = build_block(core, parent, extra_data(core.node_id, core.iteration))
@@ -306,7 +309,7 @@ class Voting:
         if parent.number == core.final.number and not core.is_worth(block):
             return
         core.chain.check(block)
-        vote = self._cast(core.me, block)
+        vote = self._record_block_vote(core.me, block)
         self.announce(block, parent, vote)
         self.advance()
 

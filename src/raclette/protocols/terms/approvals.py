@@ -25,7 +25,7 @@ _UNEXPIRED, _STANDING, _DUE = 1, 2, 3
 
 
 class Proposal(NamedTuple):
-    """A record with the approvals that count. `shortfall` says what its border waits for; empty if for nothing."""
+    """A record with the approvals that count. `shortfall` says what delays its border, or is empty."""
 
     approvals: Approvals
     shortfall: str
@@ -40,19 +40,20 @@ def _is_dated_ahead(approval: Approval, now: int) -> bool:
     return approval.issued > now + DRIFT_S
 
 
-def _outranks(approval: Approval, known: Approval, now: int) -> bool:
-    """Return whether `approval` supersedes `known`, which has the same signer (TERM-12).
+def _outranks(approval: Approval, stored: Approval, now: int) -> bool:
+    """Return whether `approval` supersedes `stored`, which has the same signer (TERM-12).
 
     The later one wins, but one that is dated ahead loses to any that is not, so a wrong clock binds no validator.
     """
-    return (not _is_dated_ahead(approval, now), approval.issued) > (not _is_dated_ahead(known, now), known.issued)
+    return (not _is_dated_ahead(approval, now), approval.issued) > (not _is_dated_ahead(stored, now), stored.issued)
 
 
 class ApprovalBook:
     """The approvals for the term after `term`. Times are seconds since 1970.
 
     `complete` holds, by record hash, approvals that suffice or once did. They stay until the term ends, since a border
-    may name the record (TERM-14). `withdrawals` holds each validator's latest one. `version` rises with each change.
+    may name the record (TERM-14). `withdrawals` holds each validator's latest withdrawal, as a message with that one
+    entry in `signed`. `version` rises with each change.
     """
 
     def __init__(self, term: Term) -> None:
@@ -65,7 +66,8 @@ class ApprovalBook:
         self._latest: dict[bytes, tuple[TermRecord, Approval]] = {}
         # Record hash -> approvals of its newcomers, for records that are in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
-        self._unusable: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
+        # Hashes of records whose parameters the protocol has rejected.
+        self._rejected_records: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
         # Cache of (version, time, rank by record hash) for `complete`, since the protocol asks at every event.
         self._ranks: tuple[int, int, dict[bytes, int]] = 0, 0, {}
 
@@ -77,8 +79,8 @@ class ApprovalBook:
             other = f"term {record.number}" + (" of another chain" if record.number == term.number + 1 else "")
             raise Refused("approval-term", f"the approval is for {other}; the next term here is {term.number + 1}")
         # A record is backed if a current validator has signed for it. Only then may its newcomers approve.
-        backed = {known.hash for known, _ in self._latest.values()}
-        is_backed = record.hash in backed or seats_of(term.committee, approvals.signers) > 0
+        backed_hashes = {latest_record.hash for latest_record, _ in self._latest.values()}
+        is_backed = record.hash in backed_hashes or seats_of(term.committee, approvals.signers) > 0
         for approval in approvals.signed:
             signer = "0x" + approval.signer.hex()
             if approval.signer not in (*term.record.validators, *(record.validators if is_backed else ())):
@@ -92,25 +94,26 @@ class ApprovalBook:
                     "approval-early", f"the approval is dated {approval.issued - now} s after this node's clock"
                 )
             if not self._replaces(approval, now):
-                known, latest = self._latest[approval.signer]
+                latest_record, latest = self._latest[approval.signer]
                 # Submitting the same approval or withdrawal again is no error.
-                if (known, latest.is_withdrawal) != (record, approval.is_withdrawal):
+                if (latest_record, latest.is_withdrawal) != (record, approval.is_withdrawal):
                     action = "withdrawn its approval" if latest.is_withdrawal else "approved a record"
                     raise Refused("approval-replaced", f"{signer} has {action} in the same second or since")
         # Check the parameters last, and only for a new record: that takes milliseconds, and any client can submit or
         # replay an approval.
-        if record.hash not in backed:
+        if record.hash not in backed_hashes:
             try:
                 term.check_parameters(record)
             except ConfigError as error:
                 raise Refused("approval-parameters", str(error)) from None
 
     def add(self, approvals: Approvals, now: int) -> Approvals | None:
-        """As `keep`, but ignore a validator's approval that is dated ahead: it would outlast a withdrawal (TERM-12).
+        """Record verified approvals by calling `keep`, and return its result.
 
+        A validator's approval that is dated ahead is left out, because it would outlast a withdrawal (TERM-12).
         A complete message is kept whatever its dates, since a leader may propose its border (TERM-21).
         """
-        return self.keep(approvals if self._suffice(approvals) else self._timely(approvals, now), now)
+        return self.keep(approvals if self._is_complete(approvals) else self._timely(approvals, now), now)
 
     def _timely(self, approvals: Approvals, now: int) -> Approvals:
         """Return the message without the validators' approvals that are dated ahead."""
@@ -119,35 +122,38 @@ class ApprovalBook:
         return Approvals(approvals.record, tuple(timely))
 
     def keep(self, approvals: Approvals, now: int) -> Approvals | None:
-        """Record verified approvals. Return the record's complete approvals if they are new, else None."""
+        """Record verified approvals. Return the record's complete approvals if they are new, else None.
+
+        It stores the current validators' approvals, then the newcomers', and then checks whether they are complete.
+        """
         term, record = self.term, approvals.record
         if not term.precedes(record) or not self._is_usable(approvals):
             return None
         members = {*term.record.validators, *record.validators}
         for approval in approvals.signed:
             if approval.signer in term.committee.numbers:
-                self._add_of_validator(record, approval, now)
+                self._add_from_validator(record, approval, now)
         valid = (approval for approval in approvals.signed if approval.signer in members and not approval.is_withdrawal)
         approvals = Approvals(record, tuple(valid))
         # Forget the newcomers' approvals of records that no validator's latest approval names any more.
         self._joining = {known.hash: self._joining.get(known.hash, {}) for known, _ in self._latest.values()}
-        joining = self._joining.get(record.hash)
+        by_newcomer = self._joining.get(record.hash)
         for approval in approvals.signed:
-            if joining is not None and approval.signer not in term.committee.numbers:
-                earlier = joining.get(approval.signer)
+            if by_newcomer is not None and approval.signer not in term.committee.numbers:
+                earlier = by_newcomer.get(approval.signer)
                 if earlier is None or earlier.issued < approval.issued:
-                    joining[approval.signer] = approval
+                    by_newcomer[approval.signer] = approval
                     self.version += 1
         # Approvals that are complete in one message count even if a signer has since approved another record.
-        return self._complete(approvals, now) or self._complete(self._held(record).unexpired(now), now)
+        return self._store_complete(approvals, now) or self._store_complete(self._held(record).unexpired(now), now)
 
-    def _add_of_validator(self, record: TermRecord, approval: Approval, now: int) -> None:
+    def _add_from_validator(self, record: TermRecord, approval: Approval, now: int) -> None:
         """Record a current validator's approval or withdrawal, unless a stored one supersedes it."""
-        signer, known = approval.signer, self.withdrawals.get(approval.signer)
+        signer, last_withdrawal = approval.signer, self.withdrawals.get(approval.signer)
         if self._replaces(approval, now):
             self._latest[signer] = record, approval
             self.version += 1
-        if approval.is_withdrawal and (known is None or _outranks(approval, known.signed[0], now)):
+        if approval.is_withdrawal and (last_withdrawal is None or _outranks(approval, last_withdrawal.signed[0], now)):
             self.withdrawals[signer] = Approvals(record, (approval,))
             self.version += 1
 
@@ -156,19 +162,19 @@ class ApprovalBook:
         # `_joining` has a key for each record that a validator backs; those have passed this check before.
         if approvals.record.hash in self._joining:
             return True
-        if approvals.record.hash in self._unusable or not seats_of(self.term.committee, approvals.signers):
+        if approvals.record.hash in self._rejected_records or not seats_of(self.term.committee, approvals.signers):
             return False
         try:
             self.term.check_parameters(approvals.record)
         except ConfigError:
-            self._unusable.append(approvals.record.hash)
+            self._rejected_records.append(approvals.record.hash)
             return False
         return True
 
     def _replaces(self, approval: Approval, now: int) -> bool:
         """Return whether the approval would become its signer's entry in `_latest`."""
-        known = self._latest.get(approval.signer)
-        return known is None or _outranks(approval, known[1], now)
+        stored = self._latest.get(approval.signer)  # (record, approval)
+        return stored is None or _outranks(approval, stored[1], now)
 
     def _is_withdrawn(self, approval: Approval, now: int) -> bool:
         withdrawal = self.withdrawals.get(approval.signer)
@@ -179,13 +185,13 @@ class ApprovalBook:
         standing = (approval for approval in approvals.unexpired(now).signed if not self._is_withdrawn(approval, now))
         return Approvals(approvals.record, tuple(standing))
 
-    def _complete(self, approvals: Approvals, now: int) -> Approvals | None:
+    def _store_complete(self, approvals: Approvals, now: int) -> Approvals | None:
         """Store and return the approvals if they are complete and outrank any stored for their record; else None."""
         record = approvals.record
-        known = self.complete.get(record.hash)
-        if not self._suffice(approvals):
+        stored = self.complete.get(record.hash)
+        if not self._is_complete(approvals):
             return None
-        if known is not None and self._rank(approvals, now) <= self._rank(known, now):
+        if stored is not None and self._rank(approvals, now) <= self._rank(stored, now):
             return None
         self.complete[record.hash] = approvals
         self.version += 1
@@ -195,39 +201,42 @@ class ApprovalBook:
         """Return the highest rank that the approvals have now, or 0 if they have expired."""
         standing = self._standing(approvals, now)
         # Each set is a subset of the one before, so the number of sets that are complete is the rank.
-        return sum(map(self._suffice, (approvals.unexpired(now), standing, self._proposable(standing, now))))
+        return sum(map(self._is_complete, (approvals.unexpired(now), standing, self._proposable(standing, now))))
 
     def _proposable(self, approvals: Approvals, now: int) -> Approvals:
         """Return the approvals that are not dated ahead and stay valid for over `MARGIN_S` seconds (TERM-20)."""
         return self._timely(approvals, now).unexpired(now + MARGIN_S)
 
-    def _suffice(self, approvals: Approvals) -> bool:
+    def _is_complete(self, approvals: Approvals) -> bool:
         """Return whether the signers make the approvals complete, regardless of dates and withdrawals."""
         return not self.term.shortfall(approvals.record, approvals.signers)
 
     def _held(self, record: TermRecord) -> Approvals:
-        """Return the validators' latest approvals that name the record, with its newcomers', even if expired."""
+        """Return the validators' latest approvals of the record and those of its newcomers, even if expired."""
         backing = [approval for known, approval in self._latest.values() if known.hash == record.hash]
         return Approvals(record, tuple(sorted([*backing, *self._joining.get(record.hash, {}).values()])))
 
-    def _ranked(self, min_rank: int, now: int) -> list[bytes]:
+    def _hashes_with_rank(self, min_rank: int, now: int) -> list[bytes]:
         """Return the hashes of the records in `complete` that have at least this rank, ascending."""
         if self._ranks[:2] != (self.version, now):
             self._ranks = self.version, now, {key: self._rank(self.complete[key], now) for key in sorted(self.complete)}
         return [key for key, rank in self._ranks[2].items() if rank >= min_rank]
 
     def approved(self, now: int, *, to_vote: bool = False) -> list[bytes]:
-        """Return the hashes of the records whose approvals suffice, ascending. Voters ignore withdrawals (TERM-21)."""
-        return self._ranked(_UNEXPIRED if to_vote else _STANDING, now)
+        """Return the hashes of the records whose unexpired approvals are complete, in ascending order.
+
+        With `to_vote`, withdrawn approvals count too, since a vote for a border ignores withdrawals (TERM-21).
+        """
+        return self._hashes_with_rank(_UNEXPIRED if to_vote else _STANDING, now)
 
     def due(self, now: int) -> list[bytes]:
         """Return the hashes of the records whose approvals let a leader propose the border, ascending (TERM-20)."""
-        return self._ranked(_DUE, now)
+        return self._hashes_with_rank(_DUE, now)
 
     def misdated(self, approvals: Approvals, now: int) -> str:
         """Return a message that names the signers whose approvals are dated ahead; empty if the others suffice."""
         timely = self._timely(approvals, now)
-        if self._suffice(timely):
+        if self._is_complete(timely):
             return ""
         signers = ", ".join("0x" + signer.hex() for signer in sorted(approvals.signers - timely.signers))
         return f"the approval of {signers} is dated ahead of this node's clock; correct the clocks and approve again"
@@ -247,8 +256,8 @@ class ApprovalBook:
     def offers(self, now: int) -> list[Approvals]:
         """Return the messages to pass on to peers: withdrawals, complete approvals and incomplete ones."""
         incomplete = [proposal.approvals for proposal in self.proposals(now) if proposal.shortfall]
-        # Pass a withdrawal on for `LIFETIME_S`, the default lifetime of an approval. While complete approvals are held,
-        # pass all on: a signer chooses its dates, so even an old withdrawal may cancel one that has not expired.
-        since = -1 if self.complete else now - LIFETIME_S
-        withdrawals = [message for message in self.withdrawals.values() if message.signed[0].issued > since]
+        # Forward a withdrawal for `LIFETIME_S`, the default lifetime of an approval. While complete approvals are held,
+        # forward all withdrawals: a signer chooses its dates, so even an old one may cancel an unexpired approval.
+        issued_after = -1 if self.complete else now - LIFETIME_S
+        withdrawals = [message for message in self.withdrawals.values() if message.signed[0].issued > issued_after]
         return [*withdrawals, *self.complete.values(), *incomplete]

@@ -82,13 +82,13 @@ TERMS_BEGUN = TERMS + b"begun"
 # Timers: `BEGIN` fires at once, so that a new term starts in a later event; `TICK` repeats while a change is open.
 BEGIN, TICK = TIMERS + "begin", TIMERS + "tick"
 TICK_NS = SECOND
-# TERM-29: least time between two handovers to a validator of an earlier term.
-HANDOVER_INTERVAL = 2 * SECOND
+# TERM-29: the minimum time between two handovers to a validator of an earlier term.
+HANDOVER_INTERVAL_NS = 2 * SECOND
 # TERM-15: a newcomer's approval shows that it runs, so it is short-lived and renewed.
 NEWCOMER_LIFETIME_S = 300
 # The messages and events that the outer engine handles itself, instead of just passing them to the instance.
-_OWN_MESSAGES = frozenset({Approvals, SignsOfLife, Handover, Closed, Reset})
-_OWN_EVENTS = (BlockReceived, Started)
+_OUTER_MESSAGES = frozenset({Approvals, SignsOfLife, Handover, Closed, Reset})
+_OUTER_EVENTS = (BlockReceived, Started)
 
 
 def has_terms(protocol: Protocol) -> bool:
@@ -98,9 +98,12 @@ def has_terms(protocol: Protocol) -> bool:
 
 
 class TermsEngine:
-    """An engine whose validators change. `terms` are those up to the last final block; `inner` is the instance.
+    """An engine whose validators change. It runs one instance of the protocol at a time.
 
-    Other attributes are the instance's. `frame_of(parameters)` replaces `setup.frame` in later terms.
+    `terms` lists the terms up to the last final block, and `book` collects the approvals for the next term. `inner` is
+    the protocol's engine, to which unknown attributes are delegated; `instance` wraps it and translates its events.
+
+    `frame_of(parameters)` replaces `setup.frame`, the hooks that mark and check blocks, after term 0.
     `is_ready(record)` says whether the node has the blocks and links to join that record's set.
     `is_linked(node_id)` says whether it has a link to a peer that has reached the current term, and
     `is_silent(node_id)` whether a linked peer has reported that it does not sign.
@@ -131,12 +134,12 @@ class TermsEngine:
         self.heard_term = 0
         # The peers whose messages have named a later term than the current one; the node removes those that leave.
         self.peers_ahead: set[bytes] = set()
-        # The resets that the operator has ordered, by term, and the blocks of those that are not reached.
+        # The resets that the operator has ordered, by term, and the block hashes of those that are still ahead.
         self._resets: dict[int, Border] = {}
         self._reset_blocks: set[bytes] = set()
         read_records({key: value for key, value in setup.records.items() if key.startswith(RESETS)}, self._read_reset)
         genesis_terms = Terms.first(protocol, setup.parameters, self._chain.chain_id, self._chain.genesis)
-        self._enter(genesis_terms.restored(self._chain, self._resets.values()))
+        self._enter_term(genesis_terms.restored(self._chain, self._resets.values()))
         saved = {key: value for key, value in setup.records.items() if key.startswith(APPROVED)}
         read_records(saved, self._read_approvals)
         self.instance: Instance | None = None
@@ -144,10 +147,10 @@ class TermsEngine:
         self.name = self.inner.name
         instance_keys = self.instance.keys if self.instance is not None else ()
         # The records of earlier terms, which are deleted when this one has started.
-        self._obsolete = {key for key in setup.records if key not in instance_keys and key not in self._saved}
+        self._obsolete = {key for key in setup.records if key not in instance_keys and key not in self._saved_keys}
         self._obsolete -= {key for key in self._obsolete if key.startswith(RESETS) or key == TERMS_BEGUN}
         # True between the end of a term and `_begin`; meanwhile `instance` is still that of the ended term.
-        self._is_due = False
+        self._start_pending = False
         # True in term 0 while no change is under way. Most events and effects then pass through untranslated.
         self._fast_path = not (self.terms.current.number or saved or self._resets)
 
@@ -165,28 +168,28 @@ class TermsEngine:
     def _read_approvals(self, key: bytes, value: bytes) -> None:
         approvals = Approvals.decode(value)
         if self.book.term.precedes(approvals.record):
-            self._saved.add(key)
+            self._saved_keys.add(key)
             # No event has supplied the time yet. At time 0, no approval counts as expired.
             self.book.keep(approvals, 0)
 
-    def _enter(self, terms: Terms) -> None:
+    def _enter_term(self, terms: Terms) -> None:
         """Make the last of `terms` the current one. Its instance starts with the next event."""
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
-        self._presence = Presence(terms.current, self._is_in_reach, self._is_absent)
+        self._presence = Presence(terms.current, self._is_linked_and_signing, self._is_not_signing)
         # `attempts` makes this node pause before it proposes a border again that has failed.
         self.attempts = BorderAttempts(self._chain)
         # The database keys of this term's stored approvals.
-        self._saved: set[bytes] = set()
+        self._saved_keys: set[bytes] = set()
         # The validators to which `_repeat_opening` has resent this term's first messages.
         self._opening_sent_to: set[bytes] = set()
         # When the term was entered, and when each validator of an earlier one was last answered with a handover.
         self._entered_at = self._now
-        self._answered_at: dict[bytes, int] = {}
+        self._handover_sent_at: dict[bytes, int] = {}
         self.peers_ahead.clear()
-        self._note_resets()
+        self._update_reset_blocks()
 
-    def _note_resets(self) -> None:
+    def _update_reset_blocks(self) -> None:
         """Recompute `_reset_blocks` in place, since the running instance shares that set."""
         ahead = [reset for term, reset in self._resets.items() if term > self.terms.current.number]
         self._reset_blocks.clear()
@@ -198,37 +201,41 @@ class TermsEngine:
         If this release cannot follow the term, there is no instance, and term 0's judge stands in (TERM-40).
         """
         term, setup = self.terms.current, self._setup._replace(records=records)
-        if term.problem:
+        if term.problem:  # the reason why this release cannot run the term; normally empty
             self.instance = None
             return self.terms.all[0].judge
         if term.number and self._frame_of is not None:
             setup = setup._replace(frame=self._frame_of(term.record.parameters))
-        self.instance = Instance(term, setup, self._approved, self._reset_blocks, self._on_border_built)
+        self.instance = Instance(term, setup, self._allowed_records, self._reset_blocks, self._on_border_built)
         return self.instance.engine
 
     def _seconds(self, now: int) -> int:
         """Convert an event's time (ns) to wall-clock seconds since 1970."""
         return time_of_day(self._chain, now) // SECOND
 
-    def _approved(self, to_propose: bool) -> list[bytes]:
-        """Return the records whose border this node may propose (TERM-20), or else vote for (TERM-21)."""
+    def _allowed_records(self, to_propose: bool) -> list[bytes]:
+        """Return the hashes of the records whose border this node may vote for (TERM-21).
+
+        With `to_propose`, return only those whose border it may also propose now (TERM-20).
+        """
         if not self.book.complete:
             return []
         now = self._seconds(self._now)
         if not to_propose:
             return self.book.approved(now, to_vote=True)
         records = (self.book.complete[key].record for key in self.book.due(now) if self.attempts.allows(key, now))
+        # `shortfall` describes the missing signs of life; it is empty if a quorum of the new set is online.
         return [record.hash for record in records if not self._presence.shortfall(record, now)]
 
     def _on_border_built(self, border: Header) -> None:
         self.attempts.add(border, self._seconds(self._now))
 
-    def _is_in_reach(self, node_id: bytes) -> bool:
+    def _is_linked_and_signing(self, node_id: bytes) -> bool:
         """Return whether the node is this one or is linked to it, and is not known to have stopped signing."""
         is_linked = node_id == self._setup.signer.public_key or self._is_linked(node_id)
-        return is_linked and not self._is_absent(node_id)
+        return is_linked and not self._is_not_signing(node_id)
 
-    def _is_absent(self, node_id: bytes) -> bool:
+    def _is_not_signing(self, node_id: bytes) -> bool:
         """Return whether the node, which may be this one, is known not to sign (TERM-57)."""
         return not self._setup.active if node_id == self._setup.signer.public_key else self._is_silent(node_id)
 
@@ -239,7 +246,7 @@ class TermsEngine:
         self._now = event.now
         instance = self.instance
         # Whether the outer engine must look at the event even in term 0.
-        is_own = type(event.message) in _OWN_MESSAGES if type(event) is Received else isinstance(event, _OWN_EVENTS)
+        is_own = type(event.message) in _OUTER_MESSAGES if type(event) is Received else isinstance(event, _OUTER_EVENTS)
         if self._fast_path and instance is not None and not is_own:
             effects = instance.engine.handle(event)
             # Effects are ordinary unless they finalise or certify a border or filler.
@@ -247,10 +254,10 @@ class TermsEngine:
                 return effects
             self._fast_path = False
             self._effects += instance.translate(effects)
-        elif is_own or self._resets or self._is_due or isinstance(event, TimerFired):
+        elif is_own or self._resets or self._start_pending or isinstance(event, TimerFired):
             self._route(event)
         else:
-            self._feed(event)
+            self._feed_instance(event)
         self._end_if_decided()
         # `book.version` counts the changes to this term's approvals, so it is 0 until the first one arrives.
         self._fast_path = self._fast_path and not (self.book.version or self.terms.current.number or self._resets)
@@ -263,7 +270,7 @@ class TermsEngine:
         if isinstance(message, Reset):
             self._on_reset(message.border)
         self._follow_resets()
-        if isinstance(event, Started) or (self._is_due and not isinstance(message, Reset)):
+        if isinstance(event, Started) or (self._start_pending and not isinstance(message, Reset)):
             self._begin()
         if isinstance(event, BlockReceived):
             self._on_block(event)
@@ -280,12 +287,12 @@ class TermsEngine:
             if event.name == TICK:
                 self._tick()
         elif not isinstance(event, Started) and not isinstance(message, Reset):
-            self._feed(event)
+            self._feed_instance(event)
 
-    def _feed(self, event: Event) -> None:
+    def _feed_instance(self, event: Event) -> None:
         """Pass an event to the current term's instance, if it has started, and collect the effects."""
         instance = self.instance
-        if instance is not None and not self._is_due:
+        if instance is not None and not self._start_pending:
             was_stopped = instance.is_stopped
             self._effects += instance.handle(event)
             if instance.is_stopped and not was_stopped:
@@ -297,28 +304,29 @@ class TermsEngine:
 
     def _on_approvals(self, approvals: Approvals, *, is_local: bool) -> None:
         """Record verified approvals and act on new ones. `is_local` means submitted to this node or signed by it."""
-        version, withdrawals = self.book.version, dict(self.book.withdrawals)
+        old_version, old_withdrawals = self.book.version, dict(self.book.withdrawals)
         complete = self.book.add(approvals, self._seconds(self._now))
-        if self.book.version == version:
+        if self.book.version == old_version:
             return
         for signer, withdrawal in self.book.withdrawals.items():
-            if withdrawal is not withdrawals.get(signer):
+            if withdrawal is not old_withdrawals.get(signer):
                 mark("approval-withdrawn")
                 self._save(WITHDRAWN + signer, withdrawal)
         if is_local:
             self._save(b"".join(sorted(approvals.signers)), approvals)
             self._send_to_members(approvals, approvals.record.validators)
         if complete is not None:
-            # TERM-14: on disk before a vote for the border, and at the validators before a proposal of it.
+            # TERM-14: the approvals must be on disk before we vote for the border, and be sent to the validators
+            # before we propose it.
             self._save(COMPLETE + complete.record.hash, complete)
             self._effects.append(Broadcast(complete))
             # Wake the instance to propose or accept the border. `patient` means: do not suspect the leader yet.
-            self._feed(Pending(self._now, patient=True))
+            self._feed_instance(Pending(self._now, patient=True))
         self._approve_as_newcomer()
         self._keep_ticking()
 
     def _save(self, name: bytes, approvals: Approvals) -> None:
-        self._saved.add(APPROVED + name)
+        self._saved_keys.add(APPROVED + name)
         self._obsolete.discard(APPROVED + name)
         self._effects.append(Persist(APPROVED + name, approvals.encode()))
 
@@ -335,6 +343,7 @@ class TermsEngine:
         for approvals, _ in self.book.proposals(now):
             record, newcomers = approvals.record, term.newcomers(approvals.record)
             is_needed = signer.public_key in newcomers and signer.public_key not in approvals.signers
+            # `shortfall` describes the missing approvals, so an empty one means that these signers would suffice.
             if is_needed and not term.shortfall(record, {*approvals.signers, *newcomers}) and self._can_serve(record):
                 mark("newcomer-approves")
                 self._on_approvals(approve(record, signer, now, NEWCOMER_LIFETIME_S), is_local=True)
@@ -345,6 +354,7 @@ class TermsEngine:
         return record.rules <= RULES_KNOWN and self._is_ready(record)
 
     def _keep_ticking(self) -> None:
+        """Start the `TICK` timer if it is stopped and there are approvals or withdrawals to forward (`offers`)."""
         if not self._tick_timer_runs and self.book.version and self.book.offers(self._seconds(self._now)):
             self._tick_timer_runs = True
             self._effects.append(SetTimer(TICK, TICK_NS))
@@ -357,14 +367,14 @@ class TermsEngine:
         for approvals, _ in self.book.proposals(self._seconds(self._now)):
             self._on_approvals(approvals, is_local=False)
         for key in self.book.approved(self._seconds(self._now)):
-            self._show_life(self.book.complete[key].record)
+            self._send_heartbeats(self.book.complete[key].record)
         if self.book.complete:
-            self._feed(Pending(self._now, patient=True))
+            self._feed_instance(Pending(self._now, patient=True))
         self._approve_as_newcomer()
         self._keep_ticking()
 
-    def _show_life(self, record: TermRecord) -> None:
-        """Tell both sets that this member runs, and which others do: not all have links to each other (TERM-18)."""
+    def _send_heartbeats(self, record: TermRecord) -> None:
+        """Send our heartbeat to both sets, and relay others' heartbeats, since not all nodes are linked (TERM-18)."""
         signer, now = self._setup.signer, self._seconds(self._now)
         self._presence.note_links(record, now)
         if self._setup.active and signer.public_key in (*self.validators(), *record.validators):
@@ -373,14 +383,14 @@ class TermsEngine:
     # --- borders ----------------------------------------------------------------------------------------------------
 
     def _on_block(self, event: BlockReceived) -> None:
-        """Pass a block to the instance, unless its certificate is of another term than its height now is (TERM-32)."""
+        """Dispatch a received block. Drop a certified one unless it belongs to the current term (TERM-32)."""
         block, certificate = event.block, event.certificate
         if certificate and not self._is_of_current_term(block.header, certificate):
             return
         if certificate and block.header.nonce == BORDER:
             self._on_border(event.peer, block, certificate)
         elif not isinstance(event, AncestorReceived):
-            self._feed(event._replace(certificate=unlabelled(certificate)))
+            self._feed_instance(event._replace(certificate=unlabelled(certificate)))
         else:
             self._on_ancestor(block)
 
@@ -400,22 +410,22 @@ class TermsEngine:
             # TERM-42: the operator's hash stands in for the certificate.
             self._effects += Adopt(block.hash), Finalize(block.hash, b""), SetTimer(BEGIN, 0)
             return
-        path: list[bytes] = []
+        unfinalized_hashes: list[bytes] = []
         header: Header | None = block.header
         while header is not None and header.number > self._chain.finalized.number:
             if header.nonce in ENDED or header.hash in self._reset_blocks:
                 return  # no proof reaches across the end of a term
-            path.append(header.hash)
+            unfinalized_hashes.append(header.hash)
             header = self._chain.header(header.parent_hash)
         # A block more than `descendants_max` below a certified one gets no certificate of its own. So finalise it now,
         # with an empty certificate, instead of keeping it in memory.
-        if len(path) > self._setup.descendants_max:
+        if len(unfinalized_hashes) > self._setup.descendants_max:
             mark("deep-ancestor-final")
-            deep = path[self._setup.descendants_max]
-            self._effects += Adopt(deep), Finalize(deep, b"")
+            deep_hash = unfinalized_hashes[self._setup.descendants_max]
+            self._effects += Adopt(deep_hash), Finalize(deep_hash, b"")
 
     def _on_handover(self, peer: bytes, border: Border) -> None:
-        """Help a peer that has just started our term, or else use its border to end the term here."""
+        """Resend our first messages if the peer has just started our term; if it is ahead, process its border."""
         term, header = self.terms.current, border.header
         if header.hash == term.base.hash:
             self._repeat_opening(peer)
@@ -435,12 +445,12 @@ class TermsEngine:
             return
         # The witness is the block that the protocol certified: the border itself, or a filler above it.
         if proof.witness.hash == block.hash:
-            self._feed(BlockReceived(self._now, peer, block, proof.inner))
+            self._feed_instance(BlockReceived(self._now, peer, block, proof.inner))
         self._end(Border(block.header, proof.approvals.record, certificate))
 
     def _end_if_decided(self) -> None:
         """End the term once this node holds the border's certificate and its approvals (TERM-24)."""
-        decision = None if self.instance is None or self._is_due else self.instance.decision
+        decision = None if self.instance is None or self._start_pending else self.instance.decision
         approvals = None if decision is None else self.book.complete.get(decision.border.mix_hash)
         if decision is not None and approvals is not None:
             proof = BorderProof(approvals, decision.witness, decision.certificate)
@@ -454,25 +464,25 @@ class TermsEngine:
 
     def _pass(self, border: Border) -> None:
         """Move past the border into the next term, and schedule the start of its instance."""
-        self._obsolete |= self._saved | (set() if self.instance is None else self.instance.keys)
-        self._enter(self.terms.extended(border))
-        self._is_due = True
+        self._obsolete |= self._saved_keys | (set() if self.instance is None else self.instance.keys)
+        self._enter_term(self.terms.extended(border))
+        self._start_pending = True
         self._effects.append(SetTimer(BEGIN, 0))
 
     def _begin(self) -> None:
         """Start the current term's instance, and delete the records of earlier terms (TERM-25)."""
-        if self._is_due:
+        if self._start_pending:
             self.inner = self._make({})
-        self._is_due = False
+        self._start_pending = False
         self._effects += [Persist(key, None) for key in sorted(self._obsolete)]
         self._obsolete = set()
         # A crash may have come after single approvals were saved, and before the complete set that they form was.
         for approvals in self.book.complete.values():
             self._save(COMPLETE + approvals.record.hash, approvals)
         self._hand_over()
-        self._feed(Started(self._now))
+        self._feed_instance(Started(self._now))
         if self.terms.current.number:
-            self._feed(Pending(self._now))
+            self._feed_instance(Pending(self._now))
         self._keep_ticking()
 
     def _hand_over(self) -> None:
@@ -498,9 +508,9 @@ class TermsEngine:
         ended, border = self.terms.all[number], self.terms.all[number + 1].border
         if border is None or border.is_reset or peer not in ended.committee.numbers:
             return
-        if self._now >= self._answered_at.get(peer, self._entered_at) + HANDOVER_INTERVAL:
+        if self._now >= self._handover_sent_at.get(peer, self._entered_at) + HANDOVER_INTERVAL_NS:
             mark("handover-repeated")
-            self._answered_at[peer] = self._now
+            self._handover_sent_at[peer] = self._now
             self._effects.append(Send(peer, _handover(ended, border)))
 
     def _repeat_opening(self, peer: bytes) -> None:
@@ -543,7 +553,7 @@ class TermsEngine:
         with suppress(Refused):
             self.check_reset(border)
             self._resets[border.record.number] = border
-            self._note_resets()
+            self._update_reset_blocks()
             self._effects.append(Persist(_reset_key(border), border.encode()))
 
     def forget_resets(self, kept: Collection[Border]) -> list[bytes]:
@@ -551,7 +561,7 @@ class TermsEngine:
         withdrawn = [reset for reset in self._resets.values() if reset not in kept and reset not in self.terms.borders]
         for reset in withdrawn:
             del self._resets[reset.record.number]
-        self._note_resets()
+        self._update_reset_blocks()
         return [_reset_key(reset) for reset in withdrawn]
 
     def _follow_resets(self) -> None:
@@ -566,14 +576,14 @@ class TermsEngine:
 
     def proposals(self, now: int) -> list[Proposal]:
         """Return the open proposals for the next term, each with what it waits for. `now` is an event's time."""
-        seconds = self._seconds(now)
-        return [Proposal(held, self._waits_for(held, lacks, seconds)) for held, lacks in self.book.proposals(seconds)]
+        now_s = self._seconds(now)
+        return [Proposal(held, self._waits_for(held, missing, now_s)) for held, missing in self.book.proposals(now_s)]
 
-    def _waits_for(self, approvals: Approvals, shortfall: str, seconds: int) -> str:
+    def _waits_for(self, approvals: Approvals, shortfall: str, now_s: int) -> str:
         """Describe what delays the border: missing approvals (`shortfall`), wrong dates, or missing signs of life."""
         if shortfall:
             return shortfall + self._presence.silent_newcomers(approvals.record, approvals.signers)
-        return self.book.misdated(approvals, seconds) or self._presence.shortfall(approvals.record, seconds)
+        return self.book.misdated(approvals, now_s) or self._presence.shortfall(approvals.record, now_s)
 
     def offers(self, now: int) -> list[Approvals]:
         """Return the approvals that peers should hold too."""
@@ -588,7 +598,7 @@ class TermsEngine:
         return self.terms.all[-1].record.validators
 
     def newcomers(self) -> tuple[bytes, ...]:
-        """Return the nodes that a proposal of more than f seats would make validators, so that they get links."""
+        """Return the newcomers of each record that more than f seats have approved, so that the node links to them."""
         term, node_ids = self.terms.current, dict[bytes, None]()
         for approvals, _ in self.proposals(self._now) if self.book.version else ():
             if seats_of(term.committee, approvals.signers) > term.committee.faults:
@@ -599,7 +609,7 @@ class TermsEngine:
         """Return whether the block is a border or a reset's, which sync imports before later ones (TERM-35)."""
         return header.nonce == BORDER or header.hash in self._reset_blocks
 
-    def _checker(self, term: Term) -> Engine:
+    def _engine_for(self, term: Term) -> Engine:
         """Return the term's instance if it runs, else its judge."""
         instance = self.instance
         return instance.engine if instance is not None and instance.term is term else term.judge
@@ -607,22 +617,23 @@ class TermsEngine:
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
         """Check a header by the rules of its term (TERM-34). Raises InvalidHeader, or NotYet beyond a border."""
         term = self.terms.at(header.number)
-        # `is_open` says whether the header can be judged now. That excludes a filler of an ended term, and any other
+        # `can_check` says whether the header can be judged now. That excludes a filler of an ended term, and any other
         # block above a border or reset that this node has not passed.
         if header.nonce == FILLER:
-            is_open = term is self.terms.current and header.mix_hash != term.base.hash
+            can_check = term is self.terms.current and header.mix_hash != term.base.hash
         else:
-            is_open = parent.number <= term.base.number or not self.ends_term(parent)
-        if not is_open or term.problem:
+            can_check = parent.number <= term.base.number or not self.ends_term(parent)
+        if not can_check or term.problem:
             raise NotYet("not-yet", f"block {header.number} is not of a term that runs here")
         with suppress(Unapproved):  # we may lack a border's approvals, but its certificate will contain them
-            self._checker(term).check_header(header, parent, lookup, now)
+            self._engine_for(term).check_header(header, parent, lookup, now)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the signatures to verify. Raises InvalidCertificate, LaterTerm."""
+        # `label_of` returns (term number, height of the term's base).
         self.heard_term = max(self.heard_term, label_of(certificate)[0])
         term = self.terms.term_of(header, certificate)
-        return term.claims(header, certificate, self._checker(term))
+        return term.claims(header, certificate, self._engine_for(term))
 
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
         """Return whether the message has a vote of our key that our database rules out, which proves data loss.
@@ -632,19 +643,19 @@ class TermsEngine:
         term = self.terms.current
         if term.problem or node_id not in term.committee.numbers or announces_end(message):
             return False
-        if isinstance(message, Synced):
+        if isinstance(message, Synced):  # a certificate that sync has downloaded
             is_current = self._is_of_current_term(message.header, message.certificate)
             message = Synced(message.header, unlabelled(message.certificate), ())
         elif isinstance(message, Enveloped):
             is_current, message = message.term.label == term.label, message.inner
         else:
             is_current = not term.number
-        return is_current and shows_unknown_vote(self._checker(term), message, node_id)
+        return is_current and shows_unknown_vote(self._engine_for(term), message, node_id)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the signatures that convict a validator of the evidence's term (TERM-6). Raises DecodeError."""
         terms, number = self.terms.all, label_of(evidence)[0]
-        engine = self._checker(terms[number]) if number < len(terms) and not terms[number].problem else None
+        engine = self._engine_for(terms[number]) if number < len(terms) and not terms[number].problem else None
         if not isinstance(engine, VerifiesEvidence):
             raise DecodeError("evidence-term", f"term {number} is not known here")
         return engine.check_evidence(unlabelled(evidence))
@@ -652,7 +663,7 @@ class TermsEngine:
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return the message as a vote of the running instance, or None."""
         instance = self.instance
-        if instance is None or instance.ballot is None or type(message) in _OWN_MESSAGES:
+        if instance is None or instance.ballot is None or type(message) in _OUTER_MESSAGES:
             return None
         if not isinstance(message, Enveloped):
             return None if instance.term.number else instance.ballot(message)
@@ -662,7 +673,7 @@ class TermsEngine:
 
     @property
     def promise_reader(self) -> PromiseReader | None:
-        """The protocol's reader of promises, applied to each term."""
+        """The reader with which the node checks, in each term, that outgoing votes match the stored ones."""
         inner = optional_members(self.inner).promise_reader
         return None if inner is None else term_reader(inner)
 
@@ -678,30 +689,30 @@ class TermsEngine:
     def reward(self, number: int) -> int:
         """Return the reward of a block, by the parameters of its term."""
         term = self.terms.at(number)
-        return 0 if term.problem else self._checker(term).reward(number)
+        return 0 if term.problem else self._engine_for(term).reward(number)
 
     def status(self) -> dict[str, Any]:
         """Return the instance's status; after term 0 also the term, and why the node has stopped if it has."""
         term = self.terms.current
         if not term.number:
             return self.inner.status()
-        return {"term": term.number, **({"stopped": term.problem} if term.problem else self._checker(term).status())}
+        return {"term": term.number, **({"stopped": term.problem} if term.problem else self._engine_for(term).status())}
 
     # --- the wire ---------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
         """Encode a message without its block body."""
         if isinstance(message, Enveloped):
-            return ENVELOPE + message.term.label + self._checker(message.term).encode(message.inner)
-        if type(message) not in _OWN_MESSAGES:
-            first = self.terms.all[0]
-            payload = self._checker(first).encode(message)
+            return ENVELOPE + message.term.label + self._engine_for(message.term).encode(message.inner)
+        if type(message) not in _OUTER_MESSAGES:
+            first_term = self.terms.all[0]
+            payload = self._engine_for(first_term).encode(message)
             # TERM-8: a proposed border gets an envelope even in term 0. Releases without terms cannot read that, and so
             # stop instead of misjudging the block. Term 0 may be over by now, if the proposer is a quorum by itself;
             # the approved record is then that of term 1.
             approved = [self.terms.all[1].record.hash] if self.terms.current.number else self.book.complete
             is_marked = approved and carries_block(message) and message.header.mix_hash in approved
-            return ENVELOPE + first.label + payload if is_marked else payload
+            return ENVELOPE + first_term.label + payload if is_marked else payload
         if isinstance(message, Approvals):
             return (SIGNS_OF_LIFE if isinstance(message, SignsOfLife) else APPROVALS) + message.encode()
         if isinstance(message, Handover):
@@ -715,21 +726,21 @@ class TermsEngine:
         `Closed` holds the undecoded payload and the number of the sender's term. No instance sees it.
         """
         terms, kind = self.terms, payload[:1]
-        term, rest = terms.all[-1], payload
+        term, inner_payload = terms.all[-1], payload
         if kind == APPROVALS or payload.startswith(SIGNS_OF_LIFE):
             approvals = Approvals.decode(payload[1:]) if kind == APPROVALS else SignsOfLife.decode(payload[2:])
-            is_open = term.precedes(approvals.record) and _is_of_members(term, approvals)
-            return approvals if is_open else Closed(payload, approvals.record.number - 1)
+            is_relevant = term.precedes(approvals.record) and _is_of_members(term, approvals)
+            return approvals if is_relevant else Closed(payload, approvals.record.number - 1)
         if kind == HANDOVER:
             return _read_handover(terms, payload)
         if kind == ENVELOPE:
             if not payload.startswith(term.label, 1) or term.problem:
                 return Closed(payload, label_of(payload[1:])[0])
-            rest = payload[1 + LABEL.size :]
+            inner_payload = payload[1 + LABEL.size :]
         elif term.border is not None:
             # A message without an envelope is of term 0, which has ended here.
             return Closed(payload, 0)
-        inner = self._checker(term).decode(rest)
+        inner = self._engine_for(term).decode(inner_payload)
         if announces_end(inner):
             # TERM-26: only a handover may announce a border as final, since the protocol's message lacks the record.
             return Closed(payload, term.number)
@@ -745,8 +756,8 @@ def _is_of_members(term: Term, approvals: Approvals) -> bool:
 
     Each signer must be in the current or the proposed set, and several signers must include a current validator.
     """
-    others = approvals.signers.difference(term.record.validators)
-    return others.issubset(approvals.record.validators) and (len(others) == 1 or others != approvals.signers)
+    outsiders = approvals.signers.difference(term.record.validators)
+    return outsiders.issubset(approvals.record.validators) and (len(outsiders) == 1 or outsiders != approvals.signers)
 
 
 def _handover(ended: Term, border: Border) -> Handover:

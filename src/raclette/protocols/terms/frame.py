@@ -23,7 +23,7 @@ ENDED = frozenset({BORDER, FILLER})
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
 # TERM-20: seconds before a leader proposes a record's border again. They double with each attempt.
-# With shorter pauses, failed borders would cost so many turns in a row that the leader timeouts reached their caps.
+# With shorter pauses, so many leaders in a row would fail with a border that the timeouts would grow to their caps.
 RETRY_S, RETRY_MAX_S = 60, 480
 
 
@@ -63,26 +63,26 @@ class BorderAttempts:
 
 
 class TermFrame:
-    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `around`.
+    """The frame of the term above `base`. It leaves ordinary blocks to the enclosing frame `outer_frame`.
 
     The default, `ALONE`, stands for no enclosing engine: it leaves blocks unmarked and allows no empty ones.
     """
 
-    def __init__(self, base: Header, around: Frame = ALONE, approved: Approved = lambda _: ()) -> None:
-        self._base = base.number
-        self._around = around
+    def __init__(self, base: Header, outer_frame: Frame = ALONE, approved: Approved = lambda _: ()) -> None:
+        self._base_height = base.number
+        self._outer_frame = outer_frame
         self._approved = approved
 
     def has_ended(self, header: Header) -> bool:
         """Return whether the block is a border of this term, or lies above one."""
-        return header.nonce in ENDED and header.number > self._base
+        return header.nonce in ENDED and header.number > self._base_height
 
     def mark(self, parent: Header, now: int) -> Mark:
         """Return the mark of a filler above a border, else of a border if a record is approved (TERM-20)."""
         if self.has_ended(parent):
             return Mark(border_below(parent), FILLER)
         approved = self._approved(TO_PROPOSE)
-        return Mark(approved[0], BORDER) if approved else self._around.mark(parent, now)
+        return Mark(approved[0], BORDER) if approved else self._outer_frame.mark(parent, now)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
         """Check the header's mark. Raises InvalidHeader, Unapproved."""
@@ -91,7 +91,7 @@ class TermFrame:
         elif header.nonce == BORDER:
             self._check_border(header)
         else:
-            self._around.check(header, parent, now)
+            self._outer_frame.check(header, parent, now)
 
     def _check_border(self, header: Header) -> None:
         """TERM-21: a validator votes for a border only while it holds the approvals."""
@@ -106,7 +106,7 @@ class TermFrame:
     def worth(self, block: Block) -> bool:
         """Return whether the block is worth ordering: a border always is, a filler never."""
         nonce = block.header.nonce
-        return nonce == BORDER if nonce in ENDED else self._around.worth(block)
+        return nonce == BORDER if nonce in ENDED else self._outer_frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a border is due on `parent`, even without transactions (TERM-20)."""

@@ -123,7 +123,7 @@ class Term:
 
         Raises ConfigError for unusable parameters.
         """
-        chain = cast(ChainView, _BaseOnly(self.domain, self.base, self.base, self.base))
+        chain = cast(ChainView, _BaseOnlyChain(self.domain, self.base, self.base, self.base))
         # The engine is inactive (`False`) and has no stored records (`{}`), so a dummy key and beneficiary suffice.
         signer = IdealSignatures(b"").signer(b"")
         setup = EngineSetup(self.record.parameters, chain, signer, ZERO_ADDRESS, {}, False, TermFrame(self.base))
@@ -150,10 +150,10 @@ class Term:
 
     def settings_for(self, seats: Mapping[bytes, int], parameters: Mapping[str, Any] | None = None) -> bytes:
         """Return the encoded parameters of a next term with these `seats` and changed `parameters` (TERM-9)."""
-        chosen = {**self.record.parameters, **(parameters or {}), "weights": list(seats.values())}
+        merged = {**self.record.parameters, **(parameters or {}), "weights": list(seats.values())}
         # With a weight above 1, `with_even_turns` by default spreads each validator's turns as leader over the
         # rotation.
-        return encode_parameters(with_even_turns(chosen))
+        return encode_parameters(with_even_turns(merged))
 
     def reset_at(self, header: Header, seats: Mapping[bytes, int]) -> Border:
         """Return the reset to these `seats` above `header`. Raises ConfigError.
@@ -164,7 +164,10 @@ class Term:
         return Border(header, self.successor(dict(sorted(seats.items())), rules=min(self.record.rules, RULES_KNOWN)))
 
     def check_parameters(self, record: TermRecord) -> None:
-        """Raise ConfigError if the protocol refuses the record's parameters; those of unknown rules pass (TERM-13)."""
+        """Raise ConfigError if the protocol refuses the record's parameters (TERM-13).
+
+        A record with a newer version of the rules passes, since this release cannot check its parameters.
+        """
         if record.rules <= RULES_KNOWN:
             # Creating an engine for the record validates its parameters.
             Term(self.protocol, record, self.base, self.domain).judge  # noqa: B018
@@ -178,12 +181,12 @@ class Term:
         return tuple(node_id for node_id in record.validators if node_id not in self.committee.numbers)
 
     def renewed(self, record: TermRecord) -> tuple[bytes, ...]:
-        """Return the record's validators whose seats it gives to another database (TERM-55).
+        """Return the validators for which the record adds a renewal code (TERM-55).
 
         A node that has lost its stored votes signs again once a record has its database's code (see renewals.py).
         """
-        codes = set(record.codes).difference(self.record.codes)
-        return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in codes))
+        new_codes = set(record.codes).difference(self.record.codes)
+        return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in new_codes))
 
     def shortfall(self, record: TermRecord, signers: Collection[bytes]) -> str:
         """Describe the approvals that the record lacks besides those of `signers`; empty if they suffice (TERM-11)."""
@@ -223,7 +226,10 @@ class Term:
         return Border(header, proof.approvals.record, self.label + content)
 
     def claims(self, header: Header, certificate: bytes, engine: Engine | None = None) -> tuple[Claim, ...]:
-        """Return the signatures that make a block of this term final, by its `engine`. Raises InvalidCertificate."""
+        """Return the signatures to verify for a block of this term to be final. Raises InvalidCertificate.
+
+        `engine` decodes the protocol's own certificate; the default is `judge`.
+        """
         reject_filler(header)
         judge = self.judge if engine is None else engine
         if header.nonce != BORDER:
@@ -241,7 +247,7 @@ class Term:
             raise InvalidCertificate("certificate-approvals", shortfall)
 
 
-class _BaseOnly(NamedTuple):
+class _BaseOnlyChain(NamedTuple):
     """The chain of a term's judge: only the block that it starts from."""
 
     chain_id: int
@@ -286,7 +292,7 @@ def unlabelled(data: bytes) -> bytes:
 
 
 def label_of(data: bytes) -> tuple[int, int]:
-    """Return the term and its base's number that a certificate, evidence or message names; zeros without a label."""
+    """Return (term number, base height) from the label at the start of `data`, or (0, 0) if it has no label."""
     if not data.startswith(LABELLED) or len(data) < LABEL.size:
         return 0, 0
     _, number, base, _ = LABEL.unpack_from(data)
@@ -360,9 +366,9 @@ class Terms:
         if certificate.startswith(LABELLED) if is_unlabelled else not certificate.startswith(term.label):
             # A reset that only one side has followed gives honest nodes different histories. If that may be the cause,
             # report a conflict instead of a malformed certificate.
-            is_reset = claimed >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
+            may_be_reset = claimed >= max(term.number, 1) or (term.border is not None and term.border.is_reset)
             detail = f"block {header.number} belongs to term {term.number}, its certificate to another ({claimed})"
-            raise InvalidCertificate("conflicts-with-final" if is_reset else "certificate-term", detail)
+            raise InvalidCertificate("conflicts-with-final" if may_be_reset else "certificate-term", detail)
         return term
 
     def claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
@@ -402,12 +408,15 @@ class Terms:
         return terms
 
     def restored(self, chain: ChainView, resets: Collection[Border]) -> "Terms":
-        """Return the terms up to the chain's last final block (TERM-25). Raises StoreDamaged."""
-        ends = list(_last_certified(chain))
+        """Rebuild the terms up to the chain's last final block after a restart (TERM-25). Raises StoreDamaged.
+
+        It collects the final resets and the stored borders, applies them in order, and checks that none is missing.
+        """
+        last_certified = list(_last_certified(chain))
         borders = [reset for reset in resets if _is_final(chain, reset.header)]
         terms = self
         try:
-            for header, certificate in ends:
+            for header, certificate in last_certified:
                 if header.nonce == BORDER:
                     borders.append(Border(header, read_border(header, certificate).approvals.record, certificate))
         except InvalidCertificate as error:
@@ -417,10 +426,10 @@ class Terms:
             if terms.current.precedes(border.record):
                 terms = terms.extended(border)
         # A label that differs from that of the rebuilt term shows that a border or reset is missing.
-        for header, certificate in reversed(ends):
+        for header, certificate in reversed(last_certified):
             if certificate.startswith(LABELLED) and not certificate.startswith(terms.at(header.number).label):
-                term, base = label_of(certificate)
-                raise StoreDamaged(f"the border or reset at block {base}, after which term {term} began, is missing")
+                term, height = label_of(certificate)
+                raise StoreDamaged(f"the border or reset at block {height}, after which term {term} began, is missing")
         return terms
 
 
@@ -429,7 +438,7 @@ def _is_final(chain: ChainView, header: Header) -> bool:
     return canonical is not None and canonical.hash == header.hash
 
 
-def _kept_below(chain: ChainView, number: int) -> Header | None:
+def _unpruned_header_below(chain: ChainView, number: int) -> Header | None:
     """Return the highest header below `number` that pruning has kept; None if the chain cannot tell.
 
     A reset's block may have neither a certificate nor a stored parent. This finds the previous term's base then.
@@ -438,16 +447,19 @@ def _kept_below(chain: ChainView, number: int) -> Header | None:
 
 
 def _last_certified(chain: ChainView) -> Iterator[tuple[Header, bytes]]:
-    """Yield each term's last certified final block, newest first: its label names the block where the term began."""
+    """Yield each term's last certified final block, newest first, with its certificate.
+
+    The certificate's label names the term's base, so the search jumps from there to the previous term.
+    """
     header: Header | None = chain.finalized
     while header is not None and header.number > chain.genesis.number:
         certificate = chain.certificate(header.hash)
         if not certificate and header.nonce != BORDER:
-            header = chain.header(header.parent_hash) or _kept_below(chain, header.number)
+            header = chain.header(header.parent_hash) or _unpruned_header_below(chain, header.number)
             continue
         yield header, certificate
-        term, base = label_of(certificate)
-        header = chain.canonical(base) if term and base < header.number else None
+        term_number, base_height = label_of(certificate)
+        header = chain.canonical(base_height) if term_number and base_height < header.number else None
 
 
 def verify_header(

@@ -35,11 +35,11 @@ from raclette.protocols.terms.frame import ENDED, Approved, TermFrame, TermView,
 from raclette.protocols.terms.history import Term, unlabelled
 from raclette.protocols.terms.messages import Enveloped, envelop
 
-# Prefix of all timers but those of term 0's instance.
+# Prefix of timer names. Only the instance of term 0 sets its timers without it.
 TIMERS = "terms/"
-# Prefix of the records of all instances but term 0's, before the term's label.
+# After term 0, an instance's database keys begin with this prefix and the term's label.
 RECORDS = TERMS + b"instance/"
-# TERM-27: most messages that are kept for validators that start the term later.
+# TERM-27: the maximum number of messages that are kept for validators that start the term later.
 OPENING_MAX = 64
 
 
@@ -57,7 +57,7 @@ def announces_end(message: Message) -> bool:
 
 
 class Instance:
-    """One term's engine. It gets no event once it `is_stopped`. `keys` are those of its records in the store.
+    """One term's engine. It gets no event once it `is_stopped`. `keys` holds the database keys of its records.
 
     It stops when it has a certificate for the border, which is then in `decision`, or has finalised a reset's block.
     """
@@ -75,10 +75,10 @@ class Instance:
         `approved` supplies the validator changes that a border may name; `on_border` is called with each border built.
         """
         self.term = term
-        self._chain, self._resets = setup.chain, resets
+        self._chain, self._reset_blocks = setup.chain, resets
         self.frame = TermFrame(term.base, setup.frame, approved)
         self._prefix = RECORDS + term.label if term.number else b""
-        self._timers = f"{TIMERS}{term.number}/" if term.number else ""
+        self._timer_prefix = f"{TIMERS}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}
         # The engine sees the previous border (`base`) as its genesis block, and the term's `domain` as its chain id, so
@@ -120,8 +120,8 @@ class Instance:
             votes = tuple(inner for vote in event.votes if (inner := self._inner(vote)) is not None)
             return Gathered(event.now, votes) if votes else None
         if isinstance(event, TimerFired):
-            is_own = event.name.startswith(self._timers)
-            return TimerFired(event.now, event.name[len(self._timers) :]) if is_own else None
+            is_own = event.name.startswith(self._timer_prefix)
+            return TimerFired(event.now, event.name[len(self._timer_prefix) :]) if is_own else None
         return event
 
     def _inner(self, message: Message) -> Message | None:
@@ -164,16 +164,16 @@ class Instance:
                 (self.keys.discard if value is None else self.keys.add)(self._prefix + key)
                 return Persist(self._prefix + key, value)
             case Broadcast() | Send() | Publish():
-                return None if announces_end(effect.message) else self._enveloped(effect)
+                return None if announces_end(effect.message) else self._wrap_outgoing(effect)
             case SetTimer() | CancelTimer():
-                return effect._replace(name=self._timers + effect.name)
+                return effect._replace(name=self._timer_prefix + effect.name)
             case Accuse():
                 return effect._replace(evidence=self.term.labelled(effect.evidence))
             case Adopt() | Finalize() | Certify():
                 return self._on_finality(effect)
         return effect
 
-    def _enveloped(self, effect: Broadcast | Send | Publish) -> Effect:
+    def _wrap_outgoing(self, effect: Broadcast | Send | Publish) -> Effect:
         """Wrap the effect's message for this term, and remember it in `opening` unless it is gossip (`Publish`)."""
         effect = effect._replace(message=envelop(self.term, effect.message))
         if self.opening is not None and len(self.opening) < OPENING_MAX and not isinstance(effect, Publish):
@@ -181,24 +181,24 @@ class Instance:
         return effect
 
     def _on_finality(self, effect: Adopt | Finalize | Certify) -> Effect | None:
-        """Withhold an effect on a border or filler, noting its certificate; label that of any other block."""
+        """Return the effect with a labelled certificate. For a border or filler, note the decision and return None."""
         header = self._chain.header(effect.block_hash)
         if header is not None and self._withholds(header):
             if not isinstance(effect, Adopt) and effect.certificate:
-                self._decide(header, effect.certificate)
+                self._record_decision(header, effect.certificate)
             return None
         if isinstance(effect, Adopt):
             return effect
         self.opening = None
         # TERM-42: the old term finalises nothing above a reset's block.
-        self.is_stopped |= effect.block_hash in self._resets
+        self.is_stopped |= effect.block_hash in self._reset_blocks
         return effect._replace(certificate=self.term.labelled(effect.certificate))
 
     def _withholds(self, header: Header) -> bool:
         """TERM-23: the instance makes neither a border nor a filler final."""
         return self.frame.has_ended(header)
 
-    def _decide(self, witness: Header, certificate: bytes) -> None:
+    def _record_decision(self, witness: Header, certificate: bytes) -> None:
         """Stop at the first certificate of a border or of a filler above it (TERM-24)."""
         border = self._chain.header(border_below(witness))
         if self.decision is None and border is not None:

@@ -1,4 +1,4 @@
-"""Signs of life of a proposed set: a border waits until a quorum of its seats runs (TERM-17, TERM-18).
+"""Signs of life of a proposed set: a border waits until a quorum of that set is online (TERM-17, TERM-18).
 
 A *term* is the period of one validator set. A *record* describes the proposed next set with its *seats* (voting
 weights), and the *border* is the block that switches to it. Switching to a set that is offline would halt the chain. A
@@ -38,9 +38,9 @@ class SignsOfLife(Approvals):
 
 
 class Presence:
-    """The nodes that were seen to run during `term`. Times are seconds since 1970.
+    """Tracker of the nodes that are online during `term`. Times are seconds since 1970.
 
-    `is_linked(node_id)` says whether this node is that one, or has a link to it and knows that it is in the term.
+    `is_linked(node_id)` is true for this node itself, and for a linked peer that is known to have reached the term.
     `is_silent(node_id)` says whether that node is known not to sign, which outweighs its signs of life (TERM-57).
     """
 
@@ -49,36 +49,36 @@ class Presence:
     ) -> None:
         self._term, self._is_linked, self._is_silent = term, is_linked, is_silent
         # By node: when it was last linked or had a new signature, by this node's clock.
-        self._seen: dict[bytes, int] = {}
+        self._last_seen: dict[bytes, int] = {}
         # Record hash -> the latest signature of each node.
-        self._signed: dict[bytes, dict[bytes, Approval]] = {}
+        self._heartbeats: dict[bytes, dict[bytes, Approval]] = {}
 
     def add(self, signs: SignsOfLife, now: int) -> None:
         """Record verified heartbeats, except those that are not newer than the signer's last or far from `now`.
 
         A heartbeat's date may differ from `now` by up to `DRIFT_S` seconds, since clocks differ.
         """
-        latest = self._signed.setdefault(signs.record.hash, {})
+        latest = self._heartbeats.setdefault(signs.record.hash, {})
         for heartbeat in signs.signed:
             earlier = latest.get(heartbeat.signer)
             if abs(now - heartbeat.issued) <= DRIFT_S and (earlier is None or earlier.issued < heartbeat.issued):
-                latest[heartbeat.signer], self._seen[heartbeat.signer] = heartbeat, now
+                latest[heartbeat.signer], self._last_seen[heartbeat.signer] = heartbeat, now
 
     def note_links(self, record: TermRecord, now: int) -> None:
         """Remember the record's validators that are linked now."""
-        self._seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
+        self._last_seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
 
     def sign(self, record: TermRecord, signer: Signer, now: int) -> SignsOfLife:
-        """Return this node's new signature, with the recent ones of other nodes."""
-        own_id, latest = signer.public_key, self._signed.setdefault(record.hash, {})
+        """Sign a new heartbeat, and return it with the latest heartbeats of the other nodes that are online."""
+        own_id, latest = signer.public_key, self._heartbeats.setdefault(record.hash, {})
         # The fields of an `Approval` are signer, time of issue, expiry (0 in a heartbeat) and signature.
-        latest[own_id], self._seen[own_id] = Approval(own_id, now, 0, signer.sign(_digest(record, now))), now
-        recent = (heartbeat for heartbeat in latest.values() if self._runs(heartbeat.signer, now))
+        latest[own_id], self._last_seen[own_id] = Approval(own_id, now, 0, signer.sign(_digest(record, now))), now
+        recent = (heartbeat for heartbeat in latest.values() if self._is_up(heartbeat.signer, now))
         return SignsOfLife(record, tuple(sorted(recent)))
 
-    def _runs(self, node_id: bytes, now: int) -> bool:
+    def _is_up(self, node_id: bytes, now: int) -> bool:
         """Return whether the node is linked, or has shown a sign of life within `RECENT_S`."""
-        seen = self._seen.get(node_id)
+        seen = self._last_seen.get(node_id)
         return self._is_linked(node_id) or (seen is not None and abs(now - seen) <= RECENT_S)
 
     def shortfall(self, record: TermRecord, now: int) -> str:
@@ -89,23 +89,23 @@ class Presence:
         # replaced.
         renewed = self._term.renewed(record)
         silent = [node_id for node_id in record.validators if self._is_silent(node_id) or node_id in renewed]
-        absent = [node_id for node_id in record.validators if node_id not in silent and not self._runs(node_id, now)]
-        seats = committee.seats - seats_of(committee, silent + absent)
+        offline = [node_id for node_id in record.validators if node_id not in silent and not self._is_up(node_id, now)]
+        seats = committee.seats - seats_of(committee, silent + offline)
         if seats >= committee.quorum:
             return ""
         reasons = [f"{seats} of the {committee.seats} seats of the proposed validators run; {committee.quorum} must"]
-        if absent:
-            reasons.append(f"there is no sign of life from {_listed(absent)}")
+        if offline:
+            reasons.append(f"there is no sign of life from {_hex_list(offline)}")
         if silent:
-            reasons.append(f"these do not sign, or await their renewal: {_listed(silent)}")
+            reasons.append(f"these do not sign, or await their renewal: {_hex_list(silent)}")
         return ", and ".join(reasons)
 
     def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:
         """Return a suffix for a status text, naming the silent newcomers that are not in `signers`; empty for none."""
-        silent = _listed([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
+        silent = _hex_list([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
         cause = "as after a restore or with active = false (`raclette status` there says what to do)"
         return silent and f"; these new validators run but do not sign, {cause}: {silent}"
 
 
-def _listed(node_ids: list[bytes]) -> str:
+def _hex_list(node_ids: list[bytes]) -> str:
     return ", ".join("0x" + node_id.hex() for node_id in node_ids)

@@ -49,7 +49,7 @@ def encode_parameters(parameters: Mapping[str, Any]) -> bytes:
 
 
 def _check_settings(settings: bytes) -> None:
-    """Raise ConfigError unless these are bounded parameters, as `encode_parameters` writes them."""
+    """Raise ConfigError unless `settings` is within the size limits and in the exact form of `encode_parameters`."""
     if len(settings) > PARAMETERS_BYTES_MAX:
         raise ConfigError(f"{len(settings)} bytes of parameters; accepted: at most {PARAMETERS_BYTES_MAX}")
     if settings.count(b"[") + settings.count(b"{") > BRACKETS_MAX:
@@ -132,7 +132,7 @@ class TermRecord:
         if not u64(number):
             raise DecodeError("term-record", "term 0 has no record but genesis")
         seats = [expect(as_list(item), 2) for item in as_list(seat_items)]
-        ids, weights = tuple(as_bytes(seat[0]) for seat in seats), tuple(u64(seat[1]) for seat in seats)
+        ids, weights = tuple(as_bytes(node_id) for node_id, _ in seats), tuple(u64(weight) for _, weight in seats)
         try:
             return cls(u64(number), as_bytes(previous, HASH_BYTES), ids, weights, as_bytes(settings), u64(rules))
         except ConfigError as error:

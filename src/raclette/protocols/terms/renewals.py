@@ -32,7 +32,7 @@ class Code(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The code as operators and records have it."""
+        """The code as text, as operators type it and records store it."""
         body = self.salt + self.seat.hex()
         return body + sha256(body.encode())[:CHECKSUM_BYTES].hex() if self.seat else body
 

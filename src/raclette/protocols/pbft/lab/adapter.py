@@ -94,6 +94,7 @@ class Pbft(LeaderTurns):
         return parameters
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
+        """Return a leader's initial timeout under the drawn parameters."""
         return int(drawn["view_timeout_ms"])
 
     def checkers(self) -> list[Checker]:
@@ -134,6 +135,7 @@ class Pbft(LeaderTurns):
         return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * cap + 2_000
 
     def is_backed_off(self, replica: Replica) -> bool:
+        # `patience.doublings` counts how often the view timeout is currently doubled.
         return bool(replica.engine.timers.patience.doublings) and super().is_backed_off(replica)
 
     def tally(self, world: EngineWorld) -> dict[str, int]:

@@ -100,6 +100,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
     votes = (*_VOTES, "checkpoint", "view-change")
 
     def prepare(self) -> None:
+        """Initialise the adversary's memory of earlier messages."""
         super().prepare()
         # View -> sender -> VIEW-CHANGE, including those that the engine has dropped.
         self.changes: dict[int, dict[int, ViewChange]] = {}
@@ -130,11 +131,11 @@ class PbftAdversary(CommitteeAdversary[Core]):
         if holder.checkpoint is not None:
             self.remember(self.checkpoints, holder.checkpoint, None)
 
-    def _recent(self) -> list[Certificate]:
+    def _recent_prepared(self) -> list[Certificate]:
         """Return the last `capacity` prepared certificates."""
         return list(self.certificates)[-self.capacity :]
 
-    def _by_rank(self) -> list[Certificate]:
+    def _prepared_by_rank(self) -> list[Certificate]:
         """Return the first prepared certificate of each rank, the engine's own included, in ascending order."""
         self._note_certificates(self.core)
         return sorted({known.rank: known for known in reversed(self.certificates)}.values(), key=_rank_of)
@@ -146,11 +147,12 @@ class PbftAdversary(CommitteeAdversary[Core]):
     # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message:
+        """Return the message, signed anew with this replica's key."""
         core = self.core
         match message:
             case Vote(view, height, block_hash):
-                cast = core.own_prepare if isinstance(message, Prepare) else core.own_commit
-                return cast(view, height, block_hash, self.me)
+                sign = core.own_prepare if isinstance(message, Prepare) else core.own_commit
+                return sign(view, height, block_hash, self.me)
             case CheckpointVote(height, block_hash):
                 return core.own_checkpoint(height, block_hash, self.me)
             case PrePrepare():
@@ -167,13 +169,13 @@ class PbftAdversary(CommitteeAdversary[Core]):
     def _new_view(self, view: int, changes: Iterable[ViewChange]) -> NewView:
         return self.core.own_new_view(view, tuple(sorted(changes, key=lambda change: change.sender)))
 
-    def _final_by_one(self, header: Header, block: Block | None) -> Committed:
+    def _self_certified(self, header: Header, block: Block | None) -> Committed:
         """Announce a block as final with only this replica's COMMIT."""
         commit = self.core.own_commit(self.core.view, header.number, header.hash, self.me)
-        certificate = self.core.codec.encode_finality(commit.statement, (commit.signed,), ())
+        certificate = self.core.codec.encode_finality(commit.statement, (commit.signed,), descendants=())
         return Committed(header, certificate, (commit.claim,), block)
 
-    def _false_prepared(self, name: str, view: int, height: int) -> Certificate:
+    def _forge_prepared(self, name: str, view: int, height: int) -> Certificate:
         """Forge a certificate for an invented block; `name` selects the signers, which all get our own signature."""
         vote = self.core.own_prepare(view, height, self.random.bytes(32), self.me)
         return Certificate(vote.statement, self.false_votes(name, vote.claim.signature))
@@ -181,15 +183,16 @@ class PbftAdversary(CommitteeAdversary[Core]):
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
+        """Return the messages that the lie `name` sends in place of `message`."""
         core, random = self.core, self.random
         match name, message:
-            case _, Committed():
-                return [self._final_by_one(message.header, message.block)]
+            case _, Committed():  # "thin-certificate"
+                return [self._self_certified(message.header, message.block)]
             case _, ViewChange():
                 self.overhear(message)
-                return [self._false_change(name, message)] * (3 if name == "repeat" else 1)
+                return [self._forge_view_change(name, message)] * (3 if name == "repeat" else 1)
             case _, NewView():
-                return [self._false_new_view(name, message)]
+                return [self._forge_new_view(name, message)]
             case "other-parent", PrePrepare(block=Block() as block):
                 return [self._on_other_parent(message, block)]
             case "other-view", Vote():
@@ -219,26 +222,26 @@ class PbftAdversary(CommitteeAdversary[Core]):
         parent = self.random.choice(rivals) if rivals else below(chain, parent, self.random.between(1, 3))
         return self.with_header(proposal, moved(proposal.header, parent, block.transactions))
 
-    def _false_change(self, name: str, change: ViewChange) -> Message:
+    def _forge_view_change(self, name: str, change: ViewChange) -> Message:
         """Return the VIEW-CHANGE as the lie `name` alters it."""
         view, prepared, random = change.view, change.prepared, self.random
         match name:
             case "forgotten-prepared":
                 return self.changed(change, checkpoint=None, prepared=None)
             case "old-prepared":
-                prepared = random.choice(known) if (known := self._by_rank()) else None
+                prepared = random.choice(known) if (known := self._prepared_by_rank()) else None
             case "wrong-prepared" if prepared is not None:
-                # An absurdly high rank whose signatures are of another statement: must be ignored by itself (4.4).
+                # Claim a higher rank than the signatures cover. Receivers must ignore only this VIEW-CHANGE (4.4).
                 statement = prepared.statement._replace(view=max(0, view - 1), height=prepared.height + 1)
                 prepared = Certificate(statement, prepared.votes)
             case "own-prepared":
                 height = self.core.final.number + random.between(1, 8)
-                prepared = self._false_prepared("own-signature-alone", view - 1, height)
+                prepared = self._forge_prepared("own-signature-alone", view - 1, height)
             case "later-view":
                 view += random.choice((1, 2, 1_000_000))
         return self.changed(change, view=view, prepared=prepared)
 
-    def _false_new_view(self, name: str, message: NewView) -> NewView:
+    def _forge_new_view(self, name: str, message: NewView) -> NewView:
         """Return a NEW-VIEW whose own VIEW-CHANGE hides all certificates: alone, repeated, or in a random quorum."""
         own = self.core.own_view_change(message.view, checkpoint=None, prepared=None, me=self.me)
         if name != "chosen-quorum":
@@ -267,7 +270,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
             "height": (core.parameters.checkpoint_interval,) if isinstance(message, CheckpointVote) else (),
             "block_hash": self.hashes(),
             "checkpoint": (None, *self.checkpoints),
-            "prepared": (None, *self._recent()),
+            "prepared": (None, *self._recent_prepared()),
         }
 
     def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
@@ -278,7 +281,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         """Give a VIEW-CHANGE an older certificate or none, or build a NEW-VIEW from another quorum."""
         random = self.random
         if isinstance(message, ViewChange) and self.is_own(message):
-            prepared = random.choice([None, *(known for known in self._recent() if known.view < message.view)])
+            prepared = random.choice([None, *(known for known in self._recent_prepared() if known.view < message.view)])
             return self.changed(message, prepared=prepared, checkpoint=random.choice([None, *self.checkpoints]))
         if isinstance(message, NewView) and self.is_own(message):
             known = [change for _, change in sorted(self._changes_for(message).items())]
@@ -291,13 +294,13 @@ class PbftAdversary(CommitteeAdversary[Core]):
         core = self.core
         match name, message:
             case "eager-commit", PrePrepare(view, header):
-                return [cast(view, header.number, header.hash, self.me) for cast in (core.own_prepare, core.own_commit)]
+                return [sign(view, header.number, header.hash, self.me) for sign in (core.own_prepare, core.own_commit)]
             case "second-new-view", Vote() if core.is_primary and core.new_view is not None:
                 return [self._second_new_view(core.new_view)]
             case "echo-vote", Vote():
                 return [self.signed(message)]
             case "lonely-commit", PrePrepare(header=header, block=block):
-                return [self._final_by_one(header, block)]
+                return [self._self_certified(header, block)]
         return []
 
     def _second_new_view(self, first: NewView) -> NewView:
@@ -308,7 +311,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         core, view = self.core, first.view
         others = [change for change in self._changes_for(first).values() if change.sender != self.me]
         others.sort(key=lambda change: _rank_of(change.prepared))
-        best = max((known for known in self._by_rank() if known.view < view), key=_rank_of, default=None)
+        best = max((known for known in self._prepared_by_rank() if known.view < view), key=_rank_of, default=None)
         start = core.chain.genesis
         first_base = choose_base(first.view_changes, start)[:2]  # its height and hash
         quorums = [
@@ -326,15 +329,17 @@ class PbftAdversary(CommitteeAdversary[Core]):
         own_view = view + 1 + (me - view - 1) % core.committee.size  # our next view as primary, if each has one seat
         match name:
             case "too-few-signers" | "own-signature-alone" | "foreign-signer":
-                return self._showing(self._false_prepared(name, view, final.number + 1))
+                return self._view_change_with(self._forge_prepared(name, view, final.number + 1))
             case "self-signed-certificate":
-                return self._showing(self._false_prepared(name, view, final.number + 1 + random.below(window)))
+                return self._view_change_with(self._forge_prepared(name, view, final.number + 1 + random.below(window)))
             case "relabelled-certificate" if core.prepared is not None:
-                true = core.prepared.statement
-                false = random.choice((true._replace(view=true.view + 1), true._replace(height=true.height + 1)))
-                return self._showing(Certificate(false, core.prepared.votes))
+                genuine = core.prepared.statement
+                relabelled = random.choice(
+                    (genuine._replace(view=genuine.view + 1), genuine._replace(height=genuine.height + 1))
+                )
+                return self._view_change_with(Certificate(relabelled, core.prepared.votes))
             case "final-by-itself" | "borrowed-certificate":
-                return self._false_final(name)
+                return self._forge_committed(name)
             case "vote-in-anothers-name":
                 other = self.draw_other_member()
                 return core.own_prepare(
@@ -345,15 +350,15 @@ class PbftAdversary(CommitteeAdversary[Core]):
             case "new-view-in-others-names":
                 return self._new_view(own_view, (core.own_view_change(own_view, None, None, other) for other in quorum))
             case "hides-what-it-prepared":
-                return core.own_view_change(view + 1, core.checkpoint, None, me)
-            case "stale-certificate" if old := [known for known in self._recent() if known != core.prepared]:
+                return core.own_view_change(view + 1, core.checkpoint, prepared=None, me=me)
+            case "stale-certificate" if old := [known for known in self._recent_prepared() if known != core.prepared]:
                 prepared = random.choice(old)
                 checkpoint = random.choice(tuple(self.checkpoints)) if self.checkpoints else None
                 return core.own_view_change(max(view, prepared.view) + 1, checkpoint, prepared, me)
             case "far-view-change":
                 return core.own_view_change(view + FAR, core.checkpoint, core.prepared, me)
             case "new-view-from-itself":
-                own = core.own_view_change(own_view, core.checkpoint, None, me)
+                own = core.own_view_change(own_view, core.checkpoint, prepared=None, me=me)
                 return self._new_view(own_view, [own] * random.choice((1, len(quorum))))
             case "new-view-of-other-views" if self.changes:
                 latest = {sender: change for known in self.changes.values() for sender, change in known.items()}
@@ -363,22 +368,22 @@ class PbftAdversary(CommitteeAdversary[Core]):
                 height = core.low - core.low % interval + interval * (1 + random.below(4))
                 return core.own_checkpoint(height, random.bytes(32), me)
             case "boast":  # a STATUS that overstates this replica's progress
-                far = random.choice((1, 10, FAR))
-                return Status(view + far, random.chance(1, 2), final.number + far, final.number + far, core.low)
+                lead = random.choice((1, 10, FAR))
+                return Status(view + lead, random.chance(1, 2), final.number + lead, final.number + lead, core.low)
             case "vote-of-a-far-view":
                 height = final.number + 1 + random.below(window)
-                cast = core.own_commit if random.chance(1, 2) else core.own_prepare
-                return cast(view + FAR, height, random.bytes(32), me)
+                sign = core.own_commit if random.chance(1, 2) else core.own_prepare
+                return sign(view + FAR, height, random.bytes(32), me)
         return None
 
-    def _showing(self, prepared: Certificate) -> ViewChange:
+    def _view_change_with(self, prepared: Certificate) -> ViewChange:
         """Put a certificate, whose signers need not exist, into a validly signed VIEW-CHANGE for the next view."""
         core = self.core
         view = max(core.view, prepared.view) + 1
         claim = core.sign(core.committee.view_change_digest(core.codec.view_change_content(view, None, prepared)))
-        return ViewChange(view, None, prepared, self.me, claim, ())
+        return ViewChange(view, checkpoint=None, prepared=prepared, sender=self.me, claim=claim, proof=())
 
-    def _false_final(self, name: str) -> Committed | None:
+    def _forge_committed(self, name: str) -> Committed | None:
         """Announce an own block as final: by one COMMIT, or by the certificate of a block that poses as its child."""
         core, final = self.core, self.core.final
         try:
@@ -386,7 +391,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         except Misuse:
             return None  # the state of the final block is not available
         if name == "final-by-itself":
-            return self._final_by_one(block.header, block)
+            return self._self_certified(block.header, block)
         if not (real_certificate := core.chain.certificate(final.hash)):
             return None
         proof = core.codec.decode_finality(final, real_certificate)

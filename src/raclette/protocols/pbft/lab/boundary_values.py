@@ -23,7 +23,7 @@ from raclette.protocols.pbft.statement import Statement
 from raclette.sim.harness.world import EngineWorld
 
 # Blocks to make after leaders were lost, if the log's window is too long to fill.
-BLOCKS = 3
+BLOCKS_AFTER_LOSS = 3
 # Number of this module's own stream of random numbers, derived from the run's seed.
 _STREAM = 769
 
@@ -63,7 +63,7 @@ class PbftDialect(Dialect):
 
     def blocks_after_loss(self, parameters: Any) -> int:
         """Return how many blocks to make before `check_log`: more than the window holds, if that is short."""
-        return int(parameters.window) + 2 if parameters.window <= SHORT_CHAIN else BLOCKS
+        return int(parameters.window) + 2 if parameters.window <= SHORT_CHAIN else BLOCKS_AFTER_LOSS
 
     def check_log(self, world: EngineWorld, parameters: Any) -> None:
         """Check that the watermarks have moved with the final blocks (PBFT-27 to PBFT-29)."""

@@ -34,6 +34,8 @@ from raclette.sim.checkers.fork import Fork, Reading
 from raclette.sim.harness.seats import too_few
 
 PREPARE, COMMIT, CHECKPOINT = "prepare", "commit", "checkpoint"
+# Lower than every real (view, height).
+_NO_RANK = (-1, -1)
 
 
 class PbftForensics:
@@ -44,10 +46,10 @@ class PbftForensics:
         self._codec = Codec(committee, window)
         # (kind, view, height, replica) -> the hashes that it voted for. CHECKPOINTs have no view and use 0.
         self._votes: dict[tuple[str, int, int, int], set[bytes]] = {}
-        # replica -> (new view, rank of the certificate shown); (-1, -1) for none.
-        self._changes: dict[int, set[tuple[int, tuple[int, int]]]] = {}
+        # replica -> (new view, rank of the certificate shown, or `_NO_RANK`).
+        self._view_changes: dict[int, set[tuple[int, tuple[int, int]]]] = {}
         # Certificates that are already recorded; commit certificates as (block hash, encoding).
-        self._read: set[Certificate | tuple[bytes, bytes]] = set()
+        self._seen_certificates: set[Certificate | tuple[bytes, bytes]] = set()
 
     @classmethod
     def of(cls, genesis: Genesis) -> "PbftForensics":
@@ -63,32 +65,32 @@ class PbftForensics:
         if isinstance(message, PrePrepare):
             message = message.vote
         if isinstance(message, Prepare):
-            self._vote(PREPARE, message.view, message.height, message.sender, message.block_hash)
+            self._record_vote(PREPARE, message.view, message.height, message.sender, message.block_hash)
         elif isinstance(message, Commit):
-            self._vote(COMMIT, message.view, message.height, message.sender, message.block_hash)
+            self._record_vote(COMMIT, message.view, message.height, message.sender, message.block_hash)
         elif isinstance(message, CheckpointVote):
-            self._vote(CHECKPOINT, 0, message.height, message.sender, message.block_hash)
+            self._record_vote(CHECKPOINT, 0, message.height, message.sender, message.block_hash)
         elif isinstance(message, ViewChange):
-            self._change(message)
+            self._record_view_change(message)
         elif isinstance(message, NewView):
             for change in message.view_changes:
-                self._change(change)
+                self._record_view_change(change)
         elif isinstance(message, Committed):
             self.certified(message.header, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record the COMMITs in a certificate."""
         key = (header.hash, certificate)
-        if not certificate or key in self._read:
+        if not certificate or key in self._seen_certificates:
             return
-        self._read.add(key)
+        self._seen_certificates.add(key)
         try:
             proof = self._codec.decode_finality(header, certificate)
         except InvalidCertificate:
             return  # another checker reports invalid certificates
         # The COMMITs are for `proof.top`, which is this block or a descendant.
         for number, _ in proof.votes:
-            self._vote(COMMIT, proof.view, proof.top.number, number, proof.top.hash)
+            self._record_vote(COMMIT, proof.view, proof.top.number, number, proof.top.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
         """Return the evidence's one `Reading`: the signatures that convict their author if all are valid."""
@@ -103,9 +105,10 @@ class PbftForensics:
                 guilty.setdefault(sender, f"two {kind}s for view {view}, height {height}")
             if kind == COMMIT:
                 commits.setdefault(sender, []).append((view, height))
-        for sender, changes in self._changes.items():
+        for sender, changes in self._view_changes.items():
             for view, shown_rank in changes:
-                committed = max((rank for rank in commits.get(sender, ()) if rank[0] < view), default=(-1, -1))
+                # Rule 2: find the (view, height) of the sender's highest COMMIT in an earlier view.
+                committed = max((rank for rank in commits.get(sender, ()) if rank[0] < view), default=_NO_RANK)
                 if shown_rank < committed:
                     guilty.setdefault(
                         sender, f"committed in view {committed[0]}, height {committed[1]}, and hid it in view {view}"
@@ -116,7 +119,7 @@ class PbftForensics:
         """Describe the shortfall if the culprits of all views and heights own fewer than f+1 seats."""
         return too_few(self.committee, self.culprits())
 
-    def _vote(self, kind: str, view: int, height: int, sender: int, block_hash: bytes) -> None:
+    def _record_vote(self, kind: str, view: int, height: int, sender: int, block_hash: bytes) -> None:
         position = (kind, view, height, sender)
         hashes = self._votes.get(position)
         if hashes is None:
@@ -124,16 +127,16 @@ class PbftForensics:
         else:
             hashes.add(block_hash)
 
-    def _change(self, change: ViewChange) -> None:
+    def _record_view_change(self, change: ViewChange) -> None:
         """Record the rank that a VIEW-CHANGE shows, and the votes inside its certificates."""
         prepared = change.prepared
-        rank = prepared.rank if prepared is not None else (-1, -1)
-        self._changes.setdefault(change.sender, set()).add((change.view, rank))
+        rank = prepared.rank if prepared is not None else _NO_RANK
+        self._view_changes.setdefault(change.sender, set()).add((change.view, rank))
         for kind, certificate in ((PREPARE, prepared), (CHECKPOINT, change.checkpoint)):
-            if certificate is not None and certificate not in self._read:
-                self._read.add(certificate)
+            if certificate is not None and certificate not in self._seen_certificates:
+                self._seen_certificates.add(certificate)
                 for number, _ in certificate.votes:
-                    self._vote(kind, certificate.view, certificate.height, number, certificate.block_hash)
+                    self._record_vote(kind, certificate.view, certificate.height, number, certificate.block_hash)
 
 
 # The simulator looks up this name to create the protocol's forensics.

@@ -34,22 +34,22 @@ class Certificates(invariants.Certificates):
     """Invariant: prepared and checkpoint certificates have a quorum, as those of final blocks do."""
 
     def __init__(self, *, lies: bool = True) -> None:
-        """Require Byzantine quorums; without `lies`, a majority suffices for a final block."""
+        """Require Byzantine quorums. If `lies` is False (crash faults only), a majority suffices for a final block."""
         super().__init__(lies=lies)
         # By place and kind: the last certificate that passed. Certificates are immutable.
-        self._passed: dict[tuple[int, str], object] = {}
+        self._last_checked: dict[tuple[int, str], object] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not effects or not replica.honest:
             return
         core = replica.engine.core
         for what, certificate in (("prepared", core.prepared), ("checkpoint", core.checkpoint)):
-            if certificate is None or self._passed.get((replica.place, what)) is certificate:
+            if certificate is None or self._last_checked.get((replica.place, what)) is certificate:
                 continue
             if not is_quorum(replica.world, [number for number, _ in certificate.votes]):
                 detail = f"{replica.name} holds block {certificate.height} {what} by {len(certificate.votes)} votes"
                 raise Violation("certificates", detail, replica.number)
-            self._passed[replica.place, what] = certificate
+            self._last_checked[replica.place, what] = certificate
 
 
 class Honesty(Checker):
@@ -62,7 +62,7 @@ class Honesty(Checker):
 
     def __init__(self) -> None:
         # (kind, view, height, replica number) -> the first hash that it voted for.
-        self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
+        self.signed_hashes: dict[tuple[str, int, int, int], bytes] = {}
         # Replica number -> the view of its highest VIEW-CHANGE; it has left all lower views.
         self.left: dict[int, int] = {}
         # (replica number, view) -> the height and hash of its base.
@@ -72,13 +72,13 @@ class Honesty(Checker):
         if isinstance(message, PrePrepare):
             message = message.vote
         if isinstance(message, (Prepare, Commit)):
-            self._vote(replica, message)
+            self._check_vote(replica, message)
         elif isinstance(message, ViewChange):
             self.left[replica.number] = max(message.view, self.left.get(replica.number, 0))
 
-    def _vote(self, replica: Replica, vote: Vote) -> None:
+    def _check_vote(self, replica: Replica, vote: Vote) -> None:
         position = (vote.kind, vote.view, vote.height, replica.number)
-        first = self.said_hash.setdefault(position, vote.block_hash)
+        first = self.signed_hashes.setdefault(position, vote.block_hash)
         if first != vote.block_hash:
             detail = f"{replica.name} signed two {vote.kind}s for view {vote.view}, height {vote.height}"
             raise Violation("equivocation", detail, replica.number)
@@ -144,22 +144,22 @@ class NewViews(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         core = replica.engine.core
-        proof = core.new_view
-        if proof is None or self.seen.get(replica.place) is proof or not replica.honest:
+        new_view = core.new_view
+        if new_view is None or self.seen.get(replica.place) is new_view or not replica.honest:
             return
-        if not core.active or proof.view != core.view:
+        if not core.active or new_view.view != core.view:
             return  # while changing views, the current one's proof was already checked
-        self.seen[replica.place] = proof
-        world, senders = replica.world, [one.sender for one in proof.view_changes if one.view == proof.view]
+        self.seen[replica.place] = new_view
+        world, senders = replica.world, [one.sender for one in new_view.view_changes if one.view == new_view.view]
         if not is_quorum(world, senders):
-            detail = f"entered view {proof.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
+            detail = f"entered view {new_view.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
             raise Violation("view-quorum", f"{replica.name} {detail}", replica.number)
-        shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
-        best, genesis = max(shown, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
+        prepared = [change.prepared for change in new_view.view_changes if change.prepared is not None]
+        best, genesis = max(prepared, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
         expected = (best.height, best.block_hash) if best is not None else (genesis.number, genesis.hash)
         is_final = core.base_height <= core.final.number
         if (core.base_height, core.base_hash) != expected and not (is_final and core.base_height > expected[0]):
-            detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {expected[0]}"
+            detail = f"starts view {new_view.view} from height {core.base_height}, prepared is height {expected[0]}"
             raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
 
@@ -179,15 +179,15 @@ class Patience(quorum_rules.Patience):
 
     def __init__(self) -> None:
         super().__init__()
-        self._left: dict[int, int] = {}  # by place: the view of its highest VIEW-CHANGE
+        self._highest_view_change: dict[int, int] = {}  # by place: the view of its highest VIEW-CHANGE
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         """Return whether the replica abandoned a view in this event, which doubles its timeout."""
-        left = before = self._left.get(replica.place, 0)
+        highest_view = previous_view = self._highest_view_change.get(replica.place, 0)
         for effect in effects:
             if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
-                left = self._left[replica.place] = max(left, effect.message.view)
-        return left > before and not isinstance(event, Started)
+                highest_view = self._highest_view_change[replica.place] = max(highest_view, effect.message.view)
+        return highest_view > previous_view and not isinstance(event, Started)
 
 
 class MarksDue(Checker):
@@ -200,17 +200,17 @@ class MarksDue(Checker):
 
     def __init__(self) -> None:
         # By place, while its view timer runs: the `view` and `active` with which the timer was set.
-        self._running: dict[int, tuple[int, bool]] = {}
+        self._timer_view: dict[int, tuple[int, bool]] = {}
         # By place: whether a block was wanted before the event. A block that becomes final in the event may itself make
         # the marked one due (TERM-20), and may then restart the timer.
         self._was_wanted: dict[int, bool] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started) or (isinstance(event, TimerFired) and event.name == VIEW):
-            self._running.pop(replica.place, None)
+            self._timer_view.pop(replica.place, None)
         for effect in effects if replica.honest else ():
             if isinstance(effect, CancelTimer) and effect.name == VIEW:
-                self._running.pop(replica.place, None)
+                self._timer_view.pop(replica.place, None)
             elif isinstance(effect, SetTimer) and effect.name == VIEW:
                 self._check_restart(replica, event.now)
         core = replica.engine.core
@@ -218,14 +218,14 @@ class MarksDue(Checker):
 
     def _check_restart(self, replica: Replica, now: int) -> None:
         core = replica.engine.core
-        before, self._running[replica.place] = self._running.get(replica.place), (core.view, core.active)
+        before, self._timer_view[replica.place] = self._timer_view.get(replica.place), (core.view, core.active)
         final, frame = core.final, core.frame
         # A running timer is restarted in the same view, and the last final block has no mark.
-        is_plain = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
+        restarts_after_unmarked = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
         is_wanted = self._was_wanted.get(replica.place) and frame.wanted(final)
         # A primary that has proposed a marked block puts off nothing, even if another change is due as well.
         has_proposed = core.is_primary and core.tip is not None and (core.tip.mix_hash, core.tip.nonce) != UNMARKED
-        if is_plain and is_wanted and not has_proposed and frame.mark(final, now) != UNMARKED:
+        if restarts_after_unmarked and is_wanted and not has_proposed and frame.mark(final, now) != UNMARKED:
             detail = f"{replica.name} lets block {final.number} put off the marked block that is due"
             raise Violation("liveness", detail, replica.number)
 
@@ -286,8 +286,9 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     faulty primaries, and three views: one under way, one entered out of step, and one that decides.
     """
     ratio = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
-    returning = -(-calm_ns // (parameters.view_timeout_cap_ms * MILLISECOND))
-    return (ratio - 1).bit_length() + returning + faults_of(seats) + 3
+    during_recovery = -(-calm_ns // (parameters.view_timeout_cap_ms * MILLISECOND))
+    doublings = (ratio - 1).bit_length()  # log2, rounded up
+    return doublings + during_recovery + faults_of(seats) + 3
 
 
 def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:

@@ -43,23 +43,23 @@ def ask_new_views(case: Case, random: Random) -> None:
 
     def view_and_base_after(changes: Sequence[_Change]) -> tuple[int, int]:
         """Deliver a NEW-VIEW of these VIEW-CHANGEs; return the engine's view and the height of its base."""
-        proof = []
+        view_changes = []
         for sender, target_view, prepared in sorted(changes, key=lambda change: change.sender):
             # The invented block hash repeats the two bytes of view and height.
-            shown = prepared and Certificate(Statement(*prepared, bytes(prepared) * 16), votes)
-            proof.append(codec.make_view_change(target_view, None, shown, sender, _SIGNATURE))
-        engine.handle(Received(_NOW, case.ids[primary], codec.make_new_view(view, tuple(proof), _SIGNATURE)))
+            certified = prepared and Certificate(Statement(*prepared, bytes(prepared) * 16), votes)
+            view_changes.append(codec.make_view_change(target_view, None, certified, sender, _SIGNATURE))
+        engine.handle(Received(_NOW, case.ids[primary], codec.make_new_view(view, tuple(view_changes), _SIGNATURE)))
         status = engine.status()
         return status["view"], status["base"]
 
     valid = _draw_quorum(weights, view, random)
-    for flaw, changes in _flawed(valid):
+    for flaw, changes in _invalid_variants(valid):
         if view_and_base_after(changes) != (0, 0):  # it must stay in view 0, on genesis
             raise Violation("view-quorum", f"a replica enters view {view} by a NEW-VIEW with {flaw}")
-    shown = [change.prepared for change in valid if change.prepared]
-    _, base = max(shown, default=(0, 0))
+    certified = [change.prepared for change in valid if change.prepared]
+    _, base = max(certified, default=(0, 0))
     if (found := view_and_base_after(valid)) != (view, base):
-        raise Violation("view-base", f"NEW-VIEW {view} shows {shown} as prepared, but view and base become {found}")
+        raise Violation("view-base", f"NEW-VIEW {view} shows {certified} as prepared, but view and base become {found}")
     if view_and_base_after(_draw_quorum(weights, view, random)) != (view, base):
         raise Violation("view-base", f"a second NEW-VIEW changes the base of view {view}")
 
@@ -73,7 +73,7 @@ def _draw_quorum(weights: Sequence[int], view: int, random: Random) -> list[_Cha
     return changes
 
 
-def _flawed(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]]:
+def _invalid_variants(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]]:
     """Yield (description, VIEW-CHANGEs) for each invalid variant of a quorum."""
     *others, last = quorum
     yield "too few seats", others
@@ -85,22 +85,24 @@ def _flawed(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]
 
 def ask_recovery(case: Case, random: Random) -> None:
     """Check that three of four replicas go on after lost messages have stalled them, and any of them have restarted."""
-    adapter, lost = find_adapter(case.protocol), random.choice(_LOSSES)
+    adapter, lost_kinds = find_adapter(case.protocol), random.choice(_LOSSES)
     timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}
-    small = Case(case.protocol, case.seed, nodes=4, parameters={**timing, "checkpoint_interval": 1, "window": 2})
-    world = EngineWorld(small.factory(), small.complete, small.ids, seed=case.seed, checkers=adapter.checkers())
+    small_case = Case(case.protocol, case.seed, nodes=4, parameters={**timing, "checkpoint_interval": 1, "window": 2})
+    world = EngineWorld(
+        small_case.factory(), small_case.complete, small_case.ids, seed=case.seed, checkers=adapter.checkers()
+    )
     world.wire = False  # the simulated network passes messages without encoding them
     world.start()
-    absent, *running = random.sample(range(small.nodes), small.nodes)
+    absent, *running = random.sample(range(small_case.nodes), small_case.nodes)
     world.crash(absent)
-    world.withhold(*lost)
-    for number in range(small.read.window + 1):  # more blocks than fit between the watermarks
+    world.withhold(*lost_kinds)
+    for number in range(small_case.read.window + 1):  # more blocks than fit between the watermarks
         world.submit(b"stalled %d" % number)
         world.run_for(TIMEOUT_MS)
-    restarted = running[: random.below(small.nodes)]
+    restarted = running[: random.below(small_case.nodes)]
     for place in restarted:
         world.crash(place)
     world.settle(absent=(absent,))  # ends the losses and restarts the other replicas
     if not world.run_until(lambda: world.included_everywhere(world.submitted), adapter.patience_ms(world)):
-        cause = f"the loss of each {' and '.join(lost)}, and a restart of {restarted}"
-        raise Violation("liveness", f"replicas {running} of {small.nodes} stall after {cause}")
+        cause = f"the loss of each {' and '.join(lost_kinds)}, and a restart of {restarted}"
+        raise Violation("liveness", f"replicas {running} of {small_case.nodes} stall after {cause}")

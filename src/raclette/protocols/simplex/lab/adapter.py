@@ -64,6 +64,7 @@ class Simplex(LeaderTurns):
         return parameters
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
+        """Return a leader's initial timeout under the drawn parameters."""
         return PATIENCE * int(drawn["delta_ms"])
 
     def checkers(self) -> list[Checker]:

@@ -68,6 +68,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     votes = ("vote", "dummy", "finalize")
 
     def prepare(self) -> None:
+        """Initialise the adversary's memory of earlier messages."""
         super().prepare()
         self.certificates: dict[Certificate, None] = {}  # ordered set of the notarizations seen, oldest first
 
@@ -88,23 +89,25 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message:
+        """Return the message, signed anew with this replica's key."""
         if isinstance(message, Vote):
-            return self._vote(message.phase, message.iteration, message.block_hash)
+            return self._sign_vote(message.phase, message.iteration, message.block_hash)
         if isinstance(message, Proposal):
-            return self._proposal(message.header, message.block, message.certificates)
+            return self._sign_proposal(message.header, message.block, message.certificates)
         return message
 
-    def _vote(self, phase: Phase, iteration: int, block_hash: bytes = DUMMY_HASH) -> Vote:
+    def _sign_vote(self, phase: Phase, iteration: int, block_hash: bytes = DUMMY_HASH) -> Vote:
         return self.core.own_vote(phase, iteration, DUMMY_HASH if phase is Phase.DUMMY else block_hash, self.me)
 
-    def _proposal(self, header: Header, block: Block | None, certificates: tuple[Certificate, ...]) -> Message:
-        vote = self._vote(Phase.NOTARIZED, iteration_of(header), header.hash)
+    def _sign_proposal(self, header: Header, block: Block | None, certificates: tuple[Certificate, ...]) -> Message:
+        vote = self._sign_vote(Phase.NOTARIZED, iteration_of(header), header.hash)
         proposal = self.core.codec.make_proposal(header, vote.claim.signature, certificates)
         return proposal if block is None else proposal.with_block(block)
 
     # --- replacements of own messages ---------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
+        """Return the messages that the lie `name` sends in place of `message`."""
         codec, random = self.core.codec, self.random
         match name, message:
             case "other-parent" | "over-notarized", Proposal(block=Block() as block):
@@ -115,13 +118,16 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             case "other-iteration", Vote():
                 return [self.changed(message, iteration=max(1, message.iteration + random.choice((-1, 1, 2, 1_000))))]
             case "dummy-too", Vote():
-                return [self._vote(Phase.DUMMY, message.iteration), message]
+                return [self._sign_vote(Phase.DUMMY, message.iteration), message]
             case "finalize-too", Vote(iteration=iteration):
-                return [message, *(self._vote(Phase.FINALIZED, iteration, known) for known in self.hashes(iteration))]
+                return [
+                    message,
+                    *(self._sign_vote(Phase.FINALIZED, iteration, known) for known in self.hashes(iteration)),
+                ]
             case "old-notarization", Notarized():
                 return [codec.make_notarized(random.choice([*self.certificates, message.certificate]))]
             case _, Finalized(header=header):  # "thin-certificate": only this replica's signature
-                claim = self._vote(Phase.FINALIZED, iteration_of(header), header.hash).claim
+                claim = self._sign_vote(Phase.FINALIZED, iteration_of(header), header.hash).claim
                 certificate = codec.encode_finality(((self.me, claim.signature),), ())
                 return [Finalized(header, certificate, (claim,), message.block)]
             case "ahead", Status():
@@ -169,7 +175,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             return super().rival(message, rivals)
         slot = self.core.slots.get(message.iteration)  # the votes received in that iteration
         voted = list(slot.votes[Phase.NOTARIZED].values()) if slot is not None else []
-        return self._vote(Phase.FINALIZED, message.iteration, voted[0].block_hash) if voted else None
+        return self._sign_vote(Phase.FINALIZED, message.iteration, voted[0].block_hash) if voted else None
 
     def with_other_proof(self, message: Message) -> Message | None:
         """Replace a proposal's notarizations by old ones, or none."""
@@ -185,9 +191,9 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         if not isinstance(vote, Vote) or vote.sender == self.me:
             return []
         if name == "eager-dummy":
-            return [self._vote(Phase.DUMMY, vote.iteration)]
+            return [self._sign_vote(Phase.DUMMY, vote.iteration)]
         phase = Phase.NOTARIZED if name == "echo-vote" else Phase.FINALIZED
-        return [] if vote.phase is Phase.DUMMY else [self._vote(phase, vote.iteration, vote.block_hash)]
+        return [] if vote.phase is Phase.DUMMY else [self._sign_vote(phase, vote.iteration, vote.block_hash)]
 
     def forge(self, name: str) -> Message | None:
         """Make the forgery `name`; return None if the material for it has not been seen yet."""
@@ -195,14 +201,17 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         iteration = core.iteration
         match name:
             case "own-signature-alone" | "foreign-signer" | "self-signed-certificate":
-                vote = self._vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
+                vote = self._sign_vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
                 # `name` selects the alleged signers, which all get this replica's signature.
                 votes = self.false_votes(name, vote.claim.signature)
                 return Notarized(Certificate(vote.phase, iteration, vote.block_hash, votes), proof=())
             case "relabelled-certificate" if old := [one for one in self.certificates if one.phase is Phase.NOTARIZED]:
-                true = random.choice(old)
-                false = (true._replace(iteration=true.iteration + 1), true._replace(phase=Phase.FINALIZED))
-                return Notarized(random.choice(false), proof=())
+                genuine = random.choice(old)
+                relabelled = (
+                    genuine._replace(iteration=genuine.iteration + 1),
+                    genuine._replace(phase=Phase.FINALIZED),
+                )
+                return Notarized(random.choice(relabelled), proof=())
             case "vote-in-anothers-name":
                 return core.own_vote(Phase.FINALIZED, iteration, random.bytes(32), self.draw_other_member())
             case "certificate-of-another-height" if certificate := core.chain.certificate(core.final.parent_hash):
@@ -210,15 +219,15 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             case "stale-certificate" if self.certificates:
                 return core.codec.make_notarized(random.choice(tuple(self.certificates)))
             case "finalizes-too-early" if hashes := self.hashes():
-                return self._vote(Phase.FINALIZED, iteration, hashes[-1])
+                return self._sign_vote(Phase.FINALIZED, iteration, hashes[-1])
             case "gives-up":
                 recent = max(core.final_iteration + 1, iteration - random.below(3))
-                return self._vote(Phase.DUMMY, recent + random.choice((0, 0, 1)))
+                return self._sign_vote(Phase.DUMMY, recent + random.choice((0, 0, 1)))
             case "boast":  # a STATUS that overstates this replica's progress
-                far = random.choice((1, 10, FAR))
-                return Status(iteration + far, core.final_iteration + far, iteration + far)
+                lead = random.choice((1, 10, FAR))
+                return Status(iteration + lead, core.final_iteration + lead, iteration + lead)
             case "vote-of-a-far-iteration":
-                return self._vote(Phase.NOTARIZED, iteration + FAR, random.bytes(32))
+                return self._sign_vote(Phase.NOTARIZED, iteration + FAR, random.bytes(32))
         return None
 
     def junk(self) -> Message:
@@ -229,11 +238,11 @@ class SimplexAdversary(CommitteeAdversary[Core]):
             return Status(iteration, iteration, iteration)
         if random.chance(1, 4):
             # A nearby iteration above 0, which this replica leads if each replica has one seat.
-            led = iteration - iteration % core.committee.size + self.me or core.committee.size
-            extra = extra_data(core.node_id, led)
+            own_iteration = iteration - iteration % core.committee.size + self.me or core.committee.size
+            extra = extra_data(core.node_id, own_iteration)
             header = Header(random.bytes(32), core.final.number + 1, core.final.timestamp, extra_data=extra)
-            return self._proposal(header, Block(header, ()), ())
-        return self._vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
+            return self._sign_proposal(header, Block(header, ()), ())
+        return self._sign_vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
 
 
 ADVERSARY = SimplexAdversary

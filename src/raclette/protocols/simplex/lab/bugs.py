@@ -40,7 +40,7 @@ def _finalize_every_block(self: Voting, certificate: Certificate) -> bool:
     return certificate.phase is Phase.NOTARIZED
 
 
-def _leave_and_give_up(self: Voting, certificate: Certificate, me: int) -> None:
+def _leave_and_vote_dummy(self: Voting, certificate: Certificate, me: int) -> None:
     """Vote for the dummy block after finalizing, as if the timer had not been cancelled."""
     finalizes = self.may_finalize(certificate)
     _leave(self, certificate, me)
@@ -50,8 +50,8 @@ def _leave_and_give_up(self: Voting, certificate: Certificate, me: int) -> None:
         self.core.broadcast(vote)
 
 
-def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **turns: Any) -> None:
-    _init(self, ids, chain_id, weights, **turns)
+def _quorum_of_f_plus_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **options: Any) -> None:
+    _init(self, ids, chain_id, weights, **options)
     self.quorum = self.faults + 1
 
 
@@ -78,8 +78,8 @@ def _extends_anything(self: Voting, parent: Header, iteration: int) -> bool:
 def _parent_notarized_only(self: Voting, parent: Header, iteration: int) -> bool:
     """Check the parent's notarization, but not the skipped iterations."""
     core = self.core
-    known = any(certificate.block_hash == parent.hash for certificate in core.notarized.values())
-    return parent.hash == core.final.hash or (known and core.path_from_final(parent) is not None)
+    is_notarized = any(certificate.block_hash == parent.hash for certificate in core.notarized.values())
+    return parent.hash == core.final.hash or (is_notarized and core.path_from_final(parent) is not None)
 
 
 def _take_second_proposal(self: Voting, message: Proposal) -> None:
@@ -103,9 +103,10 @@ def _restore_without_promises(self: Recovery, state: Restored) -> None:
 
 
 # A replica that breaks the first condition is convicted and banned, so X1 and X2 may break progress first.
+# "Caught by" names the checkers that fire in the bug's stored run (tests/replays/test_mutants_caught).
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "X1",  # breaks SIM-22
+        "X1",  # breaks SIM-22; caught by "equivocation"
         "simplex",
         "a notarized block is finalized although the timer had expired and the dummy block was voted for",
         source="Chan & Pass 2023, section 2: finalize only if the timer did not fire",
@@ -113,23 +114,23 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "may_finalize", _finalize_every_block),),
     ),
     mutant(
-        "X2",  # breaks SIM-22 and SIM-30
+        "X2",  # breaks SIM-22 and SIM-30; caught by "equivocation"
         "simplex",
         "the timer of a finalized iteration is not cancelled: the dummy block is voted for afterwards",
         source="Chan & Pass 2023, section 2: the timer is cancelled, and never fires",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(Voting, "_leave", _leave_and_give_up),),
+        swaps=(Swap(Voting, "_leave", _leave_and_vote_dummy),),
     ),
     mutant(
-        "X3",  # breaks SIM-1
+        "X3",  # breaks SIM-1; caught by "certificates"
         "simplex",
         "a quorum is f+1 replicas",
         source="Bano et al., Twins, arXiv:2004.10617 (planted there)",
         invariants=SAFETY,
-        swaps=(Swap(Committee, "__init__", _quorum_of_f_and_1),),
+        swaps=(Swap(Committee, "__init__", _quorum_of_f_plus_1),),
     ),
     mutant(
-        "X4",  # breaks SIM-6
+        "X4",  # breaks SIM-6; caught by "certificates"
         "simplex",
         "votes for different blocks of an iteration are added together",
         source="Chan & Pass 2023, section 2: a notarization is for one block",
@@ -137,7 +138,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(voting, "signatures_for", _any_signatures),),
     ),
     mutant(
-        "X5",  # breaks SIM-6
+        "X5",  # breaks SIM-6; caught by "certificates"
         "simplex",
         "votes for the dummy blocks of different iterations are added together",
         source="Chan & Pass 2023, section 2: votes are for an iteration",
@@ -145,7 +146,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "on_vote", _on_vote_of_any_iteration),),
     ),
     mutant(
-        "X6",  # breaks SIM-12
+        "X6",  # breaks SIM-12; caught by "view-base"
         "simplex",
         "the notarizations of a proposal's parent and skipped iterations are not checked",
         source="Chan & Pass 2023, section 2: the parent chain is notarized",
@@ -153,7 +154,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "extends_notarized", _extends_anything),),
     ),
     mutant(
-        "X7",  # breaks SIM-12
+        "X7",  # breaks SIM-12; caught by "view-base"
         "simplex",
         "a proposal may skip iterations whose dummy blocks are not notarized",
         source="Chan & Pass 2023, section 2: a notarized chain has a block, dummy or not, for every iteration",
@@ -161,7 +162,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "extends_notarized", _parent_notarized_only),),
     ),
     mutant(
-        "X8",  # breaks SIM-10 and SIM-11
+        "X8",  # breaks SIM-10 and SIM-11; caught by "equivocation"
         "simplex",
         "a leader's second proposal is voted for too",
         source="Chan & Pass 2023, section 2: the first proposal seen",
@@ -169,7 +170,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Voting, "on_proposal", _take_second_proposal),),
     ),
     mutant(
-        "X9",  # breaks SIM-40
+        "X9",  # breaks SIM-40; caught by "equivocation"
         "simplex",
         "a replica restarts without its consensus state",
         source="onflow/flow-go #105 (a node that lost its state proposed twice)",
@@ -177,7 +178,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(SimplexEngine, "handle", _handle_without_records),),
     ),
     mutant(
-        "X10",  # breaks SIM-43
+        "X10",  # breaks SIM-43; caught by "equivocation"
         "simplex",
         "amnesia: a restarted replica forgets what it has voted for in its iteration",
         source="CometBFT evidence specification (amnesia)",

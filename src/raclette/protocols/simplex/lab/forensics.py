@@ -38,8 +38,8 @@ class SimplexForensics:
         self.committee = committee
         self._codec = Codec(committee)
         # (iteration, replica number) -> ordered set of the (phase, block hash) that it signed.
-        self._said: dict[tuple[int, int], dict[tuple[Phase, bytes], None]] = {}
-        self._read: set[Certificate] = set()  # certificates whose votes are already recorded
+        self._statements: dict[tuple[int, int], dict[tuple[Phase, bytes], None]] = {}
+        self._seen_certificates: set[Certificate] = set()  # certificates whose votes are already recorded
 
     @classmethod
     def of(cls, genesis: Genesis) -> "SimplexForensics":
@@ -54,12 +54,12 @@ class SimplexForensics:
         message = content.message
         if isinstance(message, Proposal):
             for certificate in message.certificates:
-                self._certificate(certificate)
+                self._record_certificate(certificate)
             message = message.vote
         if isinstance(message, Vote):
-            self._note(message.iteration, message.sender, message.phase, message.block_hash)
+            self._record_vote(message.iteration, message.sender, message.phase, message.block_hash)
         elif isinstance(message, Notarized):
-            self._certificate(message.certificate)
+            self._record_certificate(message.certificate)
         elif isinstance(message, Finalized):
             self.certified(message.header, message.certificate)
 
@@ -68,7 +68,7 @@ class SimplexForensics:
         if not certificate:
             return
         try:
-            self._certificate(self._codec.decode_finality(header, certificate).certificate)
+            self._record_certificate(self._codec.decode_finality(header, certificate).certificate)
         except InvalidCertificate:
             return  # another checker reports invalid certificates
 
@@ -79,7 +79,7 @@ class SimplexForensics:
     def culprits(self) -> dict[bytes, str]:
         """Return a description of each convicted replica's offence, by node id."""
         guilty: dict[int, str] = {}
-        for (iteration, sender), signed in self._said.items():
+        for (iteration, sender), signed in self._statements.items():
             statements = list(signed)
             for index, first in enumerate(statements):
                 for second in statements[index + 1 :]:
@@ -92,14 +92,14 @@ class SimplexForensics:
         """Describe the shortfall if the culprits of all iterations own fewer than f+1 seats."""
         return too_few(self.committee, self.culprits())
 
-    def _certificate(self, certificate: Certificate) -> None:
-        if certificate not in self._read:
-            self._read.add(certificate)
+    def _record_certificate(self, certificate: Certificate) -> None:
+        if certificate not in self._seen_certificates:
+            self._seen_certificates.add(certificate)
             for number, _ in certificate.votes:
-                self._note(certificate.iteration, number, certificate.phase, certificate.block_hash)
+                self._record_vote(certificate.iteration, number, certificate.phase, certificate.block_hash)
 
-    def _note(self, iteration: int, sender: int, phase: Phase, block_hash: bytes) -> None:
-        self._said.setdefault((iteration, sender), {})[phase, block_hash] = None
+    def _record_vote(self, iteration: int, sender: int, phase: Phase, block_hash: bytes) -> None:
+        self._statements.setdefault((iteration, sender), {})[phase, block_hash] = None
 
 
 # The simulator looks up this name to create the protocol's forensics.

@@ -58,31 +58,31 @@ class Honesty(Checker):
 
     def __init__(self) -> None:
         # (replica number, iteration, phase) -> the first hash that it signed.
-        self.said_hash: dict[tuple[int, int, Phase], bytes] = {}
+        self.signed_hashes: dict[tuple[int, int, Phase], bytes] = {}
         # Replica number -> the last iteration that it has left, as it shows by forwarding a notarization (SIM-21).
-        self.left: dict[int, int] = {}
+        self.last_left: dict[int, int] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, Notarized):
-            left = max(message.certificate.iteration, self.left.get(replica.number, 0))
-            self.left[replica.number] = left
+            last_left = max(message.certificate.iteration, self.last_left.get(replica.number, 0))
+            self.last_left[replica.number] = last_left
             return
         vote = message.vote if isinstance(message, Proposal) else message
         if isinstance(vote, Vote):
-            self._vote(replica, vote)
+            self._check_vote(replica, vote)
 
-    def _vote(self, replica: Replica, vote: Vote) -> None:
+    def _check_vote(self, replica: Replica, vote: Vote) -> None:
         position = (replica.number, vote.iteration, vote.phase)
-        is_new = position not in self.said_hash
-        if self.said_hash.setdefault(position, vote.block_hash) != vote.block_hash:
+        is_new = position not in self.signed_hashes
+        if self.signed_hashes.setdefault(position, vote.block_hash) != vote.block_hash:
             self._fail(replica, f"signed {vote.kind} twice in iteration {vote.iteration}")
-        if (vote.phase, True) in ((Phase.DUMMY, is_new), (Phase.FINALIZED, is_new)):  # a new DUMMY or FINALIZE
+        if is_new and vote.phase in (Phase.DUMMY, Phase.FINALIZED):
             other = Phase.FINALIZED if vote.phase is Phase.DUMMY else Phase.DUMMY
-            if (replica.number, vote.iteration, other) in self.said_hash:
+            if (replica.number, vote.iteration, other) in self.signed_hashes:
                 self._fail(replica, f"voted for the dummy block and finalized in iteration {vote.iteration}")
         if not is_new or vote.phase is Phase.FINALIZED:
             return  # a FINALIZE or a retransmission may follow the iteration's end
-        if vote.iteration <= self.left.get(replica.number, 0):
+        if vote.iteration <= self.last_left.get(replica.number, 0):
             self._fail(replica, f"said {vote.kind} in iteration {vote.iteration} after leaving it")
         if isinstance(vote, BlockVote):
             self._check_chain(replica, vote)
@@ -95,11 +95,13 @@ class Honesty(Checker):
             return
         parent = replica.chain.header(header.parent_hash)
         parent_iteration = _iteration_of(parent, replica.chain.genesis) if parent is not None else -1
-        known = core.notarized.get(parent_iteration)
-        if parent_iteration > core.final_iteration and (known is None or known.block_hash != header.parent_hash):
+        notarization = core.notarized.get(parent_iteration)
+        if parent_iteration > core.final_iteration and (
+            notarization is None or notarization.block_hash != header.parent_hash
+        ):
             self._fail(replica, f"voted in iteration {vote.iteration} on a parent that is not notarized", "view-base")
-        first = max(parent_iteration, core.final_iteration) + 1
-        if any(iteration not in core.dummies for iteration in range(first, vote.iteration)):
+        first_skipped = max(parent_iteration, core.final_iteration) + 1
+        if any(iteration not in core.dummies for iteration in range(first_skipped, vote.iteration)):
             self._fail(replica, f"voted in iteration {vote.iteration} over one that has no dummy block", "view-base")
 
     def _fail(self, replica: Replica, detail: str, checker: str = "equivocation") -> None:
@@ -160,8 +162,8 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     out of step, and one that decides.
     """
     doublings = (-(-parameters.delta_cap_ms // parameters.delta_ms) - 1).bit_length()
-    returning = -(-calm_ns // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
-    return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + returning + faults_of(seats) + 3
+    during_recovery = -(-calm_ns // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
+    return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + during_recovery + faults_of(seats) + 3
 
 
 # The checks that simulations of whole nodes, and not only of engines, apply by default.

@@ -33,7 +33,7 @@ from raclette.sim.harness.world import EngineWorld, Replica
 # False marks: a border without approvals, transactions above a border, and a filler that names the wrong block.
 UNAPPROVED, ABOVE_BORDER, FALSE_FILLER = MARKINGS = ("unapproved-border", "above-border", "false-filler")
 # Replayed messages per replica, and the virtual time that retired validators have to certify a block.
-REPLAYED, RETIRED_MS = 4, 10_000
+REPLAYS_PER_REPLICA, RETIRED_TIMEOUT_MS = 4, 10_000
 
 
 class TermAdversary(Adversary[None]):
@@ -44,16 +44,20 @@ class TermAdversary(Adversary[None]):
 
     def __init__(self, make: Callable[[BareReplica, Random], Adversary[Any]], replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
-        self._make = make
+        self._make_adversary = make
+        # (instance, its adversary); replaced when the replica starts another instance.
         self._inner: tuple[Running, Adversary[Any]] | None = None
 
-    def _ask(self, message: Message, call: Callable[[Adversary[Any], Message], Sequence[Message] | None]) -> Any:
-        """Return the inner adversary's answer in envelopes; None unless it has a vote in the message's term."""
+    def _delegate(self, message: Message, call: Callable[[Adversary[Any], Message], Sequence[Message] | None]) -> Any:
+        """Unwrap the message, pass it to the protocol's adversary with `call`, and wrap the resulting messages.
+
+        Returns None if the message is not for the running instance, or if the replica has no vote in this term.
+        """
         replica = cast(TermReplica, self.replica)
         running, term = replica.running, replica.engine.instance.term
         if self._inner is None or self._inner[0] is not running:
             bare = BareReplica(running.engine, running.setup.chain, replica.node_id, replica.world)
-            self._inner = running, self._make(bare, self.random)
+            self._inner = running, self._make_adversary(bare, self.random)
         number, inner = (message.term.number, message.inner) if isinstance(message, Enveloped) else (0, message)
         # A closed message is one that was left undecoded. Approvals and handovers are not the instance's messages.
         if number != term.number or is_closed(inner) or isinstance(inner, Approvals | Handover):
@@ -62,14 +66,14 @@ class TermAdversary(Adversary[None]):
         return [envelop(term, lie) for lie in call(adversary, inner) or ()] if adversary.has_vote else None
 
     def overhear(self, message: Message) -> None:
-        self._ask(message, lambda adversary, inner: adversary.overhear(inner))
+        self._delegate(message, lambda adversary, inner: adversary.overhear(inner))
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
-        lies = self._ask(message, lambda adversary, inner: adversary.lies(name, inner))
+        lies = self._delegate(message, lambda adversary, inner: adversary.lies(name, inner))
         return [message] if lies is None else lies
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        return self._ask(message, lambda adversary, inner: adversary.retorts(name, inner)) or ()
+        return self._delegate(message, lambda adversary, inner: adversary.retorts(name, inner)) or ()
 
 
 class FalseMarks:
@@ -99,10 +103,11 @@ class FalseMarks:
         return bool(self._marking()) or self._frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
+        """Return whether a block is due even without transactions."""
         return self._frame.wanted(parent)
 
 
-class _OpenEnded:
+class _ChainIgnoringBorder:
     """Chain of a Byzantine instance, which offers transactions above a border during `ABOVE_BORDER`."""
 
     def __init__(self, view: ChainView, chain: LightChain, marking: Callable[[], str]) -> None:
@@ -110,13 +115,13 @@ class _OpenEnded:
 
     def __getattr__(self, name: str) -> Any:
         # The instance's own view offers no transactions above a border; the underlying chain does.
-        is_open = name in ("has_pending", "build") and self._marking() == ABOVE_BORDER
-        return getattr(self._chain if is_open else self._view, name)
+        bypasses_view = name in ("has_pending", "build") and self._marking() == ABOVE_BORDER
+        return getattr(self._chain if bypasses_view else self._view, name)
 
 
 def with_false_marks(setup: EngineSetup, chain: LightChain, marking: Callable[[], str]) -> EngineSetup:
     """Return the setup of an instance on `chain` that builds blocks by the current `marking()`, if there is one."""
-    view = cast(ChainView, _OpenEnded(setup.chain, chain, marking))
+    view = cast(ChainView, _ChainIgnoringBorder(setup.chain, chain, marking))
     return setup._replace(frame=FalseMarks(setup.frame, marking), chain=view)
 
 
@@ -132,25 +137,28 @@ class Forged(NamedTuple):
 
 
 class Forger:
-    """A Byzantine peer that knows the border which `holder` has last finalised, and all messages so far."""
+    """A Byzantine peer that knows the border which `holder` has last finalised, and all messages so far.
+
+    Each public method yields one kind of forgery, which the caller delivers to `victim`.
+    """
 
     def __init__(self, holder: Replica, random: Random) -> None:
         self._holder, self._world, self._random = holder, holder.world, random
-        self._old: Term = holder.engine.terms.all[-2]
-        self._new: Term = holder.engine.terms.current
-        self._border = cast(Border, self._new.border)
+        self._old_term: Term = holder.engine.terms.all[-2]
+        self._new_term: Term = holder.engine.terms.current
+        self._border = cast(Border, self._new_term.border)
         self._block = cast(Block, holder.chain.block(self._border.header.hash))
         self._proof = read_border(self._border.header, self._border.certificate)
         # Collect (filler, certificate) from what the instance tried to finalise in the holder's last event. A real peer
         # could assemble these certificates from the public votes.
-        effects = (effect for _, done in cast(TermReplica, holder).running.handled for effect in done)
+        effects = (effect for _, event_effects in cast(TermReplica, holder).running.handled for effect in event_effects)
         final = [(holder.chain.block(one.block_hash), one.certificate) for one in effects if isinstance(one, Finalize)]
         self._fillers = [(block, proof) for block, proof in final if block and proof and block.header.nonce == FILLER]
 
     def _border_with(self, proof: BorderProof, header: Header | None = None) -> Iterator[Forged]:
         """Yield the border with this proof in both ways that it travels: by sync, and as a handover message."""
         block = Block(header or self._block.header, self._block.transactions)
-        border = self._old.border_of(block.header, proof)
+        border = self._old_term.border_of(block.header, proof)
         yield Forged(block=block, certificate=border.certificate)
         yield Forged(HANDOVER + border.encode())
 
@@ -173,8 +181,10 @@ class Forger:
     def other_record(self, victim: Replica) -> Iterator[Forged]:
         """Yield the border with the approvals of another record."""
         sent = (message for replica in self._world.instances for message in replica.sent)
-        others = [one for one in sent if isinstance(one, Approvals) and one.record != self._border.record]
-        best = max(others, key=lambda one: (one.record.number, len(one.signed)), default=None)
+        others = [
+            message for message in sent if isinstance(message, Approvals) and message.record != self._border.record
+        ]
+        best = max(others, key=lambda message: (message.record.number, len(message.signed)), default=None)
         return iter(()) if best is None else self._border_with(self._proof._replace(approvals=best))
 
     def other_border(self, victim: Replica) -> Iterator[Forged]:
@@ -186,12 +196,12 @@ class Forger:
         """Yield the border, and each filler with the certificate that it really has."""
         for block, certificate in self._fillers:
             yield Forged(block=self._block)
-            yield Forged(block=block, certificate=self._old.labelled(certificate))
+            yield Forged(block=block, certificate=self._old_term.labelled(certificate))
 
     def replay(self, victim: Replica) -> Iterator[Forged]:
         """Yield earlier messages, as they were and under the label of the victim's term."""
         for replica in self._world.instances:
-            for message in self._random.sample(replica.sent, min(REPLAYED, len(replica.sent))):
+            for message in self._random.sample(replica.sent, min(REPLAYS_PER_REPLICA, len(replica.sent))):
                 payload, block = self._holder.engine.encode(message), message.block if carries_block(message) else None
                 yield Forged(payload, block)
                 if not isinstance(message, Approvals | Handover):
@@ -204,7 +214,7 @@ class Forger:
         """Yield a block above the border that all old validators have certified, if the victim has passed it."""
         if victim.height != self._block.number:
             return
-        old, base = self._old, self._block.header
+        old, base = self._old_term, self._block.header
         # Run the old validators in a network of their own, which starts at the border and signs as in the old term.
         world = EngineWorld(self._world.factory, old.record.parameters, old.record.validators)
         world.wire, world.now = False, self._world.now  # messages pass without encoding
@@ -217,9 +227,9 @@ class Forger:
             header = chain.canonical(base.number + 1)
             return b"" if header is None else chain.certificate(header.hash)
 
-        if world.run_until(lambda: bool(certificate()), RETIRED_MS):
+        if world.run_until(lambda: bool(certificate()), RETIRED_TIMEOUT_MS):
             block = chain.block(cast(Header, chain.canonical(base.number + 1)).hash)
-            yield from (Forged(block=block, certificate=term.labelled(certificate())) for term in (old, self._new))
+            yield from (Forged(block=block, certificate=term.labelled(certificate())) for term in (old, self._new_term))
 
 
 FORGERIES: Mapping[str, Callable[[Forger, Replica], Iterator[Forged]]] = {

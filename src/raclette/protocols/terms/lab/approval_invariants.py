@@ -6,7 +6,7 @@ then proposes the *border*, the term's last block, whose *mark* has the nonce `B
 *lists* the approvals that its `engine.proposals` returns. The rules are in spec/terms.md.
 
 The simulator calls `before` and `after` around each event, and `said` for each message that an honest replica sends. A
-*place* is a replica's index. `now` and dates are in seconds, while `time` and `event.now` are in nanoseconds.
+*place* is a replica's index. `now` and dates are in seconds, while `now_ns` and `event.now` are in nanoseconds.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -23,11 +23,11 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 
 # How far an approval's date may be ahead of the clock (TERM-12), and how long it must still be valid when its border is
 # proposed (TERM-20).
-AHEAD_S, OUTLASTS_S = 60, 20
+CLOCK_DRIFT_S, EXPIRY_MARGIN_S = 60, 20
 
 
 @dataclass
-class _Known:
+class _ReplicaState:
     """What one replica knows in one term."""
 
     term: bytes  # the term's id, which the next term's record names as `previous`
@@ -45,133 +45,157 @@ class ApprovalRules(Checker):
     """
 
     def __init__(self, terms: Sequence[TermScope], suffice: Callable[[TermRecord, Collection[bytes]], bool]) -> None:
-        self._terms, self._suffice = terms, suffice
-        self._known: dict[tuple[int, bytes], _Known] = {}  # by (place, term id)
+        self._terms, self._is_complete = terms, suffice
+        self._states: dict[tuple[int, bytes], _ReplicaState] = {}  # by (place, term id)
         # Records that an honest replica has listed. Others may have invalid parameters and be ignored (TERM-13).
-        self._listed: set[TermRecord] = set()
+        self._listed_records: set[TermRecord] = set()
         # The places whose timer `TICK`, which repeats the approvals, is running.
         self._ticking: set[int] = set()
 
-    def _of(self, replica: Replica, term: bytes = b"") -> _Known:
+    def _state_of(self, replica: Replica, term: bytes = b"") -> _ReplicaState:
+        """Return the replica's state in the term with this id, by default in its current term."""
         term = term or replica.engine.terms.current.id
-        return self._known.setdefault((replica.place, term), _Known(term))
+        return self._states.setdefault((replica.place, term), _ReplicaState(term))
 
     def before(self, replica: Replica, event: Event) -> None:
         """Note the approvals that a replica gets, even if it crashes during the event."""
         if isinstance(event, Started):
+            # After a restart, the replica need only remember the withdrawals that had reached its disk.
             self._ticking.discard(replica.place)
-            for (place, _), known in self._known.items():
+            for (place, _), state in self._states.items():
                 if place == replica.place:
-                    known.latest, known.withdrawn, known.repeats = dict(known.stored), dict(known.stored), False
+                    state.latest, state.withdrawn, state.repeats = dict(state.stored), dict(state.stored), False
         # The exact type excludes the subclass `SignsOfLife`.
         elif isinstance(event, Received) and type(event.message) is Approvals:
             record = event.message.record
-            self._of(replica, record.previous).shown.setdefault(record, set()).update(event.message.signed)
+            self._state_of(replica, record.previous).shown.setdefault(record, set()).update(event.message.signed)
 
     def said(self, replica: Replica, message: Message) -> None:
         """Count the withdrawals as durable, since a replica's writes reach the disk before it sends a message."""
-        known = self._of(replica)
-        known.stored.update(known.withdrawn)
+        state = self._state_of(replica)
+        state.stored.update(state.withdrawn)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         message = event.message if isinstance(event, Received) else None
         is_tick = isinstance(event, TimerFired) and event.name == TICK
         if not replica.honest or not (is_tick or isinstance(event, Started) or isinstance(message, Approvals)):
             return
-        known, now = self._of(replica), event.now // SECOND
+        state, now = self._state_of(replica), event.now // SECOND
         proposals = replica.engine.proposals(event.now)
-        self._listed.update(proposal.record for proposal in proposals)
-        if isinstance(event, Received) and type(message) is Approvals and message.record.previous == known.term:
+        self._listed_records.update(proposal.record for proposal in proposals)
+        if isinstance(event, Received) and type(message) is Approvals and message.record.previous == state.term:
             if event.peer != replica.node_id:
                 self._check_signers(replica, message)
-            self._note(known, message, now)
+            self._record_dates(state, message, now)
         # `shortfall` says what a proposal still waits for. Among complete approvals, a replaced one still counts, and
         # only a withdrawal cancels it.
         for approvals, shortfall in proposals:
-            self._check_listed(replica, approvals, now, known.latest if shortfall else known.withdrawn)
-        self._check_proposed(replica, known, event.now)
-        self._check_repeated(replica, known, effects, is_tick=is_tick)
+            self._check_listed(replica, approvals, now, state.latest if shortfall else state.withdrawn)
+        self._check_proposed(replica, state, event.now)
+        self._check_repeated(replica, state, effects, is_tick=is_tick)
         if is_tick:
-            self._check_due(replica, known, [approvals for approvals, _ in proposals], event.now)
-            self._check_offered(replica, known, event.now)
+            self._check_due(replica, state, [approvals for approvals, _ in proposals], event.now)
+            self._check_withdrawals_forwarded(replica, state, event.now)
 
     def _check_signers(self, replica: Replica, approvals: Approvals) -> None:
-        """Check that the signers are such that the message was not to be dropped unverified (TERM-16)."""
-        current = self._terms[approvals.record.number - 1].ids
-        is_of_members = approvals.signers <= {*current, *approvals.record.validators}
-        if not is_of_members or (len(approvals.signers) > 1 and approvals.signers.isdisjoint(current)):
+        """Check that the decoder has not let through a message that it should drop because of its signers (TERM-16).
+
+        Each signer must be in the current or the proposed set, and several signers must include a current validator.
+        """
+        validators = self._terms[approvals.record.number - 1].ids
+        is_of_members = approvals.signers <= {*validators, *approvals.record.validators}
+        if not is_of_members or (len(approvals.signers) > 1 and approvals.signers.isdisjoint(validators)):
             raise Violation(APPROVED, f"{replica.name} verifies approvals of unknown keys", replica.number)
 
-    def _note(self, known: _Known, approvals: Approvals, now: int) -> None:
+    def _record_dates(self, state: _ReplicaState, approvals: Approvals, now: int) -> None:
         """Record the dates of current validators' approvals and withdrawals, unless they are too far ahead."""
-        current = self._terms[approvals.record.number - 1].ids
-        for approval in approvals.signed if approvals.record in self._listed else ():
-            if approval.signer in current and approval.issued <= now + AHEAD_S:
-                for dates in (known.latest,) if approval.expires else (known.latest, known.withdrawn):
+        validators = self._terms[approvals.record.number - 1].ids
+        for approval in approvals.signed if approvals.record in self._listed_records else ():
+            if approval.signer in validators and approval.issued <= now + CLOCK_DRIFT_S:
+                # A withdrawal (`expires` 0) goes into both dictionaries.
+                for dates in (state.latest,) if approval.expires else (state.latest, state.withdrawn):
                     dates[approval.signer] = max(approval.issued, dates.get(approval.signer, 0))
 
     def _check_listed(self, replica: Replica, approvals: Approvals, now: int, dates: dict[bytes, int]) -> None:
-        """Check that no listed approval has expired or precedes its signer's date (TERM-12, TERM-19)."""
-        if not all(_counts(one, now, now, dates) for one in approvals.signed):
+        """Check that no listed approval has expired or predates its signer's entry in `dates` (TERM-12, TERM-19)."""
+        if not all(_is_valid(approval, now, until=now, dates=dates) for approval in approvals.signed):
             detail = f"{replica.name} counts an approval that has expired, or was replaced or withdrawn"
             raise Violation(APPROVED, detail, replica.number)
 
-    def _check_proposed(self, replica: Replica, known: _Known, time: int) -> None:
+    def _check_proposed(self, replica: Replica, state: _ReplicaState, now_ns: int) -> None:
         """Check the border that the replica would propose now (TERM-19, TERM-20)."""
-        instance, now = replica.engine.instance, time // SECOND
+        instance, now = replica.engine.instance, now_ns // SECOND
         if instance is None:
             return  # TERM-40: it has stopped, since it does not know the term's rules
-        mark = instance.frame.mark(instance.term.base, time)
+        mark = instance.frame.mark(instance.term.base, now_ns)
         if mark.nonce != BORDER:
             return
-        for record, shown in known.shown.items():
-            signers = {one.signer for one in shown if _counts(one, now, now + OUTLASTS_S, known.withdrawn)}
+        for record, shown in state.shown.items():
+            signers = {
+                approval.signer
+                for approval in shown
+                if _is_valid(approval, now, now + EXPIRY_MARGIN_S, state.withdrawn)
+            }
             # A newcomer makes its own approval, so that one is not among those it received.
-            if record.hash == mark.mix_hash and self._suffice(record, signers | self._newcomer(replica, record)):
+            if record.hash == mark.mix_hash and self._is_complete(
+                record, signers | self._own_id_if_newcomer(replica, record)
+            ):
                 return
         detail = f"{replica.name} would propose a border whose approvals are withdrawn or about to expire"
         raise Violation(APPROVED, detail, replica.number)
 
-    def _check_due(self, replica: Replica, known: _Known, listed: Sequence[Approvals], time: int) -> None:
+    def _check_due(self, replica: Replica, state: _ReplicaState, listed: Sequence[Approvals], now_ns: int) -> None:
         """Check that the replica would propose the lowest record hash with complete, lasting approvals (TERM-20)."""
-        instance, now = replica.engine.instance, time // SECOND
+        instance, now = replica.engine.instance, now_ns // SECOND
         if instance is None or replica.engine.attempts.height:
             return  # it has built a border and may be backing off, which the tests `term-rules` check
-        if any(one.issued > now + AHEAD_S for shown in known.shown.values() for one in shown):
+        if any(approval.issued > now + CLOCK_DRIFT_S for shown in state.shown.values() for approval in shown):
             return  # whether an approval that is dated ahead counts changes with time
-        mark = instance.frame.mark(instance.term.base, time)
+        mark = instance.frame.mark(instance.term.base, now_ns)
         for approvals in listed:
-            lasts = all(now + OUTLASTS_S < one.expires for one in approvals.signed)
+            outlasts_margin = all(now + EXPIRY_MARGIN_S < approval.expires for approval in approvals.signed)
             is_passed_over = mark.nonce != BORDER or mark.mix_hash > approvals.record.hash
-            if lasts and is_passed_over and self._suffice(approvals.record, approvals.signers):
+            if outlasts_margin and is_passed_over and self._is_complete(approvals.record, approvals.signers):
                 raise Violation(APPROVED, f"{replica.name} would not propose a border that is due", replica.number)
 
-    def _check_offered(self, replica: Replica, known: _Known, time: int) -> None:
+    def _check_withdrawals_forwarded(self, replica: Replica, state: _ReplicaState, now_ns: int) -> None:
         """Check that the replica passes on the withdrawals that it has got (TERM-19)."""
-        offered = {one.signer for offer in replica.engine.offers(time) for one in offer.signed if not one.expires}
-        if not offered.issuperset(known.withdrawn):
+        offered = {
+            approval.signer
+            for offer in replica.engine.offers(now_ns)
+            for approval in offer.signed
+            if not approval.expires
+        }
+        if not offered.issuperset(state.withdrawn):
             raise Violation(APPROVED, f"{replica.name} does not pass a withdrawal on", replica.number)
 
-    def _newcomer(self, replica: Replica, record: TermRecord) -> set[bytes]:
-        """Return a set of the replica's own id if it is no validator of the term before the record; else empty."""
+    def _own_id_if_newcomer(self, replica: Replica, record: TermRecord) -> set[bytes]:
+        """Return a set of the replica's own id if it is not a validator of the term before the record; else empty."""
         return {replica.node_id}.difference(self._terms[record.number - 1].ids)
 
-    def _check_repeated(self, replica: Replica, known: _Known, effects: tuple[Effect, ...], *, is_tick: bool) -> None:
+    def _check_repeated(
+        self, replica: Replica, state: _ReplicaState, effects: tuple[Effect, ...], *, is_tick: bool
+    ) -> None:
         """Check that a validator which has sent complete approvals does so every second (TERM-14)."""
         if is_tick:
             self._ticking.discard(replica.place)
-        if any(isinstance(one, SetTimer) and one.name == TICK and one.delay <= SECOND for one in effects):
+        if any(isinstance(effect, SetTimer) and effect.name == TICK and effect.delay <= SECOND for effect in effects):
             self._ticking.add(replica.place)
-        sent = [one.message for one in effects if isinstance(one, Broadcast) and isinstance(one.message, Approvals)]
-        is_sent = any(approvals.record.previous == known.term for approvals in sent)
-        known.repeats |= is_sent and replica.node_id in replica.engine.terms.current.record.validators
-        if known.repeats and (replica.place not in self._ticking or (is_tick and not is_sent)):
+        sent = [
+            effect.message
+            for effect in effects
+            if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals)
+        ]
+        is_sent = any(approvals.record.previous == state.term for approvals in sent)
+        state.repeats |= is_sent and replica.node_id in replica.engine.terms.current.record.validators
+        if state.repeats and (replica.place not in self._ticking or (is_tick and not is_sent)):
             raise Violation(APPROVED, f"{replica.name} does not repeat its complete approvals", replica.number)
 
 
-def _counts(approval: Approval, now: int, until: int, dates: dict[bytes, int]) -> bool:
+def _is_valid(approval: Approval, now: int, until: int, dates: dict[bytes, int]) -> bool:
     """Return whether the approval lasts beyond `until` and is not superseded.
 
-    Its signer's entry in `dates` supersedes it if that is later, but at most `AHEAD_S` after `now`.
+    Its signer's entry in `dates` supersedes it if that is later, but at most `CLOCK_DRIFT_S` after `now`.
     """
-    return until < approval.expires and not approval.issued < dates.get(approval.signer, 0) <= now + AHEAD_S
+    is_superseded = approval.issued < dates.get(approval.signer, 0) <= now + CLOCK_DRIFT_S
+    return until < approval.expires and not is_superseded

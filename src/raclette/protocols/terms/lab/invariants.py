@@ -39,7 +39,7 @@ BORDERS, APPROVED = "borders-of-terms", "approvals"
 
 
 class TermScope:
-    """The world as the invariants of one term see it: `ids` are its validators, and numbers count among them."""
+    """The world as the invariants of one term see it: only that term's validators (`ids`) have a vote."""
 
     def __init__(
         self, world: EngineWorld, base: Header, parameters: Mapping[str, Any], checkers: Sequence[Checker]
@@ -50,7 +50,7 @@ class TermScope:
         # The term's validators get the first numbers, and all other nodes follow. `liars` are the Byzantine ones.
         self.numbers = {node_id: number for number, node_id in enumerate(dict.fromkeys((*self.ids, *world.ids)))}
         self.liars = {self.numbers[world.ids[liar]] for liar in world.liars}
-        # The blocks that honest replicas have signed. A filler is on no disk once its term has ended.
+        # The headers that honest replicas have signed. They are kept here, since no disk has an ended term's fillers.
         self.signed: dict[bytes, Header] = {}
 
     def find_header(self, asking: Replica, block_hash: bytes) -> Header | None:
@@ -61,7 +61,7 @@ class TermScope:
         return getattr(self._world, name)
 
 
-class _Member:
+class _ReplicaInTerm:
     """A replica as the invariants of one term see it: with that term's bare engine, chain and records."""
 
     def __init__(self, replica: TermReplica, scope: TermScope) -> None:
@@ -98,42 +98,46 @@ class Changes(Checker):
         self.proposed: dict[bytes, tuple[TermRecord, Header]] = {}
         # Borders above which an honest validator has proposed or voted for a filler.
         self.filled: set[bytes] = set()
-        self._agreed = Agreement()
-        self._of_chain = [self._agreed, FinalityKept(), Validity(), Innocence()]  # these span all terms
+        self._agreement = Agreement()
+        self._chain_checkers = [self._agreement, FinalityKept(), Validity(), Innocence()]  # these span all terms
         # (place, record hash) -> signer -> the latest expiry that this replica has been shown.
-        self._shown: dict[tuple[int, bytes], dict[bytes, int]] = {}
+        self._received_expiries: dict[tuple[int, bytes], dict[bytes, int]] = {}
         # Records whose approvals have been complete and unexpired at an honest replica.
-        self._due: set[bytes] = set()
-        self._heights: dict[int, int] = {}  # by place: the last final height that was checked
+        self._approved_records: set[bytes] = set()
+        self._checked_heights: dict[int, int] = {}  # by place: the last final height that was checked
         # By place: the replica in the term of its latest instance.
-        self._members: dict[int, _Member] = {}
+        self._views: dict[int, _ReplicaInTerm] = {}
 
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether the signers are quorums of both sets, and include every new validator (TERM-11)."""
         old, new = self.terms[record.number - 1].seats, dict(zip(record.validators, record.weights, strict=True))
-        has_quorums = all(weigh(one, signers) >= quorum_under(self._model, sum(one.values())) for one in (old, new))
+        has_quorums = all(
+            weigh(seats, signers) >= quorum_under(self._model, sum(seats.values())) for seats in (old, new)
+        )
         return has_quorums and all(node_id in old or node_id in signers for node_id in new)
 
     def _term_at(self, height: int) -> TermScope:
         return next(scope for scope in reversed(self.terms) if scope.base.number < height)
 
-    def _in_term(self, replica: Replica, hook: str, *arguments: object) -> None:
+    def _call_term_checkers(self, replica: Replica, hook: str, *arguments: object) -> None:
         """Call this hook of each invariant of the term that the replica's instance runs."""
-        running, member = cast(TermReplica, replica).running, self._members.get(replica.place)
-        if member is None or member.engine is not running.engine:
+        running, view = cast(TermReplica, replica).running, self._views.get(replica.place)
+        if view is None or view.engine is not running.engine:
             base = running.setup.chain.genesis
             its_scope = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
             if its_scope is None:
                 detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
                 raise Violation(BORDERS, detail, replica.number)
-            member = self._members[replica.place] = _Member(cast(TermReplica, replica), its_scope)
-            self._in_term(replica, "booted", running.setup.records)
-        scope = member.world
+            view = self._views[replica.place] = _ReplicaInTerm(cast(TermReplica, replica), its_scope)
+            self._call_term_checkers(replica, "booted", running.setup.records)
+        scope = view.world
         for checker in scope.checkers:
             try:
-                getattr(checker, hook)(member, *arguments)
-            except Violation as broken:
-                Violation(broken.checker, f"term {self.terms.index(scope)}: {broken.detail}", replica.number).report()
+                getattr(checker, hook)(view, *arguments)
+            except Violation as violation:
+                Violation(
+                    violation.checker, f"term {self.terms.index(scope)}: {violation.detail}", replica.number
+                ).report()
 
     # --- events -------------------------------------------------------------------------------------------------------
 
@@ -141,16 +145,21 @@ class Changes(Checker):
         """Note the approvals that an honest replica gets, even if it crashes during the event."""
         message = event.message if isinstance(event, Received) else None
         if replica.honest and isinstance(message, Approvals) and message.record.hash in self.proposed:
-            shown = self._shown.setdefault((replica.place, message.record.hash), {})
-            shown.update({one.signer: max(one.expires, shown.get(one.signer, 0)) for one in message.signed})
+            expiries = self._received_expiries.setdefault((replica.place, message.record.hash), {})
+            expiries.update(
+                {
+                    approval.signer: max(approval.expires, expiries.get(approval.signer, 0))
+                    for approval in message.signed
+                }
+            )
         elif not isinstance(event, Started):  # a restart may set the clock back, which revives expired approvals
             return
-        for key, (record, _) in self.proposed.items():
-            if key in self._due:
+        for record_hash, (record, _) in self.proposed.items():
+            if record_hash in self._approved_records:
                 continue
-            shown = self._shown.get((replica.place, key), {})
-            if self.suffice(record, [signer for signer, expires in shown.items() if event.now < expires * SECOND]):
-                self._due.add(key)
+            expiries = self._received_expiries.get((replica.place, record_hash), {})
+            if self.suffice(record, [signer for signer, expires in expiries.items() if event.now < expires * SECOND]):
+                self._approved_records.add(record_hash)
 
     def said(self, replica: Replica, message: Message) -> None:
         inner = message.inner if isinstance(message, Enveloped) else message
@@ -158,10 +167,10 @@ class Changes(Checker):
         if any(getattr(effect, "message", None) is inner for effect in _inner_effects(replica)):
             if author_of(inner) == replica.node_id and (header := replica.chain.header(block_of(inner))) is not None:
                 self._check_signed(replica, header)
-            self._in_term(replica, "said", inner)
+            self._call_term_checkers(replica, "said", inner)
 
     def _check_signed(self, replica: Replica, header: Header) -> None:
-        """Check that the blocks which a replica signs above a border are its fillers, and no others are (TERM-22)."""
+        """Check that a signed block is a filler exactly if it lies above a border, which it must name (TERM-22)."""
         base, parent = cast(TermReplica, replica).running.setup.chain.genesis, replica.chain.header(header.parent_hash)
         if parent is None or parent.number < base.number:
             return
@@ -177,21 +186,21 @@ class Changes(Checker):
     def verified(self, replica: Replica, header: Header, signers: Collection[bytes]) -> None:
         """Check a certificate that a replica has accepted: its block can be final, and its term has signed it."""
         seats = self._term_at(header.number).seats
-        is_rival = self._agreed.decided.get(header.number, header.hash) != header.hash
+        is_rival = self._agreement.decided.get(header.number, header.hash) != header.hash
         is_signed = weigh(seats, signers) >= quorum_under(self._model, sum(seats.values()))
         if replica.honest and (header.nonce == FILLER or is_rival or not is_signed):
             detail = f"{replica.name} accepts a certificate of block {header.number}, which its term has not made final"
             Violation(BORDERS, detail, replica.number).report()
 
-    def _check_passed(self, replica: Replica, event: Event) -> None:
+    def _check_isolation(self, replica: Replica, event: Event) -> None:
         """Check that an instance gets only its own term's messages and its own timers (TERM-7)."""
         running = cast(TermReplica, replica).running
         message, base = event.message if isinstance(event, Received) else None, running.setup.chain.genesis
         # A message without an envelope, which names its term, belongs to term 0.
         is_foreign = message.term.base != base if isinstance(message, Enveloped) else base.number > 0
         for inner, effects in running.handled:
-            is_passed = isinstance(inner, Received) and is_foreign
-            if is_passed or (isinstance(inner, TimerFired) and inner.name not in running.timers):
+            is_leaked = isinstance(inner, Received) and is_foreign
+            if is_leaked or (isinstance(inner, TimerFired) and inner.name not in running.timers):
                 detail = f"the instance of {replica.name} handles a message or timer of another term"
                 raise Violation(BORDERS, detail, replica.number)
             if effects:
@@ -200,38 +209,38 @@ class Changes(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        for checker in self._of_chain:
+        for checker in self._chain_checkers:
             checker.after(replica, event, effects)
-        self._check_passed(replica, event)
-        for inner in cast(TermReplica, replica).running.handled:
-            self._in_term(replica, "after", *inner)
-        # The disk is read after the event, in which a record's later approvals may have replaced those sent first.
+        self._check_isolation(replica, event)
+        for inner_event, inner_effects in cast(TermReplica, replica).running.handled:
+            self._call_term_checkers(replica, "after", inner_event, inner_effects)
+        # Check only the last broadcast for each record: within the event, it may have replaced earlier ones on disk.
         sent = (effect.message for effect in effects if isinstance(effect, Broadcast))
         for approvals in {one.record: one for one in sent if isinstance(one, Approvals)}.values():
-            self._check_recorded(replica, approvals)
+            self._check_persisted(replica, approvals)
         for effect in effects:
             if isinstance(effect, Accuse) and effect.evidence:
                 _check_evidence(replica, effect)
             elif isinstance(effect, Finalize):
-                self._check_below(replica, effect)
+                self._check_parent_certified(replica, effect)
 
     def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if replica.honest:
             for inner in cast(TermReplica, replica).running.handled:
-                self._in_term(replica, "interrupted", *inner)
+                self._call_term_checkers(replica, "interrupted", *inner)
 
-    def _check_below(self, replica: Replica, effect: Finalize) -> None:
+    def _check_parent_certified(self, replica: Replica, effect: Finalize) -> None:
         """Check that the certificate of a border has also certified the term's block below it (TERM-28)."""
         header = replica.chain.header(effect.block_hash)
         if header is None or header.nonce != BORDER or header.parent_hash == self._term_at(header.number).base.hash:
             return
         # The witness is the block that the votes are for: the border itself, or a filler above it.
-        is_own = read_border(header, effect.certificate).witness == header
-        if is_own and not replica.chain.certificate(header.parent_hash):
+        certifies_border = read_border(header, effect.certificate).witness == header
+        if certifies_border and not replica.chain.certificate(header.parent_hash):
             detail = f"{replica.name} finalises border {header.number}; the block below it has no certificate"
             raise Violation(BORDERS, detail, replica.number)
 
-    def _check_recorded(self, replica: Replica, approvals: Approvals) -> None:
+    def _check_persisted(self, replica: Replica, approvals: Approvals) -> None:
         """Check that complete approvals are on disk before they are sent (TERM-14)."""
         values = replica.disk.records.values()
         if not any(all(one.signature in value for one in approvals.signed) for value in values):
@@ -240,44 +249,45 @@ class Changes(Checker):
     # --- final blocks -------------------------------------------------------------------------------------------------
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        checked, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
+        checked, self._checked_heights[replica.place] = self._checked_heights.get(replica.place, 0), block.number
         for ancestor in blocks_between(replica.chain, checked, block.number):
             self._check_final(replica, ancestor, certificate=b"")
         self._check_final(replica, block, certificate)
 
     def _check_final(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        scope, what = self._term_at(block.number), f"{replica.name} finalises block {block.number}"
+        """Check that a final block is not a filler and belongs to the running term; then call the other checkers."""
+        scope, action = self._term_at(block.number), f"{replica.name} finalises block {block.number}"
         if block.header.nonce == FILLER:
-            raise Violation(BORDERS, f"{what}, a filler", replica.number)
+            raise Violation(BORDERS, f"{action}, a filler", replica.number)
         if cast(TermReplica, replica).running.setup.chain.genesis.hash != scope.base.hash:
-            raise Violation(BORDERS, f"{what} of term {self.terms.index(scope)} in another term", replica.number)
-        for checker in self._of_chain:
+            raise Violation(BORDERS, f"{action} of term {self.terms.index(scope)} in another term", replica.number)
+        for checker in self._chain_checkers:
             checker.finalized(replica, block, certificate)
         inner = unlabelled(certificate)  # the protocol's own certificate, without the term's label
         if block.header.nonce == BORDER:
             inner = self._check_border(replica, block.header, certificate, scope)
-        self._in_term(replica, "finalized", block, inner)
+        self._call_term_checkers(replica, "finalized", block, inner)
 
     def _check_border(self, replica: Replica, header: Header, certificate: bytes, scope: TermScope) -> bytes:
         """Check a border (TERM-21, TERM-30) and begin its term; return the protocol's certificate of it, if any."""
-        what = f"{replica.name} finalises border {header.number}"
+        action = f"{replica.name} finalises border {header.number}"
         record, base = self.proposed.get(header.mix_hash, (None, None))
         if record is None or base != scope.base:
-            raise Violation(APPROVED, f"{what}, whose record was not proposed for this term", replica.number)
-        if record.hash not in self._due:
-            detail = f"{what}; no honest replica has held complete, unexpired approvals of it"
+            raise Violation(APPROVED, f"{action}, whose record was not proposed for this term", replica.number)
+        if record.hash not in self._approved_records:
+            detail = f"{action}; no honest replica has held complete, unexpired approvals of it"
             raise Violation(APPROVED, detail, replica.number)
         try:
             approvals, witness, inner = read_border(header, certificate)
         except InvalidCertificate as fault:
-            raise Violation(BORDERS, f"{what} without a border's certificate: {fault}", replica.number) from fault
-        if not self.suffice(record, signers_of(replica, [one.claim(record) for one in approvals.signed], what)):
-            raise Violation(APPROVED, f"{what} with too few approvals in its certificate", replica.number)
+            raise Violation(BORDERS, f"{action} without a border's certificate: {fault}", replica.number) from fault
+        if not self.suffice(record, signers_of(replica, [one.claim(record) for one in approvals.signed], action)):
+            raise Violation(APPROVED, f"{action} with too few approvals in its certificate", replica.number)
         if witness != header and (witness.nonce, witness.mix_hash) != (FILLER, header.hash):
-            raise Violation(BORDERS, f"{what} by the certificate of another block", replica.number)
+            raise Violation(BORDERS, f"{action} by the certificate of another block", replica.number)
         # `bears_liars` is False for a protocol that tolerates only crashes, whose quorum is a majority.
         Certificates(lies=self._model.bears_liars).check(
-            cast(Replica, _Member(cast(TermReplica, replica), scope)), witness, inner
+            cast(Replica, _ReplicaInTerm(cast(TermReplica, replica), scope)), witness, inner
         )
         if scope is self.terms[-1]:
             self.terms.append(self._scope_of(header, record.parameters))

@@ -23,7 +23,7 @@ _init = PbftEngine.__init__
 _restore = Recovery.restore
 
 
-def _promise_nothing(self: Outbound) -> None:
+def _skip_flush(self: Outbound) -> None:
     """Do not request the disk flush that must precede the next outgoing message."""
 
 
@@ -38,51 +38,52 @@ def _restore_without_lock(self: Recovery, state: Restored) -> None:
     _restore(self, state)
 
 
-class _Idle:
+class _MuteAfterSync:
     """Tracker of replicas that started empty and caught up by sync, which then never vote."""
 
     def __init__(self) -> None:
         # Engines that started without blocks or records, and have finalised nothing since.
-        self.fresh: WeakSet[PbftEngine] = WeakSet()
+        self.started_empty: WeakSet[PbftEngine] = WeakSet()
 
     def init(self, engine: PbftEngine, setup: Any) -> None:
         _init(engine, setup)
         if engine.core.final.number == 0 and not setup.records:
-            self.fresh.add(engine)
+            self.started_empty.add(engine)
 
     def handle(self, engine: PbftEngine, event: Event) -> tuple[Effect, ...]:
         core = engine.core
-        before = core.final.number
+        final_before = core.final.number
         effects = _handle(engine, event)
-        if engine in self.fresh and core.final.number > before:
-            self.fresh.discard(engine)
+        if engine in self.started_empty and core.final.number > final_before:
+            self.started_empty.discard(engine)
             if isinstance(event, BlockReceived):  # its first final block came by sync
                 core.me = None  # without a replica number, the engine is an observer
         return effects
 
 
-IDLE = _Idle()
+_MUTE_AFTER_SYNC = _MuteAfterSync()
 
 
 def _init_watched(self: PbftEngine, setup: Any) -> None:
-    IDLE.init(self, setup)
+    _MUTE_AFTER_SYNC.init(self, setup)
 
 
 def _handle_watched(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
-    return IDLE.handle(self, event)
+    return _MUTE_AFTER_SYNC.handle(self, event)
 
 
+# "Caught by" names the checkers that fire in the bug's stored run (tests/replays/test_mutants_caught).
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P13",  # breaks PBFT-14
+        "P13",  # breaks PBFT-14; caught by "agreement", among others
         "pbft",
         "votes are sent before they are on disk",
         source="aptos-labs/aptos-core #18298",
         invariants=SAFETY,
-        swaps=(Swap(Outbound, "promise", _promise_nothing),),
+        swaps=(Swap(Outbound, "promise", _skip_flush),),
     ),
     mutant(
-        "P13b",  # breaks PBFT-40
+        "P13b",  # breaks PBFT-40; caught by "equivocation"
         "pbft",
         "a replica restarts without its consensus state",
         source="onflow/flow-go #105 (a node that lost its state proposed twice)",
@@ -90,7 +91,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(PbftEngine, "handle", _handle_without_records),),
     ),
     mutant(
-        "T4",  # breaks PBFT-43
+        "T4",  # breaks PBFT-43; caught by "equivocation"
         "pbft",
         "amnesia: a restarted replica forgets what it has prepared and voted for",
         source="CometBFT evidence specification (amnesia)",
@@ -98,7 +99,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Recovery, "restore", _restore_without_lock),),
     ),
     mutant(
-        "P16",
+        "P16",  # treats a validator like the observer of PBFT-7; caught by "liveness"
         "pbft",
         "a validator that restarts with an empty database catches up and never votes again",
         source="hyperledger/besu #8307",

@@ -27,7 +27,7 @@ _on_pre_prepare = Ordering.on_pre_prepare
 _find_base = Ordering._find_base
 
 
-def _file_last(votes: dict[int, Any], vote: Any) -> Filing:
+def _overwrite_vote(votes: dict[int, Any], vote: Any) -> Filing:
     """Overwrite the sender's earlier vote and report the vote as new, so that no conflict is noticed."""
     votes[vote.sender] = vote
     return Filing.NEW
@@ -57,7 +57,7 @@ def _vote_below_base(self: Ordering, me: int) -> None:
                 core.broadcast(self._cast(me, header))  # `_cast` records and signs a PREPARE
 
 
-def _above_low(self: Core, height: int) -> bool:
+def _window_without_upper_bound(self: Core, height: int) -> bool:
     return height > self.low
 
 
@@ -66,7 +66,7 @@ def _raise_low_only(self: Core, height: int) -> None:
     self.low = max(self.low, height)
 
 
-def _on_vote_anywhere(self: PbftEngine, message: Prepare | Commit) -> None:
+def _on_vote_at_any_height(self: PbftEngine, message: Prepare | Commit) -> None:
     """Log the vote without comparing its height with the watermarks."""
     self.ordering.on_vote(message)
 
@@ -84,21 +84,22 @@ def _count_any_checkpoint(self: Checkpoints, vote: CheckpointVote) -> None:
         self.learn(Certificate(Statement(0, vote.height, vote.block_hash), tuple(signatures)))
 
 
+# "Caught by" names the checkers that fire in the bug's stored run (tests/replays/test_mutants_caught).
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P9",  # breaks PBFT-28 and PBFT-29
+        "P9",  # breaks PBFT-28 and PBFT-29; caught by "memory"
         "pbft",
         "no watermarks: votes are kept for any height, and the log is never truncated at a checkpoint",
         source="Castro & Liskov 1999, 4.3",
         invariants=PROGRESS,
         swaps=(
-            Swap(Core, "in_window", _above_low),
+            Swap(Core, "in_window", _window_without_upper_bound),
             Swap(Core, "raise_low", _raise_low_only),
-            Swap(PbftEngine, "_on_vote", _on_vote_anywhere),
+            Swap(PbftEngine, "_on_vote", _on_vote_at_any_height),
         ),
     ),
     mutant(
-        "P10",  # breaks PBFT-27
+        "P10",  # breaks PBFT-27; caught by "certificates"
         "pbft",
         "a checkpoint is stable at f+1 votes whose digests are not compared",
         source="Castro & Liskov 1999, 4.3: a quorum of equal digests",
@@ -106,18 +107,18 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Checkpoints, "_count", _count_any_checkpoint),),
     ),
     mutant(
-        "P12",  # breaks PBFT-10 and PBFT-11
+        "P12",  # breaks PBFT-10 and PBFT-11; caught by "equivocation"
         "pbft",
         "a second proposal for the same view and height is accepted too",
         source="Castro & Liskov 1999, 4.2: no other pre-prepare for the same view and number",
         invariants=SAFETY,
         swaps=(
             Swap(Ordering, "on_pre_prepare", _take_second_proposal),
-            Swap(ordering, "file_vote", _file_last),
+            Swap(ordering, "file_vote", _overwrite_vote),
         ),
     ),
     mutant(
-        "R1",
+        "R1",  # caught by "view-base"
         "pbft",
         "a new view votes again on the blocks below its base, as the unchained protocol does",
         source="raclette docs pbft, PBFT-33: found while the engine was designed",

@@ -30,16 +30,16 @@ _restore = records.restore
 
 
 def _quorum_of_2f(
-    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: Any
+    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **options: Any
 ) -> None:
-    _init(self, ids, chain_id, weights, **turns)
+    _init(self, ids, chain_id, weights, **options)
     self.quorum = max(1, 2 * self.faults)
 
 
-def _quorum_of_f_and_1(
-    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: Any
+def _quorum_of_f_plus_1(
+    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **options: Any
 ) -> None:
-    _init(self, ids, chain_id, weights, **turns)
+    _init(self, ids, chain_id, weights, **options)
     self.quorum = self.faults + 1
 
 
@@ -66,18 +66,18 @@ def _any_signatures(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int
     return tuple(sorted((number, vote.claim.signature) for number, vote in votes.items()))
 
 
-def _commit_at_f_and_1(self: Ordering, height: int, me: int) -> None:
+def _commit_at_f_plus_1(self: Ordering, height: int, me: int) -> None:
     committee = self.core.committee
     with_quorum(committee, committee.faults + 1, lambda: _check_prepared(self, height, me))
 
 
-def _restore_at_f_and_1(codec: Codec, stored: Mapping[bytes, bytes]) -> records.Restored:
+def _restore_at_f_plus_1(codec: Codec, stored: Mapping[bytes, bytes]) -> records.Restored:
     """Accept stored certificates of f+1 votes after a restart."""
     state: records.Restored = with_quorum(codec.committee, codec.committee.faults + 1, lambda: _restore(codec, stored))
     return state
 
 
-def _votes_of_anybody(self: Codec, signers: Any, signatures: Any) -> tuple[tuple[int, bytes], ...]:
+def _decode_without_quorum(self: Codec, signers: Any, signatures: Any) -> tuple[tuple[int, bytes], ...]:
     """Decode a certificate's votes as if one signer were a quorum."""
     votes: tuple[tuple[int, bytes], ...] = with_quorum(self.committee, 1, lambda: _votes(self, signers, signatures))
     return votes
@@ -88,9 +88,10 @@ def _no_claims(self: Committee, digest: bytes, votes: Any) -> tuple[Claim, ...]:
     return ()
 
 
+# "Caught by" names the checkers that fire in the bug's stored run (tests/replays/test_mutants_caught).
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P1",  # breaks PBFT-1
+        "P1",  # breaks PBFT-1; caught by "certificates"
         "pbft",
         "a quorum is 2f replicas, not 2f+1",
         source="Bano et al., Twins, arXiv:2004.10617 (planted there)",
@@ -98,15 +99,15 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Committee, "__init__", _quorum_of_2f),),
     ),
     mutant(
-        "P1b",  # breaks PBFT-1
+        "P1b",  # breaks PBFT-1; caught by "certificates"
         "pbft",
         "a quorum is f+1 replicas, not 2f+1",
         source="Bano et al., Twins, arXiv:2004.10617 (planted there)",
         invariants=SAFETY,
-        swaps=(Swap(Committee, "__init__", _quorum_of_f_and_1),),
+        swaps=(Swap(Committee, "__init__", _quorum_of_f_plus_1),),
     ),
     mutant(
-        "P2",  # breaks PBFT-5
+        "P2",  # breaks PBFT-5; caught by "certificates"
         "pbft",
         "messages are counted instead of distinct senders: every repetition of a vote counts again",
         source="SaraBaradaran/PBFT, count_logs(); codechain #1236",
@@ -117,7 +118,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P3",  # breaks PBFT-6
+        "P3",  # breaks PBFT-6; caught by "certificates"
         "pbft",
         "votes of different views and for different blocks are added together",
         source="Castro & Liskov 1999, 4.2: matching view, number and digest",
@@ -125,26 +126,26 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ordering, "signatures_for", _any_signatures),),
     ),
     mutant(
-        "T4b",  # breaks PBFT-20
+        "T4b",  # breaks PBFT-20; caught by "certificates"
         "pbft",
         "a replica sends COMMIT after only f+1 PREPAREs",
         source="CometBFT evidence specification, after T4: precommit without a polka",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
-            Swap(Ordering, "_check_prepared", _commit_at_f_and_1),
-            Swap(records, "restore", _restore_at_f_and_1),
+            Swap(Ordering, "_check_prepared", _commit_at_f_plus_1),
+            Swap(records, "restore", _restore_at_f_plus_1),
         ),
     ),
     mutant(
-        "H5",  # breaks PBFT-4
+        "H5",  # breaks PBFT-4; caught by "certificates"
         "pbft",
         "a certificate is accepted with any number of signers",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(Codec, "_votes", _votes_of_anybody),),
+        swaps=(Swap(Codec, "_votes", _decode_without_quorum),),
     ),
     mutant(
-        "H5b",  # breaks PBFT-4
+        "H5b",  # breaks PBFT-4; caught by "certificates"
         "pbft",
         "the signatures in a certificate are not verified",
         source="HotStuff implementations that do not verify the signatures of a QC (Twins' catalogue)",

@@ -35,20 +35,20 @@ _update = Timers.update
 _on_vote = Timers.on_vote
 
 
-def _from_final(changing: ViewChanging) -> Base:
+def _final_as_base(changing: ViewChanging) -> Base:
     """Return the last final block as the base."""
     final = changing.core.final
     return Base(final.number, final.hash, holder=None)
 
 
-def _choose_freely(self: ViewChanging, message: NewView) -> Base:
-    return _from_final(self)
+def _choose_ignoring_prepared(self: ViewChanging, message: NewView) -> Base:
+    return _final_as_base(self)
 
 
 def _choose_or_final(self: ViewChanging, message: NewView) -> Base:
     """Choose the base as usual, or the last final block if nothing is prepared."""
     chosen = choose_base(message.view_changes, self.core.chain.genesis)
-    return chosen if chosen.holder is not None else _from_final(self)
+    return chosen if chosen.holder is not None else _final_as_base(self)
 
 
 def _start_without_lock(self: ViewChanging, view: int) -> None:
@@ -64,17 +64,17 @@ def _start_and_forget(self: ViewChanging, view: int) -> None:
     self.core.prepared = None
 
 
-def _believe(self: ViewChanging, message: NewView) -> bool:
+def _accept_any_new_view(self: ViewChanging, message: NewView) -> bool:
     """Take every NEW-VIEW as proof of its view."""
     return True
 
 
-def _choose_or_nothing(self: ViewChanging, message: NewView) -> Base:
+def _choose_from_highest_only(self: ViewChanging, message: NewView) -> Base:
     """Examine only the highest-ranked certificate; if it is invalid, ignore all others too."""
     changes = [change for change in message.view_changes if change.prepared is not None]
     best = max(changes, key=lambda change: _rank(change), default=None)
     if best is None or best.prepared is None or len(best.prepared.votes) < self.core.committee.quorum:
-        return _from_final(self)
+        return _final_as_base(self)
     return Base(best.prepared.height, best.prepared.block_hash, best.sender)
 
 
@@ -94,7 +94,10 @@ def _choose_by_height(self: ViewChanging, message: NewView) -> Base:
         if change.prepared is not None:
             candidate = (change.prepared.height, change.prepared.view, change.prepared.block_hash, change.sender)
             best = candidate if best is None else max(best, candidate)
-    return _choose(self, message) if best is None else Base(best[0], best[2], best[3])
+    if best is None:
+        return _choose(self, message)
+    height, _, block_hash, sender = best
+    return Base(height, block_hash, sender)
 
 
 def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
@@ -146,15 +149,15 @@ def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> Finalit
     return proof if len(proof.descendants) <= self.window else _decode_finality(self, header, certificate)
 
 
-def _never_patient_again(self: Timers) -> None:
+def _never_shorten_timeout(self: Timers) -> None:
     """Keep the timeout raised after progress."""
 
 
-def _uncapped(self: Timers) -> int:
+def _uncapped_timeout_ms(self: Timers) -> int:
     return self.core.parameters.view_timeout_ms << min(self.patience.doublings, 32)
 
 
-def _ever_longer(self: Timers) -> None:
+def _double_without_cap(self: Timers) -> None:
     self.patience.doublings += 1
 
 
@@ -164,45 +167,46 @@ def _on_backup_vote(self: Timers, vote: Vote) -> None:
         _on_vote(self, vote)
 
 
-def _stay_behind(self: ViewChanging) -> None:
+def _ignore_higher_views(self: ViewChanging) -> None:
     """Ignore the others' views and wait for the local timer."""
 
 
-def _always_impatient(self: Timers, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
+def _always_run_view_timer(self: Timers, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
     """Run the view timer even when no block is due."""
     _update(self, view_needed=self.core.me is not None, batch_needed=batch_needed, restart_view=restart_view)
 
 
+# "Caught by" names the checkers that fire in the bug's stored run (tests/replays/test_mutants_caught).
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
-        "P5",  # breaks PBFT-32
+        "P5",  # breaks PBFT-32; caught by "view-base"
         "pbft",
         "a view change drops prepared certificates: the new primary starts from what it has finalised",
         source="johnhenry/raijin #8",
         invariants=SAFETY,
-        swaps=(Swap(ViewChanging, "choose", _choose_freely),),
+        swaps=(Swap(ViewChanging, "choose", _choose_ignoring_prepared),),
     ),
     mutant(
-        "P6",  # breaks PBFT-34
+        "P6",  # breaks PBFT-34; caught by "view-quorum"
         "pbft",
         "a NEW-VIEW is accepted without its quorum of VIEW-CHANGEs",
         source="Castro & Liskov 1999, 4.4; boscore/bos #166",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(ViewChanging, "proves", _believe),),
+        swaps=(Swap(ViewChanging, "proves", _accept_any_new_view),),
     ),
     mutant(
-        "P7",  # breaks PBFT-38
+        "P7",  # breaks PBFT-38; caught by "view-base"
         "pbft",
         "one invalid prepared certificate in a VIEW-CHANGE hides the valid ones of the others",
         source="vmware/concord-bft #50",
         invariants=SAFETY,
         swaps=(
             Swap(Codec, "_view_change", _decode_any_prepared),
-            Swap(ViewChanging, "choose", _choose_or_nothing),
+            Swap(ViewChanging, "choose", _choose_from_highest_only),
         ),
     ),
     mutant(
-        "P8",  # breaks PBFT-32
+        "P8",  # breaks PBFT-32; caught by "view-base"
         "pbft",
         "the prepared block of a new view is picked by height before view",
         source="Castro & Liskov 1999, 4.4: the highest view number decides",
@@ -210,7 +214,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "choose", _choose_by_height),),
     ),
     mutant(
-        "I1",  # breaks PBFT-39
+        "I1",  # breaks PBFT-39; caught by "view-base"
         "pbft",
         "VIEW-CHANGEs do not carry what was prepared (no lock is carried over)",
         source="EIP-650 IBFT; Saltini, arXiv:1901.07160; Saltini & Hyland-Wood, arXiv:2002.03613",
@@ -221,7 +225,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H4",  # breaks PBFT-21
+        "H4",  # breaks PBFT-21; caught by "view-base"
         "pbft",
         "the prepared certificate is lost in the second of two view changes in a row",
         source="sei-protocol/sei-chain #3029",
@@ -232,7 +236,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H6",  # breaks PBFT-34
+        "H6",  # breaks PBFT-34; caught by "view-base"
         "pbft",
         "a second NEW-VIEW for the same view is entered too (>= instead of >): two votes for one position",
         source="EspressoSystems/HotShot #3971",
@@ -240,7 +244,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(ViewChanging, "on_new_view", _on_new_view_again),),
     ),
     mutant(
-        "I2",  # breaks PBFT-33
+        "I2",  # breaks PBFT-33; caught by "liveness"
         "pbft",
         "a replica that has prepared a block votes for no other at its height, even in later views",
         source="Saltini, arXiv:1901.07160 (revised IBFT: locks on different blocks); tendermint #1047 (T2)",
@@ -251,7 +255,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "H2",  # breaks PBFT-12 and PBFT-25
+        "H2",  # breaks PBFT-12 and PBFT-25; caught by "rules"
         "pbft",
         "the parents of proposals, and of the headers in a certificate, are not checked",
         source="relab/hotstuff #249 (found by Twins)",
@@ -262,35 +266,35 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P14",  # breaks PBFT-55 and PBFT-56
+        "P14",  # breaks PBFT-55 and PBFT-56; caught by "patience"
         "pbft",
         "view timeouts double without a cap and never decrease",
         source="hyperledger/besu #7642 (a round timer of 4096 s)",
         invariants=(*PROGRESS, "patience"),
         swaps=(
-            Swap(Timers, "on_progress", _never_patient_again),
-            Swap(Timers, "view_timeout_ms", property(_uncapped)),
-            Swap(Timers, "on_view_change", _ever_longer),
+            Swap(Timers, "on_progress", _never_shorten_timeout),
+            Swap(Timers, "view_timeout_ms", property(_uncapped_timeout_ms)),
+            Swap(Timers, "on_view_change", _double_without_cap),
         ),
     ),
     mutant(
-        "P14b",  # breaks PBFT-35
+        "P14b",  # breaks PBFT-35; caught by "left-behind"
         "pbft",
         "a replica does not join the view that f+1 others have reached",
         source="Castro & Liskov 1999, 4.5.2; besu-docs #611",
         invariants=PROGRESS,
-        swaps=(Swap(ViewChanging, "_follow_others", _stay_behind),),
+        swaps=(Swap(ViewChanging, "_follow_others", _ignore_higher_views),),
     ),
     mutant(
-        "P15",  # breaks PBFT-54
+        "P15",  # breaks PBFT-54; caught by "bounded-views"
         "pbft",
         "the view timer runs before a block is due: an idle network keeps changing its primary",
         source="hyperledger/besu #2095, #10917",
         invariants=PROGRESS,
-        swaps=(Swap(Timers, "update", _always_impatient),),
+        swaps=(Swap(Timers, "update", _always_run_view_timer),),
     ),
     mutant(
-        "R30",
+        "R30",  # caught by "liveness"
         "pbft",
         "only late votes of backups raise the cap of the view timeout, and none votes if a hop exceeds the cap",
         source="raclette docs pbft, PBFT-55",

@@ -31,7 +31,7 @@ _PARAMETERS = {
 }
 DELAYS = 3
 # Time between two decisions, in message delays: so long that one is over before the next is proposed.
-_PACE = 100
+_DELAYS_BETWEEN_DECISIONS = 100
 # Allowed distance of the log-log slope from 2. Yin et al. state O(n^2), and the linear term raises the slope.
 _SLOPE_TOLERANCE = 0.15
 # The slope is reported only if the largest n is at least this many times the smallest.
@@ -44,26 +44,26 @@ def run(settings: Settings, progress: Progress) -> Result:
     rows: list[Row] = []
     for number, n in enumerate(sizes):
         progress(sum(size**2 for size in sizes[:number]) / sum(size**2 for size in sizes), f"n = {n}")
-        rows += _point(settings, n)
+        rows += _measure_committee(settings, n)
     counts = having(rows, "messages a decision")  # the rows of this quantity
     if len(counts) > 2 and max(sizes) >= _SLOPE_SPAN * min(sizes):
         rows.append(_slope_row(settings, counts))
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, n: int) -> list[Row]:
+def _measure_committee(settings: Settings, n: int) -> list[Row]:
     """Simulate n replicas, and return the rows of their messages and delays per decision."""
     from raclette.sim.engines import run_engines
     from raclette.sim.models import Lan
 
-    delay = settings.whole("delay_ms") * MILLISECOND
+    delay_ns = settings.whole("delay_ms") * MILLISECOND
     report = run_engines(
         protocol="pbft",
         nodes=n,
         blocks=settings.whole("decisions"),
-        network=Lan(latency=delay, bits_per_s=0),  # unlimited bandwidth
+        network=Lan(latency=delay_ns, bits_per_s=0),  # unlimited bandwidth
         parameters=_PARAMETERS,
-        pace=_PACE * delay,
+        pace=_DELAYS_BETWEEN_DECISIONS * delay_ns,
         seed=settings.seed,
         deadline=600 * SECOND,
     )
@@ -71,12 +71,12 @@ def _point(settings: Settings, n: int) -> list[Row]:
     if not report.complete or decisions == 0:
         raise InvariantBroken(f"{n} replicas decided {decisions} of {settings.whole('decisions')}")
     sent = sum(report.sent.get(kind, 0) for kind in COSTS.kinds)
-    waits = [decision.latency / delay for decision in report.decisions]
+    latencies_in_delays = [decision.latency / delay_ns for decision in report.decisions]
     shared = {"trials": decisions, "seed": settings.seed}
     rows = []
     for quantity, value, theory in (
         ("messages a decision", sent / decisions, float(COSTS.messages(n))),
-        ("delays to commit", sum(waits) / decisions, float(DELAYS)),
+        ("delays to commit", sum(latencies_in_delays) / decisions, float(DELAYS)),
     ):
         rows.append(
             compare(
