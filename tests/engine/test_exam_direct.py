@@ -97,7 +97,7 @@ def far_vote_doubles_timeout(handle: Any, self: simplex.SimplexEngine, event: An
 
 @around(simplex_timers.Timers, "update")
 def timer_outlives_iteration(update: Any, self: simplex_timers.Timers, **needs: bool) -> None:
-    self._patience_for = self._patience_for and self.core.iteration
+    self._timed_iteration = self._timed_iteration and self.core.iteration
     update(self, **needs)
 
 

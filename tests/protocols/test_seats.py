@@ -296,10 +296,10 @@ def test_simplex_starts_timer_after_dummy_votes_of_more_than_f_seats() -> None:
 
     gives_up(3, 1)
     gives_up(4, 1)
-    assert world[1].engine.voting.impatient() == 2
+    assert world[1].engine.voting.dummy_vote_weight() == 2
     assert not world[1].engine.status()["timer"]
     gives_up(0, 2)
-    assert world[2].engine.voting.impatient() == 3
+    assert world[2].engine.voting.dummy_vote_weight() == 3
     assert world[2].engine.status()["timer"]
     gives_up(0, 1)
     assert world[1].engine.core.iteration == 2, "five of seven seats are a notarization"

@@ -38,7 +38,7 @@ class Checkpoints:
                 vote = core.own_checkpoint(header.number, header.hash, core.me)
                 self._record_vote(vote)
                 core.broadcast(vote)
-                self._count(vote)
+                self._check_quorum(vote)
         if core.final.number > core.high:
             # PBFT-30: sync has taken us beyond the high watermark. The block's commit certificate proves as much as a
             # stable checkpoint, so move the low watermark to the last multiple of K without one.
@@ -59,7 +59,7 @@ class Checkpoints:
             if vote.sender != me and vote.height > low and not vote.height % interval and self._record_vote(vote):
                 new_votes[vote.height, vote.block_hash] = vote
         for vote in new_votes.values():
-            self._count(vote)
+            self._check_quorum(vote)
 
     def repeat_own(self) -> None:
         """Resend own CHECKPOINTs above the low watermark after a restart (PBFT-43).
@@ -74,7 +74,7 @@ class Checkpoints:
                 vote = core.own_checkpoint(height, header.hash, core.me)
                 self._record_vote(vote)
                 core.broadcast(vote)
-                self._count(vote)
+                self._check_quorum(vote)
 
     def own_votes_above(self, height: int) -> list[CheckpointVote]:
         """Return own CHECKPOINTs above `height`, oldest first."""
@@ -118,7 +118,7 @@ class Checkpoints:
             del votes[min(votes)]
         return vote.height in votes
 
-    def _count(self, vote: CheckpointVote) -> None:
+    def _check_quorum(self, vote: CheckpointVote) -> None:
         """Apply the checkpoint that `vote` names if the recorded votes for it form a quorum."""
         core = self.core
         signatures = []

@@ -97,7 +97,7 @@ class PbftEngine(DecidingEngine):
         core.progressed = core.entered_view = core.gave_up = False
         if core.chain.finalized is not core.final:
             # The enclosing engine may have finalised a block without us (PBFT-76).
-            self.finality.overtaken()
+            self.finality.adopt_external_final()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
         elif isinstance(event, Gathered):
@@ -160,11 +160,11 @@ class PbftEngine(DecidingEngine):
         high = self.core.high
         for vote in votes:
             if vote.height > high:
-                self.recovery.note_beyond(vote.sender, vote.height)
+                self.recovery.note_above_window(vote.sender, vote.height)
 
     def _on_proposal(self, message: PrePrepare) -> None:
         if message.header.number > self.core.high:
-            self.recovery.note_beyond(message.sender, message.header.number)
+            self.recovery.note_above_window(message.sender, message.header.number)
         elif message.sender == self.core.committee.primary(message.view):
             if message.view < self.core.view:
                 self.timers.on_vote(message.vote)
@@ -178,13 +178,13 @@ class PbftEngine(DecidingEngine):
         if message.view < self.core.view:
             self.timers.on_vote(message)
         if message.height > self.core.high:
-            self.recovery.note_beyond(message.sender, message.height)
+            self.recovery.note_above_window(message.sender, message.height)
         else:
             self.ordering.on_vote(message)
 
     def _on_checkpoint(self, message: CheckpointVote) -> None:
         if message.height > self.core.high:
-            self.recovery.note_beyond(message.sender, message.height)
+            self.recovery.note_above_window(message.sender, message.height)
         self.checkpoints.on_checkpoint(message)
 
     def _on_timer(self, name: str) -> None:

@@ -90,7 +90,7 @@ class Finality:
             self._on_new_final(header, path)
         self._follow_view(header, proof)
 
-    def overtaken(self) -> None:
+    def adopt_external_final(self) -> None:
         """Adopt a block that an enclosing engine finalised; continue from it unless the base is higher (PBFT-76)."""
         core, final = self.core, self.core.overtaken_by()
         if final is None:
@@ -131,7 +131,7 @@ class Finality:
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Committed(header, certificate, claims, core.chain.block(header.hash))))
 
-    def follow_last(self) -> None:
+    def enter_last_certified_view(self) -> None:
         """Enter the view of the last certificate after a restart, if it is newer than the records (PBFT-43).
 
         This happens if the crash preceded the record, or the chain was copied without records.

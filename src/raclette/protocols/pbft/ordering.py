@@ -153,7 +153,7 @@ class Ordering:
         core.tip = base
         # Without a NEW-VIEW the base is the starting block or is already committed, so it needs no vote (PBFT-37).
         if core.new_view is not None and core.in_window(base.number):
-            core.broadcast(self._cast(me, base))
+            core.broadcast(self._record_prepare(me, base))
 
     def _accept_next(self, me: int) -> bool:
         """Validate the buffered proposal that follows the tip and send PREPARE; return whether the tip advanced."""
@@ -170,7 +170,7 @@ class Ordering:
             slot.proposal = None
             return False
         try:
-            reason = self._refusal(core.tip, slot.proposal.sender, header, block)
+            reason = self._rejection_reason(core.tip, slot.proposal.sender, header, block)
         except NotYet:
             # PBFT-18, PBFT-58, PBFT-71: the proposal may become valid, so keep it and check it at the next event.
             return False
@@ -179,12 +179,12 @@ class Ordering:
             slot.refused_view = core.view
             core.accuse(core.committee.primary(core.view), reason)
             return False
-        prepare = self._cast(me, header)
+        prepare = self._record_prepare(me, header)
         core.tip = header
         core.broadcast(prepare)
         return True
 
-    def _refusal(self, tip: Header, sender: int, header: Header, block: Block) -> str:
+    def _rejection_reason(self, tip: Header, sender: int, header: Header, block: Block) -> str:
         """Return why the block may not follow `tip` in this view; empty if it may. Raises NotYet."""
         core = self.core
         # PBFT-12: the parent is the block we accepted before it in this view.
@@ -204,7 +204,7 @@ class Ordering:
             return f"proposal-{fault.reason}"
         return ""
 
-    def _cast(self, me: int, header: Header) -> Prepare:
+    def _record_prepare(self, me: int, header: Header) -> Prepare:
         """Record our PREPARE, on disk first; the caller then sends it."""
         core = self.core
         height = header.number
@@ -295,7 +295,7 @@ class Ordering:
         block = build_block(core, tip, core.node_id)
         if not core.is_worth(block):  # the block is empty, and `core.frame` does not allow that
             return
-        prepare = self._cast(core.me, block.header)
+        prepare = self._record_prepare(core.me, block.header)
         core.tip = block.header
         core.broadcast(PrePrepare.of(prepare, block.header, block))
         self.advance()

@@ -73,7 +73,7 @@ class Recovery(StatusResponder[Status]):
         self._status_sent_at = self.core.now
         self.core.broadcast(self.status())
 
-    def note_beyond(self, sender: int, height: int) -> None:
+    def note_above_window(self, sender: int, height: int) -> None:
         """Record a vote above the high watermark, and send STATUS once f+1 replicas have voted there (PBFT-45).
 
         At least one of them is honest, so this replica has fallen behind.
@@ -175,7 +175,7 @@ class Recovery(StatusResponder[Status]):
             return
         self.checkpoints.repeat_own()
         # The last final block's certificate may be of a later view than the records; if so, enter that view.
-        self.finality.follow_last()
+        self.finality.enter_last_certified_view()
         if core.active:
             self._repeat_votes(core.me)
         elif core.me in core.view_changes:

@@ -7,7 +7,7 @@ from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
 from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.parameters import Parameters
-from raclette.protocols.simplex.timers import PATIENCE
+from raclette.protocols.simplex.timers import TIMEOUT_DELTAS
 
 
 def make_engine(setup: EngineSetup) -> Engine:
@@ -26,7 +26,7 @@ DECLARATION = Declaration(
     claim=less_than_a_third("Chan and Pass 2023, section 2"),
     proposer=proposer_in_extra_data,
     # A leader times out after this multiple of the parameter.
-    leader_timeout=("delta_ms", PATIENCE),
+    leader_timeout=("delta_ms", TIMEOUT_DELTAS),
     # Parameters for the conformance tests (`exam`) and for the state-space search (`explore`).
     exam=[{"delta_ms": 100}],
     explore={"delta_ms": 100, "delta_cap_ms": 400, "window": 4},

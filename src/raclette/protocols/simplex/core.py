@@ -133,7 +133,7 @@ class Core(CommitteeCore):
             phase, iteration, block_hash, me, self.sign(self.committee.digest(phase, iteration, block_hash))
         )
 
-    def file_own(self, vote: Vote) -> None:
+    def count_own_vote(self, vote: Vote) -> None:
         """Record an own vote for counting."""
         if self.in_window(vote.iteration):
             self.slot(vote.iteration).votes[vote.phase][vote.sender] = vote

@@ -78,7 +78,7 @@ class SimplexEngine(DecidingEngine):
         # `progressed` is set if a block becomes final in this event.
         core.progressed = False
         # The enclosing engine may have finalised a block without us.
-        self.finality.overtaken()
+        self.finality.adopt_external_final()
         if isinstance(event, Received):
             self._on_message(event.peer, event.message)
         elif isinstance(event, Gathered):
@@ -98,7 +98,7 @@ class SimplexEngine(DecidingEngine):
             return ()  # Simplex has no use for a proof of work
         self.voting.advance()
         # Once its fill timer has expired in this iteration, a leader may propose an empty block to finalise the parent.
-        self.voting.propose(fill=self.timers.filled_up == core.iteration)
+        self.voting.propose(fill=self.timers.fill_expired_in == core.iteration)
         self._set_timers()
         return core.take_effects()
 
@@ -143,7 +143,7 @@ class SimplexEngine(DecidingEngine):
             self._is_work_waiting()
             or self._awaits_finality
             or voting.has_proposal()
-            or voting.impatient() > core.committee.faults
+            or voting.dummy_vote_weight() > core.committee.faults
         )
 
     def _is_waiting(self) -> bool:
@@ -162,13 +162,13 @@ class SimplexEngine(DecidingEngine):
         # The fill timer is the leader's wait before it proposes an empty block. `fills_first` lengthens the iteration's
         # timeout by that wait.
         self.timers.update(
-            patience=has_work and not core.promises.dummied,
+            timeout_needed=has_work and not core.promises.dummied,
             fills_first=not self._is_work_waiting(),
-            fill=has_work
+            fill_needed=has_work
             and core.is_leader
             and not core.promises.voted
             and self._awaits_finality
-            and self.timers.filled_up != core.iteration,
+            and self.timers.fill_expired_in != core.iteration,
         )
 
     # --- queries --------------------------------------------------------------------------------------------------

@@ -99,7 +99,7 @@ class Finality:
         core.end_requests(core.final_iteration)
         core.forget_old()
 
-    def overtaken(self) -> None:
+    def adopt_external_final(self) -> None:
         """Adopt the block that an enclosing engine has finalised, if any (SIM-76).
 
         Such an engine runs Simplex inside itself, for example to change validators, and can finalise without our votes.

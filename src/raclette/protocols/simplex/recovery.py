@@ -163,5 +163,5 @@ class Recovery(StatusResponder[Status]):
             votes.append((Phase.DUMMY, record.iteration, DUMMY_HASH))
         for phase, iteration, block_hash in votes:
             vote = core.own_vote(phase, iteration, block_hash, me)
-            core.file_own(vote)
+            core.count_own_vote(vote)
             core.broadcast(vote)

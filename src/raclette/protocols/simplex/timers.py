@@ -19,7 +19,7 @@ ITERATION = "iteration"
 FILL = "fill"
 REPEAT = "repeat"
 # Chan & Pass 2023, section 2: the timer of an iteration is three times Delta.
-PATIENCE = 3
+TIMEOUT_DELTAS = 3
 # Retransmissions per Delta, so that a lost message is resent before the iteration times out.
 REPEATS_PER_DELTA = 2
 
@@ -31,14 +31,14 @@ class Timers:
         self.core = core
         self.patience = Patience(core.committee, core.parameters.delta_ms, core.parameters.delta_cap_ms)
         # The iteration for which the iteration timer runs; 0 if it is stopped.
-        self._patience_for = 0
+        self._timed_iteration = 0
         # (Start, duration) of the last iteration timer, in ns. The duration is a divisor, so it starts at 1.
         self._iteration_timing = (0, 1)
         # The iteration for which the fill timer runs; 0 if it is stopped.
         self._fill_iteration = 0
         self._repeat_runs = False
         # The last iteration whose fill timer has expired, so that its leader may propose a filler.
-        self.filled_up = 0
+        self.fill_expired_in = 0
 
     @property
     def delta_ms(self) -> int:
@@ -53,17 +53,17 @@ class Timers:
     @property
     def runs(self) -> bool:
         """Whether the iteration timer is running."""
-        return self._patience_for > 0
+        return self._timed_iteration > 0
 
     def fired(self, name: str) -> bool:
         """Note that a timer has run out. False if it was not running (a late firing changes nothing)."""
-        if name == ITERATION and self._patience_for:
-            self._patience_for = 0
+        if name == ITERATION and self._timed_iteration:
+            self._timed_iteration = 0
             # Double Delta from the next iteration on.
             self.patience.lengthen(self.core.iteration + 1)
             return True
         if name == FILL and self._fill_iteration:
-            self._fill_iteration, self.filled_up = 0, self._fill_iteration
+            self._fill_iteration, self.fill_expired_in = 0, self._fill_iteration
             return True
         if name == REPEAT and self._repeat_runs:
             self._repeat_runs = False
@@ -72,7 +72,7 @@ class Timers:
 
     def on_progress(self) -> None:
         """Adapt Delta after blocks became final; an expired timer counts as fully used (SIM-56)."""
-        if self._patience_for:
+        if self._timed_iteration:
             self._report_time_used()
         else:
             self.patience.on_turn(1, 1)  # time used, time allowed
@@ -82,7 +82,7 @@ class Timers:
     def _report_time_used(self) -> None:
         """Note how much of its time the leader has used, if the timer runs and the iteration was not given up."""
         # `core.dummies` has the iterations that a quorum has voted to skip.
-        if self._patience_for and self._patience_for not in self.core.dummies:
+        if self._timed_iteration and self._timed_iteration not in self.core.dummies:
             started_at, timeout = self._iteration_timing
             self.patience.on_turn(self.core.now - started_at, timeout)
 
@@ -101,23 +101,23 @@ class Timers:
             # Such reports about f+1 leaders, while Delta is at its cap, raise the cap.
             self.patience.on_lost(iteration, core.committee.leader(iteration))
 
-    def update(self, *, patience: bool, fills_first: bool, fill: bool) -> None:
+    def update(self, *, timeout_needed: bool, fills_first: bool, fill_needed: bool) -> None:
         """Start, restart and stop timers so that exactly the needed ones run.
 
         `fills_first` adds one Delta to the iteration's timeout, because the leader will first wait for its fill timer.
         """
         core = self.core
-        if not patience:
-            if self._patience_for:
+        if not timeout_needed:
+            if self._timed_iteration:
                 self._report_time_used()
                 core.emit(CancelTimer(ITERATION))
-                self._patience_for = 0
-        elif self._patience_for != core.iteration:
+                self._timed_iteration = 0
+        elif self._timed_iteration != core.iteration:
             self._report_time_used()
-            timeout = (PATIENCE + fills_first) * self.delta_ms * MILLISECOND
+            timeout = (TIMEOUT_DELTAS + fills_first) * self.delta_ms * MILLISECOND
             core.emit(SetTimer(ITERATION, timeout))
-            self._patience_for, self._iteration_timing = core.iteration, (core.now, timeout)
-        if not fill:
+            self._timed_iteration, self._iteration_timing = core.iteration, (core.now, timeout)
+        if not fill_needed:
             if self._fill_iteration:
                 core.emit(CancelTimer(FILL))
                 self._fill_iteration = 0

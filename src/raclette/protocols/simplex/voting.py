@@ -108,7 +108,7 @@ class Voting:
         # SIM-41: store the notarization, since it could not be rebuilt after a crash of all replicas.
         core.persist_certificate(certificate)
         if iteration >= core.iteration and core.me is not None:
-            self._leave(certificate, core.me)
+            self._leave_iteration(certificate, core.me)
 
     def catch_up(self, me: int) -> None:
         """Apply a stored notarization after a crash that came before the iteration was advanced (SIM-43)."""
@@ -120,9 +120,9 @@ class Voting:
             if iteration >= core.iteration
         ]
         if ahead:
-            self._leave(max(ahead, key=lambda certificate: certificate.iteration), me)
+            self._leave_iteration(max(ahead, key=lambda certificate: certificate.iteration), me)
 
-    def _leave(self, certificate: Certificate, me: int) -> None:
+    def _leave_iteration(self, certificate: Certificate, me: int) -> None:
         """Enter the iteration after the certificate's, relay it, and send FINALIZE if allowed (SIM-21)."""
         core = self.core
         record = core.promises
@@ -146,7 +146,7 @@ class Voting:
         if finalizes:
             vote = core.own_vote(Phase.FINALIZED, certificate.iteration, certificate.block_hash, me)
             # A broadcast does not reach its sender, so count the vote here.
-            core.file_own(vote)
+            core.count_own_vote(vote)
             core.broadcast(vote)
 
     def may_finalize(self, certificate: Certificate) -> bool:
@@ -260,7 +260,7 @@ class Voting:
         core.promises.voted = block.hash
         core.persist_promises()
         vote = core.own_vote(Phase.NOTARIZED, core.iteration, block.hash, me)
-        core.file_own(vote)
+        core.count_own_vote(vote)
         return vote
 
     def time_out(self) -> None:
@@ -271,7 +271,7 @@ class Voting:
         core.promises.dummied = True
         core.persist_promises()
         vote = core.own_vote(Phase.DUMMY, core.iteration, DUMMY_HASH, core.me)
-        core.file_own(vote)
+        core.count_own_vote(vote)
         core.broadcast(vote)
 
     # --- proposing ------------------------------------------------------------------------------------------------
@@ -353,7 +353,7 @@ class Voting:
         slot: Slot | None = self.core.slots.get(self.core.iteration)
         return bool(self.core.promises.voted) or (slot is not None and slot.proposal is not None)
 
-    def impatient(self) -> int:
+    def dummy_vote_weight(self) -> int:
         """Return the seats that have voted DUMMY in the current iteration."""
         slot = self.core.slots.get(self.core.iteration)
         return 0 if slot is None else self.core.committee.weigh(slot.votes[Phase.DUMMY])

@@ -233,7 +233,7 @@ class ApprovalBook:
         """Return the hashes of the records whose approvals let a leader propose the border, ascending (TERM-20)."""
         return self._hashes_with_rank(_DUE, now)
 
-    def misdated(self, approvals: Approvals, now: int) -> str:
+    def date_problem(self, approvals: Approvals, now: int) -> str:
         """Return a message that names the signers whose approvals are dated ahead; empty if the others suffice."""
         timely = self._timely(approvals, now)
         if self._is_complete(timely):

@@ -46,7 +46,7 @@ from raclette.protocols.blocks import import_block
 from raclette.protocols.certified import Synced
 from raclette.protocols.records import read_records
 from raclette.protocols.terms.approvals import ApprovalBook, Proposal
-from raclette.protocols.terms.frame import ENDED, BorderAttempts, Unapproved
+from raclette.protocols.terms.frame import END_NONCES, BorderAttempts, Unapproved
 from raclette.protocols.terms.history import (
     LABEL,
     BorderProof,
@@ -57,7 +57,7 @@ from raclette.protocols.terms.history import (
     seats_of,
     unlabelled,
 )
-from raclette.protocols.terms.instance import TIMERS, Instance, announces_end
+from raclette.protocols.terms.instance import TIMER_PREFIX, Instance, announces_end
 from raclette.protocols.terms.messages import (
     APPROVALS,
     ENVELOPE,
@@ -80,7 +80,7 @@ COMPLETE, WITHDRAWN = b"complete/", b"withdrawn/"
 # Written just before a border becomes final. It makes the host raise the database's format version.
 TERMS_BEGUN = TERMS + b"begun"
 # Timers: `BEGIN` fires at once, so that a new term starts in a later event; `TICK` repeats while a change is open.
-BEGIN, TICK = TIMERS + "begin", TIMERS + "tick"
+BEGIN, TICK = TIMER_PREFIX + "begin", TIMER_PREFIX + "tick"
 TICK_NS = SECOND
 # TERM-29: the minimum time between two handovers to a validator of an earlier term.
 HANDOVER_INTERVAL_NS = 2 * SECOND
@@ -147,9 +147,9 @@ class TermsEngine:
         self.name = self.inner.name
         instance_keys = self.instance.keys if self.instance is not None else ()
         # The records of earlier terms, which are deleted when this one has started.
-        self._obsolete = {key for key in setup.records if key not in instance_keys and key not in self._saved_keys}
-        self._obsolete -= {key for key in self._obsolete if key.startswith(RESETS) or key == TERMS_BEGUN}
-        # True between the end of a term and `_begin`; meanwhile `instance` is still that of the ended term.
+        self._stale_keys = {key for key in setup.records if key not in instance_keys and key not in self._saved_keys}
+        self._stale_keys -= {key for key in self._stale_keys if key.startswith(RESETS) or key == TERMS_BEGUN}
+        # True between the end of a term and `_start_instance`; meanwhile `instance` is still that of the ended term.
         self._start_pending = False
         # True in term 0 while no change is under way. Most events and effects then pass through untranslated.
         self._fast_path = not (self.terms.current.number or saved or self._resets)
@@ -271,7 +271,7 @@ class TermsEngine:
             self._on_reset(message.border)
         self._follow_resets()
         if isinstance(event, Started) or (self._start_pending and not isinstance(message, Reset)):
-            self._begin()
+            self._start_instance()
         if isinstance(event, BlockReceived):
             self._on_block(event)
         elif isinstance(message, SignsOfLife):
@@ -327,7 +327,7 @@ class TermsEngine:
 
     def _save(self, name: bytes, approvals: Approvals) -> None:
         self._saved_keys.add(APPROVED + name)
-        self._obsolete.discard(APPROVED + name)
+        self._stale_keys.discard(APPROVED + name)
         self._effects.append(Persist(APPROVED + name, approvals.encode()))
 
     def _send_to_members(self, message: Message, others: tuple[bytes, ...]) -> None:
@@ -413,7 +413,7 @@ class TermsEngine:
         unfinalized_hashes: list[bytes] = []
         header: Header | None = block.header
         while header is not None and header.number > self._chain.finalized.number:
-            if header.nonce in ENDED or header.hash in self._reset_blocks:
+            if header.nonce in END_NONCES or header.hash in self._reset_blocks:
                 return  # no proof reaches across the end of a term
             unfinalized_hashes.append(header.hash)
             header = self._chain.header(header.parent_hash)
@@ -446,7 +446,7 @@ class TermsEngine:
         # The witness is the block that the protocol certified: the border itself, or a filler above it.
         if proof.witness.hash == block.hash:
             self._feed_instance(BlockReceived(self._now, peer, block, proof.inner))
-        self._end(Border(block.header, proof.approvals.record, certificate))
+        self._end_term(Border(block.header, proof.approvals.record, certificate))
 
     def _end_if_decided(self) -> None:
         """End the term once this node holds the border's certificate and its approvals (TERM-24)."""
@@ -454,28 +454,28 @@ class TermsEngine:
         approvals = None if decision is None else self.book.complete.get(decision.border.mix_hash)
         if decision is not None and approvals is not None:
             proof = BorderProof(approvals, decision.witness, decision.certificate)
-            self._end(self.terms.current.border_of(decision.border, proof))
+            self._end_term(self.terms.current.border_of(decision.border, proof))
 
-    def _end(self, border: Border) -> None:
+    def _end_term(self, border: Border) -> None:
         """Finalise the border; that one write ends the term. The next starts in a later event (TERM-25)."""
         block_hash = border.header.hash
         self._effects += Persist(TERMS_BEGUN, b"\x01"), Adopt(block_hash), Finalize(block_hash, border.certificate)
-        self._pass(border)
+        self._cross_border(border)
 
-    def _pass(self, border: Border) -> None:
+    def _cross_border(self, border: Border) -> None:
         """Move past the border into the next term, and schedule the start of its instance."""
-        self._obsolete |= self._saved_keys | (set() if self.instance is None else self.instance.keys)
+        self._stale_keys |= self._saved_keys | (set() if self.instance is None else self.instance.keys)
         self._enter_term(self.terms.extended(border))
         self._start_pending = True
         self._effects.append(SetTimer(BEGIN, 0))
 
-    def _begin(self) -> None:
+    def _start_instance(self) -> None:
         """Start the current term's instance, and delete the records of earlier terms (TERM-25)."""
         if self._start_pending:
             self.inner = self._make({})
         self._start_pending = False
-        self._effects += [Persist(key, None) for key in sorted(self._obsolete)]
-        self._obsolete = set()
+        self._effects += [Persist(key, None) for key in sorted(self._stale_keys)]
+        self._stale_keys = set()
         # A crash may have come after single approvals were saved, and before the complete set that they form was.
         for approvals in self.book.complete.values():
             self._save(COMPLETE + approvals.record.hash, approvals)
@@ -570,7 +570,7 @@ class TermsEngine:
             if reset.header.hash != self._chain.finalized.hash or not self.terms.current.precedes(reset.record):
                 return
             mark("reset-followed")
-            self._pass(reset)
+            self._cross_border(reset)
 
     # --- queries ----------------------------------------------------------------------------------------------------
 
@@ -583,7 +583,7 @@ class TermsEngine:
         """Describe what delays the border: missing approvals (`shortfall`), wrong dates, or missing signs of life."""
         if shortfall:
             return shortfall + self._presence.silent_newcomers(approvals.record, approvals.signers)
-        return self.book.misdated(approvals, now_s) or self._presence.shortfall(approvals.record, now_s)
+        return self.book.date_problem(approvals, now_s) or self._presence.shortfall(approvals.record, now_s)
 
     def offers(self, now: int) -> list[Approvals]:
         """Return the approvals that peers should hold too."""

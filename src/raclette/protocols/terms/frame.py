@@ -18,7 +18,7 @@ from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.protocols.terms.record import BORDER, FILLER
 
 # The nonces of blocks at or above the end of a term.
-ENDED = frozenset({BORDER, FILLER})
+END_NONCES = frozenset({BORDER, FILLER})
 # Called with `TO_VOTE` or `TO_PROPOSE`; returns the hashes of the records whose border is allowed, the preferred first.
 Approved = Callable[[bool], Sequence[bytes]]
 TO_VOTE, TO_PROPOSE = False, True
@@ -75,7 +75,7 @@ class TermFrame:
 
     def has_ended(self, header: Header) -> bool:
         """Return whether the block is a border of this term, or lies above one."""
-        return header.nonce in ENDED and header.number > self._base_height
+        return header.nonce in END_NONCES and header.number > self._base_height
 
     def mark(self, parent: Header, now: int) -> Mark:
         """Return the mark of a filler above a border, else of a border if a record is approved (TERM-20)."""
@@ -106,7 +106,7 @@ class TermFrame:
     def worth(self, block: Block) -> bool:
         """Return whether the block is worth ordering: a border always is, a filler never."""
         nonce = block.header.nonce
-        return nonce == BORDER if nonce in ENDED else self._outer_frame.worth(block)
+        return nonce == BORDER if nonce in END_NONCES else self._outer_frame.worth(block)
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a border is due on `parent`, even without transactions (TERM-20)."""

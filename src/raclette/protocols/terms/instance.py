@@ -31,12 +31,12 @@ from raclette.engine.effects import (
 from raclette.engine.events import Event, Gathered, Received, TimerFired
 from raclette.engine.message import Message, is_closed
 from raclette.protocols.certified import Decided
-from raclette.protocols.terms.frame import ENDED, Approved, TermFrame, TermView, border_below
+from raclette.protocols.terms.frame import END_NONCES, Approved, TermFrame, TermView, border_below
 from raclette.protocols.terms.history import Term, unlabelled
 from raclette.protocols.terms.messages import Enveloped, envelop
 
 # Prefix of timer names. Only the instance of term 0 sets its timers without it.
-TIMERS = "terms/"
+TIMER_PREFIX = "terms/"
 # After term 0, an instance's database keys begin with this prefix and the term's label.
 RECORDS = TERMS + b"instance/"
 # TERM-27: the maximum number of messages that are kept for validators that start the term later.
@@ -53,7 +53,7 @@ class Decision(NamedTuple):
 
 def announces_end(message: Message) -> bool:
     """Return whether an instance announces a border or filler as final; only a handover may (TERM-26)."""
-    return isinstance(message, Decided) and message.header.nonce in ENDED
+    return isinstance(message, Decided) and message.header.nonce in END_NONCES
 
 
 class Instance:
@@ -78,7 +78,7 @@ class Instance:
         self._chain, self._reset_blocks = setup.chain, resets
         self.frame = TermFrame(term.base, setup.frame, approved)
         self._prefix = RECORDS + term.label if term.number else b""
-        self._timer_prefix = f"{TIMERS}{term.number}/" if term.number else ""
+        self._timer_prefix = f"{TIMER_PREFIX}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}
         # The engine sees the previous border (`base`) as its genesis block, and the term's `domain` as its chain id, so
@@ -106,25 +106,25 @@ class Instance:
 
     def handle(self, event: Event) -> list[Effect]:
         """Pass an event of this term to the engine, and return the effects for the host."""
-        inner_event = None if self.is_stopped else self._open(event)
+        inner_event = None if self.is_stopped else self._unwrap_event(event)
         effects = () if inner_event is None else self.engine.handle(inner_event)
         return self.translate(effects) if effects else []
 
-    def _open(self, event: Event) -> Event | None:
+    def _unwrap_event(self, event: Event) -> Event | None:
         """Return the event without its envelopes or timer prefix; None if it belongs to another term."""
         if isinstance(event, Received):
-            inner = self._inner(event.message)
+            inner = self._unwrap(event.message)
             return None if inner is None else Received(event.now, event.peer, inner)
         if isinstance(event, Gathered):
             # A batch of votes that the host has collected.
-            votes = tuple(inner for vote in event.votes if (inner := self._inner(vote)) is not None)
+            votes = tuple(inner for vote in event.votes if (inner := self._unwrap(vote)) is not None)
             return Gathered(event.now, votes) if votes else None
         if isinstance(event, TimerFired):
             is_own = event.name.startswith(self._timer_prefix)
             return TimerFired(event.now, event.name[len(self._timer_prefix) :]) if is_own else None
         return event
 
-    def _inner(self, message: Message) -> Message | None:
+    def _unwrap(self, message: Message) -> Message | None:
         """Return the message without its envelope, or None if it belongs to another term (TERM-7).
 
         That includes a *closed* message, which the outer engine left undecoded, and one decoded before the term
@@ -143,8 +143,8 @@ class Instance:
                 (self.keys.discard if effect.value is None else self.keys.add)(effect.key)
             elif type(effect) is Finalize or type(effect) is Certify:
                 header = self._chain.header(effect.block_hash)
-                # `ENDED` holds the two nonces that mark a border and a filler.
-                if header is not None and header.nonce in ENDED:
+                # `END_NONCES` holds the two nonces that mark a border and a filler.
+                if header is not None and header.nonce in END_NONCES:
                     return False
         return True
 

@@ -17,7 +17,7 @@ from raclette.lab.hunt.boundary_values.committees import SHORT_CHAIN, TIMEOUT_MS
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.pbft.lab.invariants import Patience
-from raclette.protocols.pbft.lab.view_trials import ask_new_views, ask_recovery
+from raclette.protocols.pbft.lab.view_trials import check_new_views, check_recovery
 from raclette.protocols.pbft.messages import Prepare, PrePrepare
 from raclette.protocols.pbft.statement import Statement
 from raclette.sim.harness.world import EngineWorld
@@ -87,6 +87,6 @@ def ask(case: Case) -> None:
     committees.ask_in_dialect(PbftDialect(), case)
     random = Random(case.seed, _STREAM)
     if case.nodes > 1:
-        ask_new_views(case, random)
+        check_new_views(case, random)
     if random.chance(1, 3):
-        ask_recovery(case, random)
+        check_recovery(case, random)

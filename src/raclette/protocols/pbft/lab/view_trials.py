@@ -32,7 +32,7 @@ class _Change(NamedTuple):
     prepared: tuple[int, int] | None
 
 
-def ask_new_views(case: Case, random: Random) -> None:
+def check_new_views(case: Case, random: Random) -> None:
     """Check that only a valid NEW-VIEW begins a view, on its highest prepared block, and once (PBFT-32, 34, 38)."""
     weights, view = list(case.read.weights) or [1] * case.nodes, random.between(2, 5)
     turns = turns_of(weights, alternate=case.read.alternate)  # the primaries of one rotation
@@ -83,7 +83,7 @@ def _invalid_variants(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence
     yield "a block prepared in that same view", [*others, last._replace(prepared=(last.view, 1))]
 
 
-def ask_recovery(case: Case, random: Random) -> None:
+def check_recovery(case: Case, random: Random) -> None:
     """Check that three of four replicas go on after lost messages have stalled them, and any of them have restarted."""
     adapter, lost_kinds = find_adapter(case.protocol), random.choice(_LOSSES)
     timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}

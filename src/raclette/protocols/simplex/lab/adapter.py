@@ -2,8 +2,8 @@
 
 The *hunt* is randomised testing with faults; `sim.harness.adapter` documents what it asks of an adapter. A *world* is a
 simulated network of engines. It is *healed* when its faults end, and has *settled* when its replicas have executed all
-transactions. *Delta* is the assumed bound on message delays. An iteration times out after `PATIENCE` Deltas, or one
-more if no transaction waited when it began.
+transactions. *Delta* is the assumed bound on message delays. An iteration times out after `TIMEOUT_DELTAS` Deltas,
+or one more if no transaction waited when it began.
 """
 
 from collections.abc import Mapping, Sequence
@@ -16,7 +16,7 @@ from raclette.primitives.randomness import Random
 from raclette.protocols.simplex.lab.adversary import SimplexAdversary
 from raclette.protocols.simplex.lab.invariants import Certificates, Honesty, Leaders, Patience, sizes
 from raclette.protocols.simplex.messages import Proposal, Vote
-from raclette.protocols.simplex.timers import PATIENCE
+from raclette.protocols.simplex.timers import TIMEOUT_DELTAS
 from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, Memory, SignedBlock, Validity
 from raclette.sim.harness.quorum_rules import faults_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
@@ -65,7 +65,7 @@ class Simplex(LeaderTurns):
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         """Return a leader's initial timeout under the drawn parameters."""
-        return PATIENCE * int(drawn["delta_ms"])
+        return TIMEOUT_DELTAS * int(drawn["delta_ms"])
 
     def checkers(self) -> list[Checker]:
         safety = [Agreement(), FinalityKept(), Validity(), SignedBlock("finalize"), Certificates(), Honesty()]
@@ -81,7 +81,7 @@ class Simplex(LeaderTurns):
     def patience_ms(self, world: EngineWorld) -> int:
         """Derive the time to settle from the cap of Delta and the number of tolerated faults."""
         cap: int = world.parameters["delta_cap_ms"]
-        return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * (PATIENCE + 1) * cap + 2_000
+        return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * (TIMEOUT_DELTAS + 1) * cap + 2_000
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         """Count what happened in the run, for the hunt's coverage."""

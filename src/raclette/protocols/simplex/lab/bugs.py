@@ -31,7 +31,7 @@ from raclette.protocols.simplex.voting import Voting
 _init = Committee.__init__
 _handle = SimplexEngine.handle
 _restore = Recovery.restore
-_leave = Voting._leave
+_leave_iteration = Voting._leave_iteration
 _on_proposal = Voting.on_proposal
 _on_vote = Voting.on_vote
 
@@ -43,10 +43,10 @@ def _finalize_every_block(self: Voting, certificate: Certificate) -> bool:
 def _leave_and_vote_dummy(self: Voting, certificate: Certificate, me: int) -> None:
     """Vote for the dummy block after finalizing, as if the timer had not been cancelled."""
     finalizes = self.may_finalize(certificate)
-    _leave(self, certificate, me)
+    _leave_iteration(self, certificate, me)
     if finalizes and self.core.in_window(certificate.iteration):
         vote = self.core.own_vote(Phase.DUMMY, certificate.iteration, DUMMY_HASH, me)
-        self.core.file_own(vote)  # count the vote locally
+        self.core.count_own_vote(vote)
         self.core.broadcast(vote)
 
 
@@ -119,7 +119,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "the timer of a finalized iteration is not cancelled: the dummy block is voted for afterwards",
         source="Chan & Pass 2023, section 2: the timer is cancelled, and never fires",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(Voting, "_leave", _leave_and_vote_dummy),),
+        swaps=(Swap(Voting, "_leave_iteration", _leave_and_vote_dummy),),
     ),
     mutant(
         "X3",  # breaks SIM-1; caught by "certificates"

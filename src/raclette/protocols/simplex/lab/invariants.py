@@ -21,7 +21,7 @@ from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
 from raclette.protocols.simplex.parameters import Parameters
 from raclette.protocols.simplex.statements import Phase
-from raclette.protocols.simplex.timers import ITERATION, PATIENCE
+from raclette.protocols.simplex.timers import ITERATION, TIMEOUT_DELTAS
 from raclette.protocols.simplex.voting import ACCUSED_MAX
 from raclette.sim.harness import invariants, quorum_rules
 from raclette.sim.harness.quorum_rules import faults_of, quorum_of, require_quorum, require_turn
@@ -162,7 +162,7 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
     out of step, and one that decides.
     """
     doublings = (-(-parameters.delta_cap_ms // parameters.delta_ms) - 1).bit_length()
-    during_recovery = -(-calm_ns // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
+    during_recovery = -(-calm_ns // (TIMEOUT_DELTAS * parameters.delta_cap_ms * MILLISECOND))
     return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + during_recovery + faults_of(seats) + 3
 
 

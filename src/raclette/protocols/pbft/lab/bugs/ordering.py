@@ -54,7 +54,7 @@ def _vote_below_base(self: Ordering, me: int) -> None:
     if awaits_base and core.tip is not None:
         for header in core.path_from_final(core.tip) or []:
             if header.number < core.base_height and core.in_window(header.number):
-                core.broadcast(self._cast(me, header))  # `_cast` records and signs a PREPARE
+                core.broadcast(self._record_prepare(me, header))
 
 
 def _window_without_upper_bound(self: Core, height: int) -> bool:
@@ -104,7 +104,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a checkpoint is stable at f+1 votes whose digests are not compared",
         source="Castro & Liskov 1999, 4.3: a quorum of equal digests",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(Checkpoints, "_count", _count_any_checkpoint),),
+        swaps=(Swap(Checkpoints, "_check_quorum", _count_any_checkpoint),),
     ),
     mutant(
         "P12",  # breaks PBFT-10 and PBFT-11; caught by "equivocation"

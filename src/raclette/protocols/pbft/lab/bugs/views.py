@@ -29,7 +29,7 @@ _choose = ViewChanging.choose
 _decode_view_change = Codec._view_change
 _find_base = Ordering._find_base
 _accept_next = Ordering._accept_next
-_refusal = Ordering._refusal
+_rejection_reason = Ordering._rejection_reason
 _decode_finality = Codec.decode_finality
 _update = Timers.update
 _on_vote = Timers.on_vote
@@ -136,10 +136,10 @@ def _accept_if_locked_on(self: Ordering, me: int) -> bool:
     return _accept_next(self, me)
 
 
-def _refusal_whatever_parent(self: Ordering, tip: Header, sender: int, header: Header, block: Block) -> str:
+def _validate_on_any_parent(self: Ordering, tip: Header, sender: int, header: Header, block: Block) -> str:
     """Validate a proposal against its own parent instead of the tip; return the reason to refuse it, if any."""
     parent = self.core.chain.header(header.parent_hash)
-    return _refusal(self, tip if parent is None else parent, sender, header, block)
+    return _rejection_reason(self, tip if parent is None else parent, sender, header, block)
 
 
 def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> FinalityProof:
@@ -261,7 +261,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="relab/hotstuff #249 (found by Twins)",
         invariants=(*SAFETY, "rules"),
         swaps=(
-            Swap(Ordering, "_refusal", _refusal_whatever_parent),
+            Swap(Ordering, "_rejection_reason", _validate_on_any_parent),
             Swap(Codec, "decode_finality", _decode_unlinked),
         ),
     ),
