@@ -50,7 +50,7 @@ def test_node_at_the_block_asks_for_the_earlier_reset(net):
     correct(net)
     refused = net.run(LEVEL, "reset", "--file", file_of(net, 2), "--yes")
     assert refused.code == 5
-    assert "lacks that of term 1; apply the earlier reset first" in refused.err
+    assert "lacks the reset of term 1; apply the earlier reset first" in refused.err
 
 
 def test_node_that_has_fetched_the_block_asks_for_the_earlier_reset_and_takes_it(net, shell):

@@ -333,7 +333,7 @@ def test_rpc_refuses_bad_approvals_and_pages_borders(pair, monkeypatch):
         (b"\x01", "invalid argument 0"),
         (Approvals(record, first.signed + second.signed).encode(), "want one in each call"),
         (forged.encode(), "the signature is not that of"),
-        (approve(record, Ed25519Signer(b"x" * 32), now).encode(), "is no validator"),
+        (approve(record, Ed25519Signer(b"x" * 32), now).encode(), "is not a validator"),
     ]:
         with pytest.raises(RpcError, match=said):
             call("raclette_approve", "0x" + data.hex())
@@ -343,7 +343,7 @@ def test_rpc_refuses_bad_approvals_and_pages_borders(pair, monkeypatch):
     other = approve(replace(record, weights=(2,)), Ed25519Signer(b"x" * 32), now)
     with patch.object(Term, "check_parameters") as expensive:
         call("raclette_approve", "0x" + first.encode().hex())
-        with pytest.raises(RpcError, match="is no validator"):
+        with pytest.raises(RpcError, match="is not a validator"):
             call("raclette_approve", "0x" + other.encode().hex())
     assert not expensive.called
     for term, weight in enumerate((2, 1), 1):

@@ -325,7 +325,7 @@ def test_node_stops_at_unknown_rules_and_goes_on_after_an_upgrade(monkeypatch: p
     cluster.start(0).run(1_000)
     assert cluster.node(0).chain.head.number == cluster.node(1).chain.finalized.number == 1
     assert len(cluster.notes("rules-unknown")) == 3
-    assert "follows rules 2" in cluster.node(0).view.consensus()["stopped"]
+    assert "uses version 2 of the rules" in cluster.node(0).view.consensus()["stopped"]
     assert "install a newer release" in cluster.notes("rules-unknown")[0]["advice"]
     assert cluster.node(0).view.facts().final == 1
     monkeypatch.setattr(history, "RULES_KNOWN", 2)
@@ -364,7 +364,7 @@ def test_reset_gives_survivor_laggard_and_newcomer_the_same_term(protocol: str, 
     cluster.keep = lambda sender, receiver, sent: True
     view = cluster.node(0).view
     reset = Border(view.finalized, cluster.record([0, 1, 4]))
-    with pytest.raises(Refused, match="last final one"):
+    with pytest.raises(Refused, match="last final block here"):
         cluster.reset(0, reset._replace(header=view.canonical(1)))
     cluster.start(1, 4)
     for index in (0, 1, 4):

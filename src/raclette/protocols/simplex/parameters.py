@@ -20,7 +20,7 @@ class Parameters(CommitteeParameters):
         500,
         ge=5,
         le=600_000,
-        description="Delta, the longest a message should take, in milliseconds; an iteration is given three.",
+        description="Delta, the longest expected message delay, in milliseconds. A leader has three Deltas.",
     )
     # Bounds the recovery time after a long outage.
     delta_cap_ms: int = Field(
@@ -30,7 +30,7 @@ class Parameters(CommitteeParameters):
         64,
         ge=4,
         le=1_024,
-        description="Iterations before and after our own of which votes are kept.",
+        description="A node keeps the votes of this many iterations before and after its current one.",
     )
     clock_drift_s: int = Field(
         15, ge=0, le=7_200, description="How many seconds ahead of the local clock a block's time may be."

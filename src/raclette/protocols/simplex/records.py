@@ -90,7 +90,7 @@ def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
         certificate = codec.decode_certificate(rlp.decode(value))
         # A quorum of FINALIZEs is stored with its block in the chain, never as a record.
         if certificate.phase is Phase.FINALIZED or key != proof_key(certificate):
-            raise DecodeError("record-proof", "not the notarization that its key says")
+            raise DecodeError("record-proof", "the stored notarization does not match its database key")
         state.certificates.append(certificate)
     elif key.startswith(BODY):
         state.blocks.append(Block.decode(value))

@@ -84,21 +84,20 @@ class ApprovalBook:
         for approval in approvals.signed:
             signer = "0x" + approval.signer.hex()
             if approval.signer not in (*term.record.validators, *(record.validators if is_backed else ())):
-                raise Refused("approval-signer", f"{signer} is no validator, nor named in a validator's proposal")
+                raise Refused("approval-signer", f"{signer} is not a validator, and no validator has proposed it")
             if approval.is_withdrawal and approval.signer not in term.committee.numbers:
-                raise Refused("approval-signer", f"{signer} is no validator, so it has no approval to withdraw")
+                raise Refused("approval-signer", f"{signer} is not a validator, so it has no approval to withdraw")
             if now >= approval.expires and not approval.is_withdrawal:
                 raise Refused("approval-expired", f"the approval of {signer} expired {now - approval.expires} s ago")
             if _is_dated_ahead(approval, now):
-                raise Refused(
-                    "approval-early", f"the approval is dated {approval.issued - now} s after this node's clock"
-                )
+                problem = f"the approval is dated {approval.issued - now} s ahead of this node's clock"
+                raise Refused("approval-early", f"{problem}; correct the clocks and approve again")
             if not self._replaces(approval, now):
                 latest_record, latest = self._latest[approval.signer]
                 # Submitting the same approval or withdrawal again is no error.
                 if (latest_record, latest.is_withdrawal) != (record, approval.is_withdrawal):
-                    action = "withdrawn its approval" if latest.is_withdrawal else "approved a record"
-                    raise Refused("approval-replaced", f"{signer} has {action} in the same second or since")
+                    action = "withdrawn its approval" if latest.is_withdrawal else "approved a change"
+                    raise Refused("approval-replaced", f"{signer} has {action} in the same second or later; sign again")
         # Check the parameters last, and only for a new record: that takes milliseconds, and any client can submit or
         # replay an approval.
         if record.hash not in backed_hashes:

@@ -534,11 +534,11 @@ class TermsEngine:
         if header.number <= final.number and header.hash != final.hash:
             mark("reset-below-final")
             last = f"{final.number}:0x{final.hash.hex()}"
-            raise Refused("reset-block", f"the reset is at block {header.number}; this node's last final one is {last}")
+            raise Refused("reset-block", f"the reset is at block {header.number}; the last final block here is {last}")
         if header.hash == final.hash and record.number > term.number + 1:
             raise Refused(
                 "reset-skips",
-                f"the reset begins term {record.number}, and this node lacks that of term {term.number + 1}",
+                f"the reset begins term {record.number}, but this node lacks the reset of term {term.number + 1}",
             )
         if record.number <= term.number or (header.hash == final.hash and not term.precedes(record)):
             raise Refused(

@@ -108,8 +108,8 @@ class Term:
             return ""
         install = f"install a newer release than {VERSION} and restart the node"
         if self.record.rules > RULES_KNOWN:
-            known = f"this release knows rules up to {RULES_KNOWN}"
-            return f"term {self.number} follows rules {self.record.rules}, and {known}: {install}"
+            known = f"this release knows only versions up to {RULES_KNOWN}"
+            return f"term {self.number} uses version {self.record.rules} of the rules, but {known}: {install}"
         try:
             # Creating the engine validates the parameters.
             self.judge  # noqa: B018

@@ -97,7 +97,7 @@ class Presence:
         if offline:
             reasons.append(f"there is no sign of life from {_hex_list(offline)}")
         if silent:
-            reasons.append(f"these do not sign, or await their renewal: {_hex_list(silent)}")
+            reasons.append(f"these validators do not sign, or await their renewal: {_hex_list(silent)}")
         return ", and ".join(reasons)
 
     def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:

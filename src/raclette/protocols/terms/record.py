@@ -42,7 +42,7 @@ def encode_parameters(parameters: Mapping[str, Any]) -> bytes:
     """Return the protocol parameters, without validators and weights, as JSON with sorted keys. Raises ConfigError."""
 
     def refuse(value: object) -> NoReturn:
-        raise ConfigError(f"the parameter value {value} cannot be used; accepted are the values of JSON")
+        raise ConfigError(f"the parameter value {value} cannot be written as JSON; use a number, string or Boolean")
 
     others = {name: value for name, value in parameters.items() if name not in ("validators", "weights")}
     return json.dumps(others, sort_keys=True, separators=(",", ":"), default=refuse).encode()
@@ -87,11 +87,11 @@ class TermRecord:
             raise ConfigError(f"a validator is listed twice, or its id does not have {NODE_ID_BYTES} bytes")
         # `VALIDATORS_MAX` also serves as the limit on one validator's weight.
         if len(self.weights) != count or not all(1 <= weight <= VALIDATORS_MAX for weight in self.weights):
-            raise ConfigError(f"weights {list(self.weights)}; accepted: one for each validator, 1 to {VALIDATORS_MAX}")
+            raise ConfigError(f"weights {list(self.weights)}; give each validator a weight from 1 to {VALIDATORS_MAX}")
         if sum(self.weights) > SEATS_MAX:
             raise ConfigError(f"{sum(self.weights)} seats; accepted: at most {SEATS_MAX}")
         if not (0 <= self.number <= TERMS_MAX and 1 <= self.rules <= TERMS_MAX):
-            raise ConfigError(f"term {self.number} with rules {self.rules}; accepted: rules from 1, both below 2^32")
+            raise ConfigError(f"term {self.number} must be 0 to 2^32 - 1, and rules version {self.rules} 1 to 2^32 - 1")
         if self.number:  # Term 0 takes its parameters from genesis, and its record is never sent.
             _check_settings(self.settings)
 

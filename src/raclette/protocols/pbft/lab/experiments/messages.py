@@ -69,7 +69,7 @@ def _measure_committee(settings: Settings, n: int) -> list[Row]:
     )
     decisions = len(report.decisions)
     if not report.complete or decisions == 0:
-        raise InvariantBroken(f"{n} replicas decided {decisions} of {settings.whole('decisions')}")
+        raise InvariantBroken(f"{n} replicas decided {decisions} of {settings.whole('decisions')} blocks")
     sent = sum(report.sent.get(kind, 0) for kind in COSTS.kinds)
     latencies_in_delays = [decision.latency / delay_ns for decision in report.decisions]
     shared = {"trials": decisions, "seed": settings.seed}
