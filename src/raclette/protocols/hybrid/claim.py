@@ -23,9 +23,10 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     `liars` are node indexes, and `power` is the hash power by index (empty: equal among the `voters` validators).
     Returns why the liars are not tolerated, or an empty string if they are.
 
-    Seats are counted as independent draws. Where they go to blocks, miners that withhold theirs take at most
-    share / (1 - share) of them (Pass and Shi 2017, FruitChains, section 1: quality of Nakamoto's chain); where they go
-    to fruits, a miner that hoards those of a window takes at most share + share (1 - share) / 10 (see `fruits`).
+    Each seat is treated as an independent draw, which the attacker wins with the chance `seat_share`. If blocks earn
+    the seats, withholding blocks raises that chance to at most share / (1 - share) (Pass and Shi 2017, FruitChains,
+    section 1). If fruits earn them, hoarding fruits raises it to at most share + share (1 - share) / 10 (see
+    `fruits.elect`).
     """
     # `written_out` adds the values that a new genesis gets by default.
     genesis_values = Parameters.written_out(parameters)
@@ -57,10 +58,11 @@ CLAIM = FaultTolerance(
 
 
 def fit_committee(nodes: int, chosen: Values) -> Values:
-    """Return the least `committee_size`, from its default on, that tolerates one of `nodes` equal miners.
+    """Return the smallest `committee_size` that tolerates one Byzantine miner among `nodes` equal ones.
 
-    The result is empty if the user chose a size or none is enough (one of four is too many for any). Small committees
-    fail too often: with one withholding miner of ten, a third of eight seats is Byzantine in 5 % of the elections.
+    The search starts at the parameter's default. The result is empty if the user chose a size, or if no size is large
+    enough, as with four nodes. Small committees fail too often: one withholding miner of ten wins a third of eight
+    seats in 5 % of the elections.
     """
     if "committee_size" not in chosen:
         for size in range(Parameters.model_fields["committee_size"].default, VALIDATORS_MAX + 1):

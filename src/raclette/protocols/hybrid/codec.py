@@ -86,7 +86,7 @@ class Codec:
             LOGGED: (HEADER_BYTES_MAX + PROOF_BYTES_MAX, self._logged),
             UNPROVEN: (STATEMENT_BYTES_MAX, self._unproven),
             SNAIL_BLOCK: (SNAIL_BLOCK_BYTES_MAX, self._snail_block),
-            SNAIL_QUESTION: (LOCATOR_MAX * 33 + 64, self._snail_question),
+            SNAIL_QUESTION: (LOCATOR_MAX * (HASH_BYTES + 1) + 64, self._snail_question),
             SNAIL_BLOCKS: (ANSWER_BYTES_MAX + SNAIL_BLOCK_BYTES_MAX, self._snail_blocks),
             COMPLAINT: (STATEMENT_BYTES_MAX, self._complaint),
             FRUIT: (FRUIT_BYTES_MAX + 16, self._fruit),

@@ -12,8 +12,9 @@ A *day* is the term of one committee:
   the signatures of a third of its seats. HYB-13
 - Without such a record in time, the day is *closed by force* after its highest recorded block. HYB-14
 
-The stop transactions of Pass and Shi's paper would need support in every ledger, and a sliding window of seats would
-make every block a hand-over. A `Schedule` is the state after one snail block; branches share their common past days.
+A `Schedule` is the state after one snail block, and `Rules.step` computes the next one. Branches share the objects of
+their common past days. Unlike in Pass and Shi's paper, a day does not end by stop transactions, since every ledger
+would have to support them.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -197,9 +198,9 @@ class Rules:
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
         """Read the rules from the parameters. `genesis_hash` is that of the log."""
-        # All four count snail blocks. `length` is the number of seats, and the least length of a regular day if
-        # `interval` is 0. A block that is `stable` deep is assumed never to be reverted. `patience` is the grace period
-        # of `cut` and `close`.
+        # A committee has `length` seats. If `interval` is 0, a regular day also lasts at least that many snail blocks.
+        # A snail block that is `stable` deep is assumed never to be reverted. `patience` is the grace period, in snail
+        # blocks, before `cut` and again before `close`.
         self.length = parameters.committee_size
         self.interval = parameters.election_interval
         self.stable = parameters.stable_depth
@@ -209,8 +210,10 @@ class Rules:
 
     def first(self, snail_genesis: bytes) -> Schedule:
         """Return the initial schedule: day 1 belongs to the genesis validators, one seat each (HYB-11)."""
-        # At snail height 0, day 1 counts as elected by the snail genesis. There is no earlier day, entry or complaint.
-        return Schedule(0, Day(1, 0, snail_genesis, self._genesis_seats), None, None, None, frozenset(), 0, None)
+        first_day = Day(number=1, elected=0, snail_hash=snail_genesis, seats=self._genesis_seats)
+        return Schedule(
+            0, first_day, before=None, entry=None, entry_before=None, complaints=frozenset(), since=0, past=None
+        )
 
     def cut(self, day: Day) -> int:
         """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
@@ -326,12 +329,13 @@ class Rules:
         )
 
 
-def in_charge(schedule: Schedule, final: tuple[int, bytes], marked: Day) -> Day | None:
-    """Return the day that orders the log block after `final` (number, hash), whose header names `marked` (HYB-17).
+def in_charge(schedule: Schedule, final: tuple[int, bytes], named_day: Day) -> Day | None:
+    """Return the day that orders the log block after `final`, a (number, hash) pair (HYB-17).
 
-    Skips days that were closed at that block. Returns None if the day ended below it or on another block.
+    That is normally `named_day`, which the header of `final` names. If that day was closed at `final`, a later one is
+    in charge. Returns None if the day ended below `final`, or with a rival block of the same number.
     """
-    day = marked
+    day = named_day
     while True:
         end = schedule.end_of(day.number)
         if end is None or final[0] < end.number:

@@ -99,7 +99,7 @@ class DayView:
 
     @property
     def ahead(self) -> int:
-        # Nanoseconds by which event time leads the wall clock, after that was set back.
+        # Nanoseconds by which the time of events is ahead of the wall clock, because the wall clock was set back.
         return getattr(self._chain, "ahead", 0)
 
     @property
@@ -163,9 +163,9 @@ class DayView:
 class DayFrame:
     """Frame of the inner engine: the marks of a committee's blocks, and when empty blocks are needed."""
 
-    def __init__(self, day: Day, base: Header, snail: SnailChain, stable_depth: int, around: Frame) -> None:
-        """Create the frame; `around` is the frame of the hybrid engine itself."""
-        self._outer_frame = around
+    def __init__(self, day: Day, base: Header, snail: SnailChain, stable_depth: int, outer_frame: Frame) -> None:
+        """Create the frame; `outer_frame` is the frame of the hybrid engine itself."""
+        self._outer_frame = outer_frame
         self._day = day
         self._base = base
         self._snail = snail

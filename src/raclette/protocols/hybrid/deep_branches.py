@@ -21,7 +21,7 @@ ANCESTORS_KEPT = 64
 
 
 class Branch:
-    """Blocks from one peer in order. `work` is that of the last of them, `tip`, and all its ancestors."""
+    """One peer's staged blocks, in order. `tip` is the last one, and `work` the total work from genesis to `tip`."""
 
     __slots__ = ("blocks", "bytes", "fork", "fork_work", "headers", "marks", "noted", "tip", "work")
 

@@ -74,8 +74,7 @@ class HybridEngine(DecidingEngine):
         rules = Rules(parameters, setup.chain.genesis.hash)
         self.log = Log(self.core, rules)
         self.snail = Snail(self.core, rules, seal, self.log.proof_for)
-        # `Log` and `Snail` need each other, so the log gets its references after both exist. It calls `news` to make
-        # the miner include a new proof, and signs only once `has_grown` says that a new snail block was mined.
+        # `Log` and `Snail` need each other, so the log gets its references after both exist.
         self.log.snail, self.log.news, self.log.has_grown = self.snail.chain, self.snail.renew, self.snail.has_grown
         seats = max(parameters.committee_size, len(parameters.node_ids))
         self.codec = Codec(setup.chain.chain_id, seats, self._running)
@@ -263,7 +262,6 @@ class HybridEngine(DecidingEngine):
 
         A day closed by force may return on another snail branch; without its records a member would equivocate.
         """
-        # `marked` returns the day that a header names as the one to order the next block.
         first_needed = marked(self.snail.chain, self.log.final)
         if first_needed is not None:
             # Keys sort by day, since the day's number follows the prefix in big-endian form.
@@ -282,8 +280,8 @@ class HybridEngine(DecidingEngine):
         """Retransmit what may have been lost (HYB-26), and complain about a stall (HYB-12)."""
         run, tip = self.run, self.log.tip.number
         if tip > self.log.final.number and self.core.setup.active:
-            self.log.repeat()  # our signatures on the unfinalised blocks
-        self.log.ask_again()  # our requests for missing blocks and proofs
+            self.log.repeat()
+        self.log.ask_again()  # repeats our requests for missing blocks and proofs
         self._prune_snail_chain()
         stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
         # Complaints bring the next election forward, which is impossible if elections have a fixed interval.
@@ -312,8 +310,8 @@ class HybridEngine(DecidingEngine):
         core = self.core
         if self._waiting_since is None:
             self._waiting_since = core.now
-        patience = core.parameters.complain_ms * MILLISECOND
-        if core.now - self._waiting_since >= patience:
+        timeout_ns = core.parameters.complain_ms * MILLISECOND
+        if core.now - self._waiting_since >= timeout_ns:
             # Repeat after the same time, in case no miner received it.
             self._waiting_since = core.now
             digest = complaint_digest(core.chain.chain_id, current.snail_hash)
@@ -357,7 +355,10 @@ class HybridEngine(DecidingEngine):
         return member_reader(inner.READER, self.core.chain)
 
     def oldest_needed(self) -> int:
-        """Return the number of the block on which the final block's day began; a restart reads that day (HYB-51)."""
+        """Return the number of the oldest log block that pruning must keep (HYB-51).
+
+        A restart reads all headers of the final block's day, so this is the last block before that day.
+        """
         chain, final = self.core.chain, self.log.final
 
         def day_at(number: int) -> int:

@@ -64,7 +64,7 @@ def total_per_year(share: float, **chosen: Any) -> float:
 
 
 def per_partition(parameters: Parameters, share: float, lasting_s: float, delay_s: float = DELAY_S) -> float:
-    """Return an upper bound on the chance that one partition, of any sides and at the worst time, forks the log."""
+    """Return an upper bound on the chance that one partition forks the log, for the worst split and timing."""
     share = _effective_share(parameters, share, delay_s)
     return min(1, _stability(parameters, share, lasting_s) + _record(parameters, share, lasting_s + 2 * delay_s))
 
@@ -83,7 +83,7 @@ def pause(parameters: Parameters, share: float) -> float:
 
 
 def _effective_share(parameters: Parameters, share: float, delay_s: float) -> float:
-    """Return the attacker's share of the work that counts: honest blocks found within one delay are siblings."""
+    """Return the attacker's share of the useful work: of honest blocks found within one delay, only one counts."""
     honest = (1 - share) / (1 + (1 - share) * delay_s / parameters.block_interval_s)
     return share / (share + honest)
 
@@ -109,7 +109,7 @@ def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
 
 
 def _record(parameters: Parameters, share: float, unheard_s: float) -> float:
-    """Return the chance that no block from a given cut to its closing has the record.
+    """Return the chance that no snail block from a day's cut to its closing records its last final log block.
 
     Honest miners lack the proof for `unheard_s` after it is published. The attacker dates its blocks ahead, to make
     them cheap. Branches that fork deeper than `stable_depth` are counted by `_stability`.

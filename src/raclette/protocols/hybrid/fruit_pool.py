@@ -84,7 +84,6 @@ class FruitRules:
         included, number = self._included(window, fruits_of), parent.number + 1
         for key in [key for key, fruit in waiting.items() if self._is_expired(fruit, number, lookup)]:
             del waiting[key]
-        # `choose` takes as many includable fruits as fit, those that expire soonest first.
         return choose(waiting.values(), number, self.freshness, window.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
@@ -92,7 +91,6 @@ class FruitRules:
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
-        # `refusal` returns the reason why a block of that height may not include the fruit, or "" if it may.
         return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
     def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:

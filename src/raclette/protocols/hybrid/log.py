@@ -95,7 +95,6 @@ class Log:
 
     def next_day(self, parent: Header) -> Day | None:
         """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
-        # `marked` returns the day whose election the header's `mix_hash` names.
         day = marked(self.snail, parent)
         if day is None:
             return None
@@ -253,13 +252,13 @@ class Log:
         for number in range(self.final.number + 1, self.tip.number + 1):
             # The header may be gone: a signature earlier in this loop can have finalised several blocks.
             header = self._ordered.get(number)
-            # `orderer` returns the day whose committee ordered the block.
             day = orderer(self.snail, header) if header is not None else None
             if header is None or day is None:
                 continue
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
             own_signed = self._signed.get(number, {}).get(self._core.me)
             has_ended = self.snail.schedule().end_of(day.number) is not None
+            # After the cut, sign again only what this node had signed before it.
             if self.has_grown() and (self.may_sign(day) or (header.hash in self._own and not has_ended)):
                 self._sign(entry)
             elif own_signed is not None and own_signed.entry == entry and not has_ended:
@@ -375,6 +374,7 @@ class Log:
         if block.number <= self.final.number:
             return
         old_final, day = self.final, self._elected_day(proof.entry)
+        # Keep the proof for the miner even if the block cannot become final here.
         is_new = day is not None and self._is_about(block.header, proof.entry) and self._proofs.keep(day, proof)
         self._take(peer, block, proof)
         if is_new and self.final is old_final:
@@ -442,6 +442,7 @@ class Log:
         if header.parent_hash == self.final.hash:
             return self.final
         cursor = self._core.chain.header(header.parent_hash) if self._proves_ancestors(header) else None
+        # Walk down until we meet a block that we ordered, or the height of the final block.
         while cursor is not None and cursor.number > self.final.number and cursor != self._ordered.get(cursor.number):
             cursor = self._core.chain.header(cursor.parent_hash)
         return cursor if cursor is not None and (cursor.number > self.final.number or cursor == self.final) else None
@@ -535,8 +536,9 @@ class Log:
         target = self._sync_target
         if target is not None and not self._held:
             self._sync_target = None
-            if target[0] > self.tip.number:
-                self._core.emit(Fetch(peer=target[2], block_hash=target[1]))
+            target_number, target_hash, source = target
+            if target_number > self.tip.number:
+                self._core.emit(Fetch(source, target_hash))
 
     def _take_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
@@ -597,10 +599,15 @@ class Log:
         if lowest is not None and lowest.block.parent_hash != self.final.hash:
             self._core.emit(Fetch(lowest.peer, lowest.block.hash))
         elif lowest is None and self._sync_target is not None and self._sync_target[0] > self.tip.number:
-            self._core.emit(Fetch(peer=self._sync_target[2], block_hash=self._sync_target[1]))
+            _, target_hash, source = self._sync_target
+            self._core.emit(Fetch(source, target_hash))
 
     def _republish(self) -> None:
-        """Republish our proofs, which no peer may have: each tick until recorded, then with back-off (HYB-26)."""
+        """Publish our highest proofs again, in case no peer has them (HYB-26).
+
+        A proof is sent at each tick until the snail chain records it. After that, only the proof of the final block's
+        day is repeated, at doubling intervals.
+        """
         schedule = self.snail.schedule()
         proofs = list(self._proofs.unrecorded(schedule, self._rules))
         last = self._proofs.get(day_of(self.final))

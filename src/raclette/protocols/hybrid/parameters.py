@@ -175,8 +175,9 @@ class Parameters(ProtocolParameters):
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
         """Return the parameters for a new genesis: the user's `chosen` values, completed from `fresh` (HYB-61).
 
-        `complain_ms` disables `election_interval`, few seats shorten it, and a short fruit window lowers
-        `stable_depth`. A lower `stable_depth` lowers `patience` with it, but not below its default.
+        Some defaults adapt to the choices. Choosing `complain_ms` drops `election_interval`, which is otherwise capped
+        at `committee_size`. With fruits, `stable_depth` is capped at half of a chosen `freshness`. `patience` is capped
+        at `stable_depth`, but never falls below its field's default.
         """
         defaults = dict(cls.fresh)
         size = chosen.get("committee_size", SEATS)

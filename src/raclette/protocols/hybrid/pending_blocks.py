@@ -43,7 +43,8 @@ class HeldBlocks(dict[bytes, Held]):
     def _make_room(self, peer: bytes) -> bool:
         """Return whether `peer` may add a block (HYB-24).
 
-        A full buffer evicts the highest block of the peer with the most, if that has at least two more than `peer`.
+        If the buffer is full, evict the highest block of the peer that has the most blocks in it, provided that this
+        peer has at least two more than `peer`.
         """
         counts = Counter(held.peer for held in self.values())
         if counts[peer] >= HELD_PER_PEER or len(self) < HELD_MAX:

@@ -12,7 +12,7 @@ from raclette.primitives.errors import InvalidBlock
 from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.records import Proof
 
-# Days whose highest proof the snail chain may still lack: the newest with one, and the one before it.
+# The number of days for which a proof is kept. The snail chain records proofs of only the two newest days.
 PROOFS_KEPT = 2
 
 

@@ -69,8 +69,8 @@ class Body(NamedTuple):
 
 def encode_entry(entry: Entry) -> list[bytes]:
     """Return the items [day, election, number, hash, ends]; `ends` is 1 for the last block of a day."""
-    numbers = int_to_bytes(entry.day), int_to_bytes(entry.number)
-    return [numbers[0], entry.election, numbers[1], entry.block_hash, int_to_bytes(int(entry.ends))]
+    day, number = int_to_bytes(entry.day), int_to_bytes(entry.number)
+    return [day, entry.election, number, entry.block_hash, int_to_bytes(int(entry.ends))]
 
 
 def decode_entry(items: list[Item]) -> Entry:
@@ -79,8 +79,8 @@ def decode_entry(items: list[Item]) -> Entry:
     flag = bytes_to_int(ends, size_max=1)
     if flag > 1:
         raise DecodeError("entry-flag", str(flag))
-    hashes = as_bytes(block_hash, HASH_BYTES), as_bytes(election, HASH_BYTES)
-    return Entry(u64(day), u64(number), hashes[0], bool(flag), hashes[1])
+    log_hash, election_hash = as_bytes(block_hash, HASH_BYTES), as_bytes(election, HASH_BYTES)
+    return Entry(u64(day), u64(number), log_hash, ends=bool(flag), election=election_hash)
 
 
 def encode_proof(proof: Proof) -> bytes:
@@ -119,7 +119,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 def encode_records(
     claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
-    """Encode a snail block's body; `ripe` are the fruits to include."""
+    """Encode a snail block's body."""
     records = [claim.encode()]
     if proof is not None:
         records.append(frame(ENTRY, _proof_items(proof)))

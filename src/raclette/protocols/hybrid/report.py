@@ -88,9 +88,8 @@ def read_rotation(history: History) -> Rotation:
         mined = range(max(0, day["elected"] - (segment or len(owners))) + 1, day["elected"] + 1)
         last = _last_block(history, day["number"]) if day["end"] is None else day["end"]
         blocks, state = range(previous_end + 1, last + 1), _state(day, status["day"])
-        # The Boolean says whether the seats went to fruits. It is False for the genesis committee, where `mined` is
-        # empty.
-        days.append(ElectedDay(day["number"], owners, day["threshold"], mined, bool(segment and mined), blocks, state))
+        by_fruits = bool(segment and mined)  # `mined` is empty for the genesis committee
+        days.append(ElectedDay(day["number"], owners, day["threshold"], mined, by_fruits, blocks, state))
         previous_end = last
     if days[0].number > 1:  # Without the end of the day before it, the oldest day's first block is unknown.
         del days[0]

@@ -90,7 +90,7 @@ class Snail:
     def feed(self, event: Event, *, relay: bool = False) -> None:
         """Pass an event to the proof-of-work engine and persist new blocks; with `relay`, publish them too."""
         effects = self._engine.handle(event)
-        for block in self.chain.take_news():  # the blocks that this event added to the tree
+        for block in self.chain.take_news():
             self._core.emit(Persist(RECORD + block.hash, block.encoded))
             if relay:
                 self._core.emit(Publish(self.message(block)))
@@ -122,7 +122,7 @@ class Snail:
         """Replay the stored blocks that are not archived, lowest first, and begin to mine."""
         head = self.chain.head.hash
         for block in sorted(records, key=lambda block: (block.number, block.hash)):
-            if self.chain.is_archived(block.hash):  # a crash came before this deletion
+            if self.chain.is_archived(block.hash):  # The node crashed after archiving it, before deleting its old key.
                 self._core.emit(Persist(RECORD + block.hash, None))
             for effect in self._engine.handle(BlockReceived(self._core.now, peer=None, block=block, certificate=b"")):
                 if isinstance(effect, Adopt):
@@ -144,7 +144,7 @@ class Snail:
         self._core.emit(*self.archive.take_effects(), *(Persist(RECORD + block_hash, None) for block_hash in archived))
 
     def sealed(self, header: Header) -> None:
-        """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
+        """Process a header that our miner has solved: a block or, with fruits, a fruit and perhaps a block (HYB-40)."""
         core = self._core
         self._growth.note(header, core.clock)
         if not self.fruit_rules.expected:  # This chain has no fruits.
@@ -255,7 +255,6 @@ class Snail:
             return False
         # `take` releases blocks only once the branch has proved to have more work than our head.
         released = branch.take(self.chain.work(self.chain.head.hash))
-        # `marks` are the parts of the branch that are still to be fetched again.
         if released and not branch.marks:
             self._branches.forget(peer)
         for staged_block in released or ():

@@ -45,7 +45,7 @@ T = TypeVar("T")
 
 
 class Leaf(NamedTuple):
-    """Any block of the tree, not only a tip, with its decoded body (None for genesis) and the schedule after it."""
+    """A block of the tree, with its decoded body (None for genesis) and the committee schedule after it."""
 
     block: Block
     body: Body | None

@@ -168,7 +168,7 @@ class SnailChain:
         except DecodeError as error:
             raise InvalidBlock(error.reason, error.detail) from error
         self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
-        # `said` has the block's proof and complaints. The seats are computed only if an election is due.
+        # The seats are computed only if an election is due.
         schedule = self._rules.step(parent.schedule, block.hash, body.said, lambda: self._seats(block, body))
         return Leaf(block, body, schedule, parent.work + block.header.difficulty)
 
@@ -305,8 +305,8 @@ class SnailChain:
     def after(self, locator: tuple[bytes, ...], target: bytes) -> Iterator[Block]:
         """Yield, oldest first, the blocks from the first matching `locator` hash to `target`.
 
-        The head replaces a target that is unknown, or needs archived blocks of a side branch: to find the first of
-        those could take any number of reads.
+        If `target` is unknown, the blocks lead to our head instead. They also do if `target` is on a side branch of
+        which archived blocks would be needed, since walking down that branch could take any number of disk reads.
         """
         tip = self.block(target) or self._leaf(self.head.hash).block
         if self._at(tip.number) == tip.hash:

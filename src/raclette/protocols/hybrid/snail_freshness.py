@@ -20,7 +20,7 @@ class Growth:
     """
 
     def __init__(self, on_branch: Callable[[bytes], Header | None], parameters: Parameters, *, is_new: bool) -> None:
-        """Start unproved, unless the node `is_new` and so has never signed.
+        """Begin the check. It has passed from the start if the node `is_new`, since such a node has never signed.
 
         `on_branch` returns the header of a hash if it is on the head's branch.
         """

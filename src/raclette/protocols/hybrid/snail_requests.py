@@ -71,7 +71,8 @@ class Questions:
         state = state._replace(owed=state.owed - 1, stale=max(state.stale - 1, 0))
         blocks, timeout = answer.blocks, state.patience
         follows = not blocks or tip is None or blocks[0].parent_hash == tip.hash
-        # While duplicates are expected, accept only a page that is empty, or follows `tip` and goes beyond `upto`.
+        # While answers for earlier pages are outstanding, this may be one of them. Accept it only if it is empty, or if
+        # it continues `tip` and reaches above the height that we asked from.
         if self._asked[peer].stale and not (follows and (not blocks or blocks[-1].number > state.upto)):
             self._asked[peer] = state
             return None

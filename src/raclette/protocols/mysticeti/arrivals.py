@@ -51,10 +51,10 @@ class Arrivals:
             ready += [(child, self._waiting[child]) for child in children if child in self._waiting]
 
     def missing_below(self, top: Ref, teller: int, now: int, pause: int) -> list[Ref]:
-        """Return the missing ancestors of `top`, which its sender `teller` must have.
+        """Return the missing ancestors of `top`, which the replica that sent `top` must have.
 
-        `teller` is a replica's number. Each waiting vertex is searched at most once per `pause` ns and teller. The
-        result is cut at `PARENTS_MAX`, the most references that fit into one message.
+        `teller` is that replica's number. Each waiting vertex is searched at most once per `pause` for each sender. The
+        result is limited to `PARENTS_MAX`, the most references that fit into one message.
         """
         missing: dict[Ref, None] = {}
         stack = [top] if top in self._waiting else []
@@ -69,7 +69,7 @@ class Arrivals:
         return list(missing)
 
     def is_needed(self, ref: Ref, chain: Container[Ref]) -> bool:
-        """Return whether `ref` or a waiting descendant is in `chain`, or such a descendant has another author.
+        """Return whether a final block, or a waiting vertex of another author, depends on `ref`.
 
         The caller uses this to decide whether to accept a second vertex of one author and round. `chain` holds the
         vertices that final blocks name. False means that only the author's own vertices depend on `ref`.

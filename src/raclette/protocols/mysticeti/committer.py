@@ -124,8 +124,7 @@ class Committer:
     def _seen_from(self, anchor: Ref, slot: Slot) -> Verdict:
         """Commit the slot's proposal if an ancestor of `anchor` certifies it; otherwise skip the slot."""
         author = self._leaders(slot.round)[slot.rank]
-        # The second argument is the lowest round to include.
-        ancestors = self._graph.history(anchor, slot.round + WAVE)
+        ancestors = self._graph.history(anchor, lowest=slot.round + WAVE)
         witnesses = [ref for ref in ancestors if ref.round == slot.round + WAVE]
         for proposal in self._graph.authors(slot.round).get(author, ()):
             if any(self._certifies(ref, proposal) for ref in witnesses):
@@ -135,7 +134,9 @@ class Committer:
     def forget(self) -> None:
         """Drop cached results for vertices that have left the graph."""
         known = self._graph.vertices
-        self._certified = {pair: holds for pair, holds in self._certified.items() if pair[1] in known}
+        self._certified = {
+            (witness, proposal): holds for (witness, proposal), holds in self._certified.items() if proposal in known
+        }
 
     def _certifies(self, witness: Ref, proposal: Ref) -> bool:
         """Return whether `witness` refers to a quorum that supports `proposal`."""

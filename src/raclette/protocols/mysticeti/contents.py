@@ -20,7 +20,7 @@ TURN = 8
 def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
     """Return the references for a vertex of round `here + 1`, at most one per author and round.
 
-    `here` is the previous round. The references are its vertices, and older ones to which nothing refers yet.
+    The references are the vertices of `here`, and older vertices to which nothing refers yet.
     """
     # `timely` gives each author's first vertex of the round. In round 1 it leaves out future-dated ones if it can.
     by_round_and_author = {(here, ref.author): ref for ref in core.pace.timely(here)}

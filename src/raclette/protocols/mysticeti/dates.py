@@ -36,8 +36,7 @@ class Dates:
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
-        # The first round of the current run of our vertices whose parents had an old date; None if there is no such
-        # run.
+        # The round since which all our vertices have had parents with an old date; None if the last had a recent one.
         self._old_since: int | None = None
 
     def admit_work(self, round: int) -> bool:
@@ -47,14 +46,13 @@ class Dates:
             # MYS-38: without parents, the leader's own clock would date the block. If ours is ahead, the others would
             # wait for that date, and we could not sign a corrected vertex.
             return False
-        # `pace.timely` returns the vertices of the previous round that will be our vertex's parents.
         if self._is_recent(core.pace.timely(round - 1)):
             self._old_since = None
             return True
         if self._old_since is None:
             self._old_since = round
-        # MYS-39: admit work anyway once one of our empty vertices of this run has been ordered (is in `order.done`). If
-        # the date is still old then, the cause is a wrong clock or slow rounds, which must not keep transactions out.
+        # MYS-39: admit work anyway once one of our empty vertices since that round has been ordered. If the date is
+        # still old then, the cause is a wrong clock or slow rounds, which must not keep transactions out.
         return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.done or ())
 
     def _is_recent(self, parents: Sequence[Ref]) -> bool:

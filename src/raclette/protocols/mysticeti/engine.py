@@ -51,12 +51,13 @@ from raclette.protocols.mysticeti.promise_reader import with_seals
 from raclette.protocols.mysticeti.vertex_requests import Intake
 from raclette.protocols.parameters import repeat_interval
 
-# MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
+# MYS-34: of several blocks that become final together, only the last is sealed, and any whose number is a multiple of
+# this.
 MILESTONE = 8
 # MYS-16: the most rounds that may be decided above the last certified block. A replica that is further ahead stops
 # proposing until a quorum has sealed its blocks.
 LAG_MAX = 256
-# MYS-15: most vertices sent to one replica within `repeat_ms`; usually all that a returning one lacks.
+# MYS-15: the most vertices sent to one replica within `repeat_ms`. That usually covers all that it missed in an outage.
 HANDED_MAX = 2_048
 # MYS-15: longest back-off before a vertex is resent to a replica, in units of `repeat_ms`: 8 s by default.
 REPEATS_MAX = 32
@@ -122,7 +123,7 @@ class MysticetiEngine(Replica):
 
     @property
     def promise_reader(self) -> PromiseReader:
-        """What the node checks: the words of `messages`, including those that a subclass adds, and the SEALs."""
+        """The reader by which the node checks that this replica never signs conflicting words or SEALs."""
         return with_seals(super().promise_reader)
 
     @property
@@ -205,7 +206,7 @@ class MysticetiEngine(Replica):
         return Ref(vertex.round, self.committee.numbers[vertex.sender], vertex.claim.digest)
 
     def _admit(self, vertex: Vertex, *, again: bool = False) -> None:
-        """Add a vertex to the graph, with those that waited for it, or buffer it. `again`: it is already stored."""
+        """Add a vertex to the graph, with those that waited for it, or buffer it until its parents arrive."""
         ref = self._ref(vertex)
         if ref in self.graph or ref in self.arrivals:
             return
@@ -308,7 +309,7 @@ class MysticetiEngine(Replica):
 
     def advance(self) -> None:
         """Commit, seal and propose, as far as the state allows."""
-        # `order.done`, the set of ordered vertices, is unknown after a start or a block from a peer; try to rebuild it.
+        # The set of ordered vertices is unknown after a start or a block from a peer.
         if self.order.done is None:
             self.order.recollect()
             self._has_grown = True
@@ -373,8 +374,8 @@ class MysticetiEngine(Replica):
             mix_hash=mark.mix_hash,
             nonce=mark.nonce,
         )
-        # Note the time for the rate limit. `due` then asks for a block although there are no transactions.
         self.pace.spoke.append(self.now)
+        # `due` asks for a block although there are no transactions.
         due = takes_work and not raws and not self.cargo and contents.is_due(self)
         self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
 
@@ -412,6 +413,7 @@ class MysticetiEngine(Replica):
             if self._ahead is None or seal.number > self._ahead.word.number:
                 self._ahead = quorum
             return
+        # The blocks that still lack a certificate, newest first: `path[0]` is the sealed block.
         path: list[Header] = []
         while header is not None and header.number > self.proven.number:
             path.append(header)

@@ -100,9 +100,8 @@ class Order:
         if not self.missing:
             self.done = set()
             for ref in reversed(leaders):
-                # `history(top, lowest, without)` returns `top` and its ancestors from round `lowest` on, and stops at
-                # the vertices in `without`.
-                self.done.update(self._graph.history(ref, self.horizon + 1, self.done))
+                # `history` returns the vertex and its ancestors, and stops at the vertices in `without`.
+                self.done.update(self._graph.history(ref, lowest=self.horizon + 1, without=self.done))
 
     def _leaders(self) -> Iterator[Ref]:
         """Yield the leader vertices of the final blocks above the horizon, newest first."""
@@ -177,9 +176,10 @@ class Order:
         return final.nonce != ZERO_NONCE and final.number > self._core.start
 
     def _mark(self, leader: Ref) -> Mark | None:
-        """Return the lowest mark that over f seats carry among the leader's parents of the round before (MYS-36).
+        """Return the mark that ends this validator set with the leader's block, or None (MYS-36).
 
-        Returns None if there is none. More than f seats include an honest replica that wants the validators to change.
+        The leader's parents of the previous round must carry the mark with more than f seats, so that at least one
+        honest replica wants the change. If several marks qualify, the lowest wins.
         """
         graph, committee = self._graph, self._core.committee
         authors: dict[Mark, list[int]] = {}

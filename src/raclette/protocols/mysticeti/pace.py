@@ -4,10 +4,10 @@ Each replica signs one *vertex* per round. Its references to the previous round 
 *slot*, `WAVE` rounds later. A vertex sent too early lacks those references, and a skipped round lacks the replica's
 vote. In both cases Byzantine replicas that are always first could keep every slot undecided.
 
-`core` is the replica's engine. `core.reached` (`here`) is the highest round with vertices of a quorum, `core.cargo` the
-vertices with unordered transactions, and `core.proven` the last block that a quorum has signed (*sealed*).
-`core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first call with this key.
-MYS-n are rules of spec/mysticeti.md.
+`core` is the replica's engine. `core.reached` is the highest round with vertices of a quorum, `core.cargo` has the
+vertices with unordered transactions, and `core.proven` is the last block that a quorum has signed (*sealed*).
+`core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first call with this key. MYS-n
+are rules of spec/mysticeti.md.
 """
 
 from collections import deque
@@ -131,7 +131,10 @@ class Pace:
         return self._core.parameters.patience_ms * (1 + (here - self._core.order.last.round) // STALLED)
 
     def timely(self, here: int) -> list[Ref]:
-        """Return each author's first vertex of a round; in round 1 without future-dated ones if a quorum remains."""
+        """Return the vertices of a round to which our next vertex should refer: the first of each author.
+
+        In round 1, future-dated vertices are left out if the others still form a quorum (MYS-19).
+        """
         committee = self._core.committee
         first_refs = [refs[0] for refs in self._core.graph.authors(here).values()]
         if here > 1:

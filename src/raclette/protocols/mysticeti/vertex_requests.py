@@ -16,8 +16,8 @@ from raclette.protocols.parameters import repeat_interval
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# MYS-13: the most second vertices (not a time) accepted per author, among those that only its own vertices depend on.
-# An honest replica that lost its records may create a few; a Byzantine one any number.
+# MYS-13: how many equivocating vertices are accepted from one author when only its own vertices depend on them. An
+# honest replica that lost its records may create a few; a Byzantine one can create any number.
 SECONDS_MAX = 32
 
 
@@ -56,7 +56,7 @@ class Intake:
         A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
         """
         core = self._core
-        # If the sender is no validator, ask the vertex's author. `repeat` is the retransmission interval in ns.
+        # If the sender is not a validator, ask the vertex's author.
         teller, repeat = core.committee.numbers.get(core.teller, top.author), repeat_interval(core.parameters.repeat_ms)
         refs = []
         for ref in core.arrivals.missing_below(top, teller, core.now, repeat) if teller != core.me else ():

@@ -50,11 +50,11 @@ from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 # Ids of independent sequences of random numbers.
 _STREAM_FIT, _STREAM_PLAN, _STREAM_ARCHIVE = 106, 152, 186
 INITIAL_DIFFICULTY = 1 << 20
-# Maximum durations (ms) of a fault that withholds snail blocks.
+# Choices for the longest duration (ms) of a fault that keeps snail blocks from some miners.
 PARTED_MS_MAX = (500, 1_500, 3_000)
 # Choices for the liars' total percentage of the hash power. With the larger one they sometimes win one of six seats.
 LIARS_PERCENT = (1, 8)
-# The same in runs of whole nodes, where they should own next to no seat.
+# The liars' approximate percentage in simulations of full nodes, where they should win almost no seat.
 NODE_LIARS_PERCENT = 4
 # Changes of committee that a healed world must still complete.
 CALM_DAYS = 2
@@ -63,8 +63,7 @@ LUCK = 20
 # No run reaches the depth at which a real node moves snail blocks to its archive (HYB-5). So one schedule in
 # `ARCHIVED_ONE_IN` uses one of these depths instead.
 ARCHIVED_DEPTHS, ARCHIVED_ONE_IN = (1, 3, 10), 8
-# Kinds of messages: of the snail chain; of the log; those that keep miners up to date (`_NEWS`); and those of all inner
-# protocols (`_INSIDE`).
+# Message kinds of the snail chain, of the log, those that keep miners up to date, and those of all inner protocols.
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
 _NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
@@ -114,7 +113,7 @@ class Hybrid(Adapter):
         return make if depth else honest
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
-        """Draw parameters; elections have a fixed interval in a third of the worlds, and else follow complaints too."""
+        """Draw parameters. A third of the worlds elect at a fixed interval; in the rest, complaints can elect early."""
         inner, size = random.choice(tuple(_INNER)), random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
@@ -126,12 +125,13 @@ class Hybrid(Adapter):
             **random.choice(elections),
             "difficulty_rule": random.choice(("fixed", "asert", "ema")),
             "future_limit_s": random.choice((2, 15)),
-            # These two are no genesis parameters; `fit` consumes them.
+            # These two are not genesis parameters; `fit` removes and uses them.
             "parted_ms": random.choice(PARTED_MS_MAX),
             "liars_percent": random.choice(LIARS_PERCENT),
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw parameters for a simulation of full nodes; with `plain`, only the inner protocol and timeout vary."""
         timeout = random.choice((500, 1_000))
         drawn: dict[str, Any] = {"inner": random.choice(tuple(_INNER)), "timeout_ms": timeout}
         drawn |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
@@ -166,7 +166,7 @@ class Hybrid(Adapter):
         parameters = dict(schedule.parameters)
         parted_ms = int(parameters.pop("parted_ms"))
         steps = [_shortened(step, parted_ms) for step in schedule.steps]
-        blocks = -(-parted_ms // (1_000 * INTERVAL_S))
+        blocks = -(-parted_ms // (1_000 * INTERVAL_S))  # snail blocks expected during a partition, rounded up
         stable, patience = random.between(blocks + 2, blocks + 5), random.between(blocks + 3, blocks + 9)
         parameters |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
         parameters["shares"] = _shares(schedule, int(parameters.pop("liars_percent")))
@@ -175,6 +175,7 @@ class Hybrid(Adapter):
             parameters["archived_depth"] = archive.choice(ARCHIVED_DEPTHS)
         duration = schedule.duration
         if random.chance(1, 6):
+            # Silence the committee for about as long as it takes to close its day by force.
             lasting = (
                 (parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
             )
@@ -207,6 +208,7 @@ class Hybrid(Adapter):
         return 2_000 * INTERVAL_S
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
+        """Return each node's hashes per second, which together find one snail block per interval."""
         shares = self._shares[:nodes]
         return [max(1, INITIAL_DIFFICULTY // INTERVAL_S * share // sum(shares)) for share in shares]
 

@@ -176,7 +176,7 @@ class HybridAdversary(Adversary[Core]):
             inner.overhear(message.inner)
 
     def intercept(self, message: Message) -> bool:
-        """Let only a member's messages be replaced, and no wrapper whose payload is undecoded (`is_closed`)."""
+        """Return whether an attack may replace this message: a committee's, unless its payload is undecoded."""
         return isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
 
     def position_of(self, message: Any) -> Position:
@@ -212,7 +212,7 @@ class HybridAdversary(Adversary[Core]):
             self._run.frame.due = lambda: None  # type: ignore[method-assign]
             return [message]
         if name in ("false-mark", "false-day"):
-            return super().lies(name, message)
+            return super().lies(name, message)  # the base class calls `false_header`
         return [self._wrapped(lie) for lie in inner.lies(name, message.inner)]
 
     def false_header(self, name: str, header: Header) -> Header:
@@ -307,7 +307,7 @@ class HybridAdversary(Adversary[Core]):
         """Return the block with false records, sealed again."""
         body = decode_records(self._chain_id, block.transactions)
         proof, complaints, fruits = body.proof, list(body.complaints), list(body.fruits)
-        newest = max(self.proofs.values(), key=lambda known: known.entry[:2], default=None)  # by (day, number)
+        newest = max(self.proofs.values(), key=lambda known: (known.entry.day, known.entry.number), default=None)
         day = self.replica.engine.snail.chain.schedule().day
         match name:
             case "records-a-stranger":

@@ -7,8 +7,8 @@ The proof-of-work *snail chain* gives its miners the *seats* (votes) of a commit
 transactions for one *day*. An *entry* names a log block, and needs signatures of a third of the seats (the
 *threshold*). A *complaint* says that a committee has stalled. HYB-n are rules of spec/hybrid.md.
 
-The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `given` are its parsed parameters.
-Each `_ask_*` function checks some rules by `expect(description, actual, expected)`.
+The hunt (randomised testing) calls `ask` with a `Case`, which describes one chain; `case.read` has its parsed
+parameters. Each `_check_*` function tests some rules by `expect(description, actual, expected)`.
 """
 
 from collections.abc import Sequence
@@ -88,6 +88,7 @@ def _ask_headers(engine: Any, given: Any, random: Random) -> None:
     now = parent_time + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
 
     def answer(time: int, child_day: int) -> str:
+        """Return the engine's verdict on a child header: TAKEN (valid), REFUSED (invalid) or EARLY (future-dated)."""
         header = Header(parent.hash, number=6, timestamp=time, nonce=child_day.to_bytes(8, "big"))
         return verdict(engine, header, parent, lambda block_hash: None, now * SECOND)
 
@@ -148,8 +149,8 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
         if random.chance(1, 3):
             day = random.choice(head.days[len(head.ends) :])  # a day that has not ended yet
             log_height += 1
-            # The fourth field marks the day's last entry, which the newest day cannot have yet (HYB-13).
-            entry = Entry(day.number, log_height, bytes(32), day != newest and random.chance(1, 2), day.snail_hash)
+            ends_day = day != newest and random.chance(1, 2)  # the newest day cannot end yet (HYB-13)
+            entry = Entry(day.number, log_height, block_hash=bytes(32), ends=ends_day, election=day.snail_hash)
             enough, too_few = _signers(day, random)
             if too_few:
                 refused = not scribe.write(case.ids[0], Proof(entry, too_few), ())
@@ -168,9 +169,10 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
 
 def _ask_recorded_proof(case: Case, random: Random) -> None:
     """Check that the snail chain's record of a closed day finalises a block without another proof (HYB-25)."""
-    given = draw_parameters(random, case.nodes) | {"election_interval": 1, "difficulty_rule": "fixed", "fruits": 0}
-    case, reference = replace(case, parameters=given), Reference()
-    scribe, parameters, (engine, chain) = Scribe(case, case.read), case.read.model_dump(), case.engine(case.nodes)
+    drawn = draw_parameters(random, case.nodes) | {"election_interval": 1, "difficulty_rule": "fixed", "fruits": 0}
+    case, reference = replace(case, parameters=drawn), Reference()
+    scribe, parameters = Scribe(case, case.read), case.read.model_dump()
+    engine, chain = case.engine(case.nodes)  # a non-member, and its log
     head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
     day = head.days[0]
     block = chain.build(GENESIS, Draft(EPOCH_S, mix_hash=day.snail_hash, nonce=nonce_of(day.number)))
@@ -187,7 +189,7 @@ def _ask_recorded_proof(case: Case, random: Random) -> None:
 
 
 def _ask_deep_branch(random: Random) -> None:
-    """Check that a deep branch of any length enters the tree, whole, exactly if it has more work (HYB-9)."""
+    """Check that a deeply forking branch is accepted in full if it is heavier, and else not at all (HYB-9)."""
     blocks = [Block(GENESIS)]
     for number in range(1, random.between(2, 10)):
         blocks.append(Block(Header(blocks[-1].hash, number, EPOCH_S, difficulty=1), _LARGE_BODY))

@@ -40,7 +40,8 @@ from raclette.protocols.hybrid.snail_freshness import Growth
 # A depth, in snail blocks, beyond every limit.
 DEEP = 1 << 40
 EARLY_KEPT = 256  # future-dated headers that `_Balance` remembers
-# The checkers that may notice a wrong change of committee; "almanac" checks the schedule of days.
+# The checkers that may notice a wrong change of committee; "almanac" checks the schedule of days. `SAFETY` and
+# `PROGRESS` list the general checkers of agreement and liveness, and "rules" stands for the tests in `boundary_values`.
 ROTATION = ("days", "stable-seats", "seats", "almanac", "cut", *SAFETY)
 # The original functions, saved before they are patched.
 _add = Branches.add
@@ -63,7 +64,7 @@ def _due_at_once(self: DayFrame) -> Day | None:
 
 
 def _any_handover(chain: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
-    """Accept a handover to an election of any depth."""
+    """Accept a handover to an election of any depth (breaks HYB-32)."""
 
 
 def _whole_path(self: Log, day: Day, header: Header) -> list[Header]:
@@ -77,6 +78,7 @@ def _whole_path(self: Log, day: Day, header: Header) -> list[Header]:
 
 
 def _never_cut(self: Log, day: Day) -> bool:
+    """Let a committee go on signing after its day's cut (breaks HYB-15)."""
     return False
 
 
@@ -97,6 +99,7 @@ def _default_patience(cls: type[Parameters], chosen: Mapping[str, Any]) -> dict[
 
 
 def _closed_early(self: Rules, day: Day) -> int:
+    """Close a day by force after half of the grace period (breaks HYB-14)."""
     return self.cut(day) + self.patience // 2
 
 
@@ -145,7 +148,7 @@ class _Balance(Growth):
 
 
 def _never_early(self: Growth, header: Header, clock: int) -> None:
-    """Do not count a future-dated block as newly mined, although the whole chain may be ahead of the clock."""
+    """Ignore future-dated blocks, although the whole chain may be ahead of the clock (breaks HYB-18)."""
     if header.timestamp <= clock // SECOND + self._age_max:
         _note(self, header, clock)
 
@@ -172,7 +175,7 @@ def _third_of_heads(self: Day, number: int, elected: int, snail_hash: bytes, sea
 
 
 def _heads(self: Day, nodes: Iterable[bytes]) -> int:
-    """Count one vote per member, ignoring seats."""
+    """Count one vote per member, ignoring seats (breaks HYB-20)."""
     return sum(node_id in self.weights for node_id in nodes)
 
 
@@ -187,6 +190,7 @@ def _ever_fresh(distance: int, freshness: int) -> bool:
 
 
 def _all_ancestors(parent: Header, freshness: int, lookup: Lookup) -> dict[bytes, Header]:
+    """Let a fruit point to any ancestor, not only to the last `freshness` ones (breaks HYB-42)."""
     return _ancestors(parent, DEEP, lookup)
 
 
@@ -205,7 +209,7 @@ def _nothing_included(
 def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
     """Discard a branch that is too long to be kept in memory, instead of fetching it again (breaks HYB-9)."""
     extended = _add(self, peer, block, branch)
-    if extended is not None and extended.noted:  # `noted` has a hash for each part that was dropped from memory
+    if extended is not None and extended.noted:
         self.forget(peer)
         return None
     return extended

@@ -95,6 +95,7 @@ class AssumptionMonitor(Checker):
             self.reason, self.broken = reason, detail
 
     def said(self, replica: Replica, message: Message) -> None:
+        """Handle a message that the replica sends."""
         self._look(replica)
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -141,6 +142,7 @@ class AssumptionMonitor(Checker):
             if all(self._finals.get(other.place, 0) >= number for other in honest):
                 del self._news[block_hash]
             elif number <= highest_received or published_at <= self._back.get(replica.place, 0):
+                # The replica has received this block or a higher one, or has started since it was published.
                 continue
             elif number > final_height and head.number >= published_at + patience:
                 self._late = f"{replica.name} has not heard of block {number}"
@@ -168,7 +170,10 @@ class AssumptionMonitor(Checker):
             self._break("late", f"a day was closed by force while {self._late}")
 
     def _check_miners(self, replica: Replica, stable: Branch, honest: Set[bytes]) -> None:
-        """Check that an honest node mined a block after the last cut, unless `patience` is that of a new genesis."""
+        """Check that an honest node mined one of the snail blocks between the last cut and its closing.
+
+        With the `patience` of a new genesis or more, the protocol must survive such luck, so it excuses nothing.
+        """
         patience, day = replica.world.parameters["patience"], len(stable.ends)
         if patience >= new_depths()["patience"]:
             return

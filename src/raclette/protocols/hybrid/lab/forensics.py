@@ -164,7 +164,7 @@ class HybridForensics:
         return judge.convict(inner)
 
     def culprits(self) -> dict[bytes, str]:
-        """Return the members convicted by the module's three rules."""
+        """Return each convicted member's node id with its offence, by the three kinds of evidence listed above."""
         guilty: dict[bytes, str] = {}
         for crimes in self._crimes().values():
             for node_id, crime in crimes.items():
@@ -193,8 +193,11 @@ class HybridForensics:
     def _is_false(self, entry: Entry) -> bool:
         """Return whether the entry contradicts its block, if that is known (rule 2)."""
         mark = self._marks.get(entry.block_hash)
+        if mark is None:
+            return False
+        ordering_day, next_election = mark
         # A block ends its day exactly if it puts another election in charge of the next block.
-        return mark is not None and (entry.day != mark[0] or entry.ends != (mark[1] != entry.election))
+        return entry.day != ordering_day or entry.ends != (next_election != entry.election)
 
     def lacking(self, fork: Fork) -> str:
         """Return which evidence the fork should have left but did not; empty if none is missing or can be expected."""
@@ -206,6 +209,7 @@ class HybridForensics:
             late = [self.snail.late[entry.block_hash] for entry in finals if entry.block_hash in self.snail.late]
             return f"against any member, and {late[0]}" if late else ""
         if not all(fork.honest & signers for signers in finals.values()):
+            # One proof has only Byzantine signers, who need not have signed anything contradictory.
             return ""
         seats = min((len(day.seats) for day in self._known(finals)), default=0)
         return f"against the owners of {faults_of(seats) + 1} seats of its day"

@@ -90,7 +90,10 @@ class Certificates(invariants.Certificates):
         self._reference = reference or Reference()
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
-        """Check a final block's proof, whose verified signers are `signers`. Return True: it can always be checked."""
+        """Check a final block's proof, whose verified signers are `signers`. Raises Violation.
+
+        The result tells the base class whether the proof could be checked, which is always so here.
+        """
         what, proof = f"final block {header.number}", decode_proof(certificate)
         day = self._reference.head_of(replica.engine, replica.world.parameters).day(day_number(header))
         if day is None:
@@ -236,8 +239,8 @@ class Signing(Checker):
 
     def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
-        # place -> the `core` object of the engine that is obliged to sign. A restart creates a new one, which ends that
-        # obligation. An engine has it from the beginning on its first start.
+        # place -> the `core` object of the engine that is obliged to sign. An engine is obliged from its first start. A
+        # restart creates a new `core`, so the stored one no longer matches until the exemption ends.
         self._ready: dict[int, object] = {}
         self._heads: dict[int, Branch] = {}
 

@@ -33,8 +33,8 @@ INTERVAL_S = 1
 _BLOCK_MS = 1_000 * INTERVAL_S
 # Range of message delays (ms) that slow the committee, but are short compared with that interval.
 LONG_HOPS = (20, 200)
-# For `_changing_work`: a half-life with which the difficulty changes by a third within a few blocks, the length of the
-# fault-free end, and the number of its first payment.
+# For `_changing_work`. With this half-life the difficulty changes by a third within a few blocks. The appended period
+# without faults lasts `CALM_S`, and numbers its payments from `CALM_NUMBERS`.
 QUICK_HALF_LIFE_S, CALM_S, CALM_NUMBERS = 10, 60, 10_000
 # Members in `_kept_day`: enough that its one liar seldom wins a third of the next committee.
 KEPT_NODES = 7
@@ -42,13 +42,14 @@ KEPT_NODES = 7
 LATE_PATIENCE, LATE = 8, 6
 # Members in `_lone_block`: so few that each one's signature alone is a proof.
 LONE_NODES = 3
-# Members, those that stop together, and the hash share of each other member relative to a stopped one.
+# For `_stopped_clocks`: the number of members, how many of them stop, and the hash power of a member that keeps
+# running, relative to one that stops.
 STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
 # Snail blocks between cut and closing: the fewer there are, the more often none records the last entry.
 PATIENCE = 3
 # Extra snail blocks, since block times are random.
 LUCK = 20
-# Seats where a liar mines a run: the longest run and its usual share together stay below a third.
+# Seats in `_overdue_run`: so many that the liar's consecutive blocks, plus its usual share, win less than a third.
 RUN_SEATS = 64
 _PROOFS = ("entry", "logged")  # the kinds of messages that carry entries and proofs
 # One schedule in `_PLANS_PART` gets a fixed plan, and one in `_DRAWN_PART` of the others a randomised one.
@@ -57,7 +58,7 @@ _STREAM_DRAWN = 180  # selects a separate sequence of random numbers for the lat
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Return a planned schedule in half of the draws, otherwise `schedule`; some with fruits get a calm end."""
+    """Replace the random `schedule` with a planned one in half of the draws. Some others get `_changing_work`."""
     plans = (_kept_day, _late_proof, _lone_block, _stopped_clocks)
     if random.chance(1, _PLANS_PART):
         return random.choice(plans)(schedule)
@@ -78,7 +79,7 @@ def _plan(
     every_ms: int = 100,
     paying_from: int = 0,
 ) -> EngineSchedule:
-    """Build a schedule in which `nodes` nodes elect as many seats at fixed intervals, with a payment `every_ms`.
+    """Build a schedule with `nodes` nodes, committees of `nodes` seats, and one payment every `every_ms`.
 
     `steps` gets the parameters, and may change them in place. It returns the run's length in snail blocks, and its
     faults. `liars` are places. Payments begin after `paying_from` snail intervals.
@@ -117,13 +118,13 @@ def _changing_work(schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
-    """Let the first leader keep ordering payments instead of ending its day, with long hops."""
+    """Let the first leader keep ordering payments instead of ending its day, on slow links."""
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["timeout_ms"] = 1_000
         lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
-        # The links are slow for the whole run, without loss or duplicates.
-        return KEPT_NODES + _closing(given), [LinkFaults(0, 0, 0, 0, *LONG_HOPS), lie]
+        slow_links = LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=min(LONG_HOPS), high=max(LONG_HOPS))
+        return KEPT_NODES + _closing(given), [slow_links, lie]
 
     return _plan(schedule, KEPT_NODES, steps, 0)  # place 0, the first leader, is the liar
 
@@ -159,7 +160,7 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
         return away + LUCK, [
             lost_decisions,
             lost_proofs,
-            Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL),
+            Crash(at=_BLOCK_MS, lasting=_BLOCK_MS * away, place=0, kept=ALL_WRITES, when=FINAL),
         ]
 
     return _plan(schedule, LONE_NODES, steps)
@@ -202,8 +203,12 @@ def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedu
         given["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
         given |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
         at, lasting = random.between(500, 3_000), random.between(300, 1_500)
-        faults: list[Step] = [Plan(at, 0, liar, "late-proofs"), KindLoss(at, lasting + 100, _PROOFS, tuple(honest))]
-        return _closing(given), [*faults, *(Crash(at + lasting, 0, place, kept=ALL_WRITES) for place in gone)]
+        faults: list[Step] = [
+            Plan(at, lasting=0, place=liar, plan="late-proofs"),
+            KindLoss(at, lasting + 100, _PROOFS, tuple(honest)),
+        ]
+        crashes = [Crash(at + lasting, lasting=0, place=place, kept=ALL_WRITES) for place in gone]
+        return _closing(given), [*faults, *crashes]
 
     plan = _plan(schedule, nodes, steps, liar, every_ms=250)
     return replace(plan, absent_end=absent, observers=random.below(2))
@@ -220,7 +225,7 @@ def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedul
             "committee_size": 10,
             "shares": [10 * (nodes - 1) if place == liar else 100 for place in range(nodes)],
         }
-        return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), 0, liar, strategy)]
+        return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), lasting=0, place=liar, plan=strategy)]
 
     return replace(_plan(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
 
@@ -241,7 +246,7 @@ def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedul
 
 
 def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Let the first leader keep its day and mine a run of snail blocks, at the depths of a new genesis."""
+    """Let the first leader refuse to end its day and mine many snail blocks in a row, under the default depths."""
     nodes = random.between(4, 5)
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
@@ -256,7 +261,7 @@ def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
 
 
 def _parted_committee(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Part a quorum of the first committee from most of the hash power, while its day is due to end.
+    """Partition a quorum of the first committee from most of the hash power, while its day is due to end.
 
     The partition lasts fewer intervals than `patience` and `stable_depth`.
     """

@@ -84,7 +84,7 @@ class Branch:
         self._since = 0
         if parent is None or body is None:
             validators = tuple(bytes.fromhex(text[2:]) for text in given["validators"])
-            self.days = (Committee(1, 0, header.hash, validators),)  # HYB-11
+            self.days = (Committee(number=1, elected=0, snail_hash=header.hash, seats=validators),)  # HYB-11
             self._log_genesis: bytes = header.transactions_root  # HYB-2: the hash of the log's genesis
             return
         self.days, self.ends, self.records = parent.days, parent.ends, parent.records
@@ -184,6 +184,7 @@ class Branch:
 
     def cut_height(self, day: int) -> int:
         """Return the height at which a day is cut (HYB-15). The next day must be elected."""
+        # The list begins with day 1, so `days[day]` is the next day.
         height: int = self.days[day].elected + self._given["stable_depth"] + self._given["patience"]
         return height
 

@@ -8,8 +8,8 @@ Of the three assumptions in spec/hybrid.md, forensics covers the bound on Byzant
   by force below a final block. A node must therefore accept a block of a cut day only if the snail chain records it
   deep enough (HYB-15); `late` lists the breaches of that rule.
 
-Days and cuts come from the `reference` model. Nodes are sampled, so an action that may have been right between two
-samples counts as right.
+Days and cuts come from the `reference` model. Nodes are only sampled from time to time, so a newly final block is
+reported only if the rule forbade it at both the previous sample and the current one.
 
 The *snail chain* is the proof-of-work chain that elects a committee for each *day*; the committee orders the *log* of
 transactions. A day that does not end in time is *cut* (its members stop signing), and later *closed by force* at the

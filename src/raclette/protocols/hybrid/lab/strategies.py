@@ -33,7 +33,8 @@ Told = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
 # Sizes of a stock of sealed headers; the larger ones exceed what a node remembers.
 STOCKS = (10, 300, 300, 1_100)
-# The share of the hash power that a new genesis tolerates, and the chance of luck in one election that it must survive.
+# A new genesis must survive an attacker with this share of the hash power, and any luck of that attacker that is more
+# likely than this chance per election.
 ATTACKER, PROMISED = Fraction(1, 10), Fraction(1, 10**8)
 _POLL = 50 * MILLISECOND
 
@@ -141,7 +142,7 @@ class ManyNames:
 class LateProofs:
     """Strategy that withholds its signatures and all proofs, but records the highest proof in its snail blocks.
 
-    In half of the runs it shows some of them seconds later, without those of the blocks below.
+    In half of the runs it still sends a random eighth of those messages, several seconds late.
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:
@@ -174,8 +175,8 @@ def longest_run(stable_depth: int) -> int:
 class OverdueRun:
     """Strategy of a leader that never ends its day, records no entry, and mines a run of snail blocks.
 
-    The run begins at the cut, or when the end of the day is due. It is luck that the parameters must tolerate
-    (`longest_run`): the other miners find nothing while it lasts.
+    A *run* is a series of blocks during which the other miners find none. It begins at the cut, or when the end of the
+    day is due. It is no longer than the luck that the parameters must tolerate (`longest_run`).
     """
 
     def __init__(self, replica: Replica, random: Random) -> None:

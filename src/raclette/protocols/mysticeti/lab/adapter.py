@@ -18,7 +18,8 @@ from raclette.sim.harness.world import Checker, EngineWorld
 
 # A healed world must settle within this many timeouts for leaders.
 LEADERS_TO_SETTLE = 60
-# For a payment's latency limit: its rounds if all are online, extra rounds per offline member, and hops per round.
+# For a payment's latency limit: the rounds that it may take if all members are online, the extra rounds for each
+# offline member, and the hops that a round may take.
 ROUNDS_OF_PAYMENT, ROUNDS_OF_FAULT, HOPS_OF_ROUND = 4, 4, 4
 # Unusual values of each parameter, with which a small world still makes progress quickly.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {

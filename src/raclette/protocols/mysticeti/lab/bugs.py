@@ -126,6 +126,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "a missing vertex is requested only from the first replica that refers to it",
         source="MystenLabs/sui #16256",
         invariants=(*PROGRESS, "pace"),
-        swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),  # the teller is the peer that sent a vertex
+        swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),
     ),
 )

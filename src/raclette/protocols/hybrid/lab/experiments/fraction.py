@@ -56,7 +56,8 @@ _ON_NODES = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "va
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
 # Steps of the bisection in `crossing`.
 _STEPS = 9
-# Tolerance of a share found so. It covers sampling error, the skewness of finite committees, and the last step's width.
+# Tolerance of the share that this bisection finds. It covers sampling error, the skewness of finite committees, and the
+# last step's width.
 _TOLERANCE = 0.015
 
 
@@ -84,7 +85,7 @@ def by_blocks(rho: float) -> float:
 
 
 def by_fruits(rho: float) -> float:
-    """Return the attacker's maximum share of a segment's fruits, with a hoard of one window in ten."""
+    """Return the attacker's maximum share of a segment's fruits, if it adds those that it hoarded for one window."""
     return rho + rho * (1 - rho) / SEGMENT_WINDOWS
 
 
@@ -117,7 +118,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     """Return the rows for every rho and size, the thresholds, and the runs of whole nodes."""
     rhos, sizes = settings.numbers("rho"), settings.wholes("seats")
     rows: list[Row] = []
-    steps = len(rhos) + 3
+    steps = len(rhos) + 3  # for the progress display: the two bisections and the full nodes are a step each
     for number, rho in enumerate(rhos):
         progress(number / steps, f"rho = {rho:g}")
         rows += _point(settings, number, rho, sizes)
@@ -221,6 +222,7 @@ def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     # The rho at which the formula with hoarding gives a third of the fruits.
     fruits_bound = crossing(lambda _, rho: float(by_fruits(rho) >= BY_FRUITS))
     common: dict[str, Any] = {"tolerance": _TOLERANCE, "trials": _STEPS * committees, "seed": seed}
+    # Each tuple holds a row's parameters, value and interval.
     at_blocks = {"seats": seats}, blocks, (blocks - _TOLERANCE, blocks + _TOLERANCE)
     at_fruits = {"seats": seats}, fruits, (fruits - _TOLERANCE, fruits + _TOLERANCE)
     chance = "draws and skewness of finite committees"

@@ -178,12 +178,13 @@ class _Grid:
         if whole:
             self._bounded(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
         limit = segment_bound(alpha, self.delta)
-        self._bounded(f"worst segment, {attack}", at, earned.worst, 0.0, at_most=limit)
+        # The worst segment is a maximum and not a mean, so it has no standard error.
+        self._bounded(f"worst segment, {attack}", at, earned.worst, error=0.0, at_most=limit)
 
     def unfair(self, broken: str, at: dict[str, float], earned: Earned) -> None:
         """Require that a chain with a broken rule exceeds the bound."""
         limit = segment_bound(at["alpha"], self.delta)
-        self._bounded(f"must be unfair: {broken}", at, earned.worst, 0.0, at_least=limit)
+        self._bounded(f"must be unfair: {broken}", at, earned.worst, error=0.0, at_least=limit)
 
     def _bounded(
         self,
@@ -195,7 +196,7 @@ class _Grid:
         at_most: float | None = None,
         at_least: float | None = None,
     ) -> None:
-        """Add a bound without tolerance beyond delta. The worst segment is a maximum, so its error is 0."""
+        """Add a row that checks `share` against a bound. The bound includes delta, so there is no further tolerance."""
         fair = at_least is None
         self.rows.append(
             bound(
@@ -226,8 +227,9 @@ def run(settings: Settings, progress: Progress) -> Result:
             earned = grid.earned(alpha, gamma, Attack(withholds_blocks=True, censors=True, hoard=grid.hoard))
             grid.fruits("all withheld", at, earned, whole=False)
         at = {"alpha": alpha}
-        grid.fruits("fruits withheld", at, grid.earned(alpha, 0.0, Attack(hoard=grid.hoard)))
-        grid.fruits("fruits censored", at, grid.earned(alpha, 0.0, Attack(censors=True)))
+        # These two attacks withhold no blocks, so there are no ties and gamma does not matter.
+        grid.fruits("fruits withheld", at, grid.earned(alpha, gamma=0.0, attack=Attack(hoard=grid.hoard)))
+        grid.fruits("fruits censored", at, grid.earned(alpha, gamma=0.0, attack=Attack(censors=True)))
     _broken_chains(grid, settings.number("broken_alpha"))
     chain = grid.chain
     note = f"A segment is {chain.segment} fruits: {chain.segment // chain.fruits} blocks, of which the window is "
@@ -236,7 +238,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _broken_chains(grid: _Grid, alpha: float) -> None:
-    """Break one rule at a time."""
+    """Add the control rows: three chains that each break one rule, and must therefore be unfair."""
     chain, gamma = grid.chain, max(grid.gammas)
     at, withheld = {"alpha": alpha, "gamma": gamma}, Attack(withholds_blocks=True, censors=True)
     long_hoard = Attack(hoard=chain.segment // chain.fruits)

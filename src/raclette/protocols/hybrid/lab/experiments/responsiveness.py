@@ -57,7 +57,7 @@ _SKEW = 4.6
 
 
 class Wait(NamedTuple):
-    """Of one transaction: milliseconds until it was final at the first node, and the delays that it should take."""
+    """A transaction's measured time until its first node finalised it, and the predicted number of message delays."""
 
     ms: float
     delays: int
@@ -269,7 +269,9 @@ def _relative_error(count: int) -> float:
 
 
 def _chance(count: int, *, is_above: bool) -> float:
-    """Return the relative deviation of that mean, to one side, which is as rare as `SIGMAS` in a normal distribution.
+    """Return the tolerated relative deviation of the mean of `count` waits, upwards or downwards.
+
+    A greater deviation is as rare as one of `SIGMAS` standard deviations in a normal distribution.
 
     The mean is skewed, since a long gap between blocks delays more transactions, and each for longer. Its logarithm is
     nearly normal, and `_SKEW` corrects the rest (a Cornish-Fisher expansion).
