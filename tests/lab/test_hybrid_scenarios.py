@@ -68,7 +68,7 @@ def test_more_seats_tolerate_more_liars_up_to_a_hash_power_bound(seats: int, lia
     """Of 12 equal miners: one in 12 of the work is a third of 8 seats too often, three in 12 take a third of all."""
     found = too_many("hybrid", range(liars), 12, (1,) * 12, {"committee_size": seats})
     assert (found == "") == accepted
-    assert accepted or f"a committee of {seats} seats may have a third of liars" in found
+    assert accepted or f"they may win a third of a committee of {seats} seats" in found
 
 
 def test_a_scenario_that_says_nothing_has_the_seats_of_a_new_genesis() -> None:

@@ -155,9 +155,9 @@ def test_targets_of_fruits_are_k_times_as_large_and_stay_within_the_hashes() -> 
     assert fruit_target(target_of(1 << 255), 8) == 15
     assert fruit_target(target_of(4), 8) == HASH_SPACE - 1
     for k in (0, FRUITS_PER_BLOCK_MAX + 1):
-        with pytest.raises(Misuse, match="accepted are 1 to"):
+        with pytest.raises(Misuse, match="fruits per block must be 1 to"):
             fruit_target(target_of(1_000), k)
-        with pytest.raises(Misuse, match="accepted are 1 to"):
+        with pytest.raises(Misuse, match="fruits per block must be 1 to"):
             is_block(Header(bytes(32), 0, 0), k)
 
 
@@ -184,10 +184,10 @@ def test_fruit_of_mismatched_records_or_invalid_header_raises_misuse() -> None:
     parent, records = Header(bytes(32), 0, 0), (MinerRecord(MINER, bytes(32), 0).encode(), b"x")
     header = header_on(parent, records)
     assert Fruit.of(header, records).pointer == bytes(32)
-    with pytest.raises(Misuse, match="not of this header"):
+    with pytest.raises(Misuse, match="records do not match the header"):
         Fruit.of(header, (*records, b"y"))
     for odd in (replace(header, mix_hash=b"\1" * 32), replace(header, extra_data=bytes(33))):
-        with pytest.raises(Misuse, match="a snail header has no"):
+        with pytest.raises(Misuse, match="a snail header must have no"):
             Fruit.of(odd, records)
 
 

@@ -43,8 +43,9 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     if chance <= CHANCE:
         return ""
     return (
-        f"{100 * share:.4g}% of the hash power lies, so that a committee of {seats} seats may have a third of liars "
-        f"with probability {float(chance):.2g}; accepted is at most {CHANCE:g} (less power, or a larger committee_size)"
+        f"Byzantine nodes have {100 * share:.4g}% of the hash power, so they may win a third of a committee of {seats} "
+        f"seats with probability {float(chance):.2g}, above the limit of {CHANCE:g}; give them less hash power, or "
+        "raise committee_size"
     )
 
 

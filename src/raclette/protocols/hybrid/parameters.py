@@ -162,13 +162,19 @@ class Parameters(ProtocolParameters):
     def _fruits_can_be_fresh(self) -> "Parameters":
         # A fruit points `stable_depth` blocks back, so a shorter window would leave no fruits to elect from.
         if self.fruits and self.freshness < 2 * self.stable_depth:
-            raise ValueError(f"freshness {self.freshness} is less than twice stable_depth {self.stable_depth}")
+            raise ValueError(
+                f"freshness {self.freshness} is less than twice stable_depth {self.stable_depth}; "
+                "raise freshness, or lower stable_depth"
+            )
         return self
 
     @model_validator(mode="after")
     def _complaints_are_heard(self) -> "Parameters":
         if self.election_interval and "complain_ms" in self.model_fields_set:
-            raise ValueError("complain_ms does not apply with an election_interval: complaints trigger no election")
+            raise ValueError(
+                "complain_ms does not apply with an election_interval, since complaints then trigger no election; "
+                "remove one of the two"
+            )
         return self
 
     @classmethod
@@ -215,8 +221,8 @@ class Parameters(ProtocolParameters):
         yield from list(self._cautions_of_sizes()) or self._cautions_of_failure_chance()
         if not self.ancestor_proofs:
             yield (
-                "ancestor_proofs false: if a committee vanishes and the snail chain records a block above one without "
-                "a proof, the log stops until a third of its seats return; true is safe"
+                "ancestor_proofs false: if a committee goes offline before it has signed all its blocks, the chain "
+                "can stop until members with a third of its seats return; true is safe"
             )
         if not self.election_interval:
             yield (
@@ -225,8 +231,8 @@ class Parameters(ProtocolParameters):
             )
         if self.fruits and self.fruit_lots == "equal":
             yield (
-                "fruit_lots equal: a miner whose fruits hang from the easiest of the last blocks gets an eighth more "
-                "seats for its work, and half as many more after a pause; work is safe"
+                "fruit_lots equal: a miner whose fruits point to the easiest recent block gets about 12 % more "
+                'seats for the same work, and about 50 % more after a pause in mining; the value "work" is safe'
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
 
@@ -234,8 +240,8 @@ class Parameters(ProtocolParameters):
         """Warn of each size that fails too often in a single election."""
         if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
             yield (
-                f"committee_size {self.committee_size}: a tenth of the hash power gets a third of the seats, and "
-                f"decides alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
+                f"committee_size {self.committee_size}: an attacker with a tenth of the hash power wins a third of the "
+                f"seats, enough to finalise blocks alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
             )
         # `by_reorganisation` is the chance that the attacker replaces so many consecutive honest blocks.
         if self.stable_depth < STABLE_DEPTH and (chance := by_reorganisation(ATTACKER, self.stable_depth)) > CHANCE_MAX:
@@ -245,8 +251,9 @@ class Parameters(ProtocolParameters):
             )
         if self.patience < PATIENCE and (chance := by_reorganisation(ATTACKER, self.patience)) > CHANCE_MAX:
             yield (
-                f"patience {self.patience}: a tenth of the hash power can close a day below its final blocks, and so "
-                f"stop the log, in one hand-over of {round(1 / chance):,}; {PATIENCE} is safe"
+                f"patience {self.patience}: an attacker with a tenth of the hash power can make the next committee "
+                f"ignore final blocks, which stops the chain, in one hand-over of {round(1 / chance):,}; "
+                f"{PATIENCE} is safe"
             )
 
     def _cautions_of_failure_chance(self) -> Iterator[str]:

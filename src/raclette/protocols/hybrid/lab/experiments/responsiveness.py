@@ -93,7 +93,7 @@ def _collected_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], ne
         seats += weights[other]
         if seats >= needed:
             return max(time, sent_at[member])
-    raise InvariantBroken(f"{needed} of {seats} seats")
+    raise InvariantBroken(f"votes of {needed} seats are needed, but the members have only {seats}")
 
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
@@ -144,7 +144,7 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
 
     host = simulation.world.hosts[0]
     if not isinstance(host.node, Node) or not isinstance(host.node.engine, HybridEngine):
-        raise InvariantBroken("no hybrid")
+        raise InvariantBroken("the first simulated node does not run the hybrid engine")
     schedule, view = host.node.engine.snail.chain.schedule(), view_of(host)
     # Transaction -> (seats by member, quorum, threshold, leader) of its block.
     committees: dict[bytes, tuple[Mapping[bytes, int], int, int, bytes]] = {}
@@ -386,7 +386,7 @@ EXPERIMENT = Experiment(
     parameters=(
         # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
         Parameter("delay_ms", "delay of every message (ms)", (10, 30, 100, 300), 5, 500, quick=(20, 100), whole=True),
-        Parameter("interval_s", "between two snail blocks (s)", (5, 20, 60), 5, 600, quick=(5, 20), whole=True),
+        Parameter("interval_s", "time between snail blocks (s)", (5, 20, 60), 5, 600, quick=(5, 20), whole=True),
         Parameter("transactions", "transactions of a run", 150, 20, 10_000, quick=40, whole=True),
         Parameter("blocks", "blocks of nakamoto's chain", 200, 50, 10_000, quick=100, whole=True),
     ),
