@@ -117,7 +117,7 @@ def difficulty_by_height(after: Any, self: Ema, parent: Any, lookup: Any) -> int
     return int(vars(chain).setdefault("by_height", {}).setdefault(parent.number, after(self, parent, lookup)))
 
 
-@around(HybridEngine, "_find_next")
+@around(HybridEngine, "_day_in_charge")
 def committee_by_day_number(find: Any, self: HybridEngine) -> Any:
     found = find(self)
     return found and vars(self).setdefault("by_number", {}).setdefault(found.number, found)
@@ -189,7 +189,7 @@ BUGS: dict[Question, list[tuple[str, Swap, str]]] = {
         ("senate", around(Statements, "proposal_digest")(proposal_digest), "proposal: its author's signature is also"),
         (
             "hybrid",
-            around(day, "_domain")(lambda domain, chain_id, one: chain_id << 32 | one.number),
+            around(day, "_signing_domain")(lambda domain, chain_id, one: chain_id << 32 | one.number),
             "valid in another period",
         ),
         (

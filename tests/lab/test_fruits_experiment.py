@@ -11,7 +11,7 @@ from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import FAIL, PASS, Result
 from raclette.lab.experiments.selfish import revenue
 from raclette.primitives.randomness import Random, draw64
-from raclette.protocols.hybrid.fruits import FRUITS_MAX, Fruit, MinerRecord, ancestors, body_root, choose
+from raclette.protocols.hybrid.fruits import FRUITS_MAX, Fruit, MinerRecord, ancestors, body_root, choose_fruits
 from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, measure, segment_bound, simulate
 
 MINER = bytes(31) + b"\1"
@@ -45,7 +45,7 @@ class Tree:
             included = {fruit.hash for name in behind for fruit in self.held[name]}
             mine = [fruit for fruit in self.waiting if fruit.hash in self.attackers]
             offered = mine if attacks and self.censors else self.waiting
-            self.held[header.hash] = choose(offered, header.number, self.window, behind.get, included)
+            self.held[header.hash] = choose_fruits(offered, header.number, self.window, behind.get, included)
             self.known[header.hash] = header
         if attacks:
             self.attackers.add(header.hash)

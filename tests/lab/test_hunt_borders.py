@@ -59,7 +59,7 @@ _committee = Committee.__init__
         ("ballot", Fraction, "is_exceeded", lambda self, part, all: part * self.whole >= self.part * all),
         ("ballot", ballot_rules, "MS_PER_S", 1_001),
         ("senate", SenateCore, "_weighed", lambda self, parent: parent),
-        ("hybrid", Rules, "close", lambda self, day: self.cut(day) + self.patience + 1),
+        ("hybrid", Rules, "closing_height", lambda self, day: self.cut_height(day) + self.patience + 1),
     ],
 )
 def test_a_rule_that_is_off_by_one_is_found_out(

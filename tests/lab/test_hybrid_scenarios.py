@@ -6,11 +6,11 @@ from raclette.lab.scenario import open_scenario, read_scenario, resolve, to_conf
 from raclette.lab.tolerance import too_many
 from raclette.node.node import Node
 from raclette.protocols.hybrid import HybridEngine
-from raclette.protocols.hybrid.committee_schedule import Past
+from raclette.protocols.hybrid.committee_schedule import EndedDay
 from raclette.sim.simulate import Simulation
 
 
-def run(name: str, **workload: float) -> tuple[list[Past], Simulation]:
+def run(name: str, **workload: float) -> tuple[list[EndedDay], Simulation]:
     """The days that are over, oldest first."""
     changes = {f"workload.{key}": value for key, value in workload.items()}
     simulation = Simulation(to_config(resolve(read_scenario(open_scenario(name), changes), 1)), record=True)
@@ -19,7 +19,7 @@ def run(name: str, **workload: float) -> tuple[list[Past], Simulation]:
     node = simulation.world.hosts[-1].node
     assert isinstance(node, Node)
     assert isinstance(node.engine, HybridEngine)
-    past, found = node.engine.snail.chain.schedule().past, list[Past]()
+    past, found = node.engine.snail.chain.schedule().past, list[EndedDay]()
     while past is not None:
         found.append(past)
         past = past.before

@@ -101,4 +101,4 @@ def test_node_is_no_larger_on_an_older_chain(protocol: str, monkeypatch: pytest.
 
 @pytest.mark.slow
 def test_comparison_finds_snail_blocks_that_stay_in_memory_and_records() -> None:
-    assert {"SnailChain._leaves", "records"} <= set(growth("hybrid"))
+    assert {"SnailChain._tree_blocks", "records"} <= set(growth("hybrid"))

@@ -190,9 +190,9 @@ def test_hybrid_entry_is_mutated_in_each_field_and_names_known_blocks() -> None:
 def test_hybrid_adversary_drops_certificates_of_a_replaced_committee(monkeypatch: pytest.MonkeyPatch) -> None:
     adversary: Any = run_of("hybrid").frames.adversary
     monkeypatch.setattr(adversary, "_inner_of_day", adversary._inner_of_day)  # restored for the other tests
-    assert adversary._inner().certificates
+    assert adversary._inner_adversary().certificates
     monkeypatch.setattr(adversary.replica.engine.run.day, "snail_hash", b"\x07" * 32)
-    assert not adversary._inner().certificates
+    assert not adversary._inner_adversary().certificates
 
 
 def test_false_headers_claims_slightly_and_grossly_too_little_work() -> None:

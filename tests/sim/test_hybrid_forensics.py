@@ -199,7 +199,7 @@ def test_snail_watch_ignores_node_with_wiped_disk() -> None:
     assert found(simulation) == {}
     judge = court(simulation).judge
     assert isinstance(judge, HybridForensics)
-    assert set(judge.snail._looks) == {1, 2, 3}
+    assert set(judge.snail._samples) == {1, 2, 3}
 
 
 @pytest.mark.slow
@@ -417,19 +417,19 @@ def watch() -> SnailWatch:
 
 def test_a_reorganisation_of_what_was_stable_is_noticed_and_a_shallow_one_is_not() -> None:
     watched = watch()
-    watched.look(0, engine_on(snail_chain("abcd")))
-    watched.look(0, engine_on(snail_chain("abxyz")))
+    watched.sample(0, engine_on(snail_chain("abcd")))
+    watched.sample(0, engine_on(snail_chain("abxyz")))
     assert watched.broken == ""
-    watched.look(0, engine_on(snail_chain("apqrst")))
+    watched.sample(0, engine_on(snail_chain("apqrst")))
     assert watched.broken == "n00 and n00 disagree about stable snail block 3"
 
 
 def test_two_nodes_that_disagree_about_what_is_stable_are_noticed() -> None:
     watched = watch()
-    watched.look(0, engine_on(snail_chain("abc")))
-    watched.look(1, engine_on(snail_chain("xy")))
+    watched.sample(0, engine_on(snail_chain("abc")))
+    watched.sample(1, engine_on(snail_chain("xy")))
     assert watched.broken == ""
-    watched.look(2, engine_on(snail_chain("xyz")))
+    watched.sample(2, engine_on(snail_chain("xyz")))
     assert watched.broken == "n02 and n00 disagree about stable snail block 1"
 
 
@@ -443,14 +443,14 @@ def test_snail_watch_names_node_that_takes_unrecorded_block_after_the_cut(
     """Day 2 is elected at snail block 4, so day 1 is cut at 4 + 3 + 2, and closed at 11."""
     header, watched = block(5, FIRST, 1), watch()
     snail = snail_chain("a" * height, {recorded_at: FIRST.entry(5, header.hash, ends=False)})
-    watched.look(0, engine_on(snail))
-    watched.look(0, engine_on(snail, {5: header}))
+    watched.sample(0, engine_on(snail))
+    watched.sample(0, engine_on(snail, {5: header}))
     assert (header.hash in watched.late) == late
 
 
 def test_days_are_learned_from_what_is_stable() -> None:
     watched = watch()
-    watched.look(0, engine_on(snail_chain("abcde")))
+    watched.sample(0, engine_on(snail_chain("abcde")))
     assert [day.seats for day in watched.days.values()] == [tuple(NAMES)]
-    watched.look(0, engine_on(snail_chain("abcdef")))
+    watched.sample(0, engine_on(snail_chain("abcdef")))
     assert [day.seats for day in watched.days.values()][1:] == [tuple(sha256(name.encode()) for name in "abcd")]

@@ -166,7 +166,7 @@ def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch
 
     monkeypatch.setattr(Day, "__init__", one_is_enough)
     # HYB-22 asks for a signature beside the member's own, so this bug has to lift that rule too.
-    monkeypatch.setattr(Log, "_outlives_us", lambda self, day, signers: True)
+    monkeypatch.setattr(Log, "_may_finalize_own_proof", lambda self, day, signers: True)
     broken = found(Simulation(replace(SENATE, protocol="hybrid", parameters={"timeout_ms": 500})))
     assert "signatures of only 1 of 4 seats" in broken["certificates"][0]
 

@@ -6,7 +6,16 @@ import pytest
 
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Rules, Said, Schedule, in_charge
+from raclette.protocols.hybrid.committee_schedule import (
+    Day,
+    End,
+    EndedDay,
+    Entry,
+    Rules,
+    Schedule,
+    ScheduleRecords,
+    in_charge,
+)
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
 
@@ -33,20 +42,20 @@ def seats(number: int) -> tuple[bytes, ...]:
     return tuple(IDS[(number + place) % 8] for place in range(6))
 
 
-def grow(schedule: Schedule, blocks: int, said: Said = Said()) -> Schedule:  # noqa: B008  # a constant
+def grow(schedule: Schedule, blocks: int, said: ScheduleRecords = ScheduleRecords()) -> Schedule:  # noqa: B008  # a constant
     """`blocks` more, the first of which says `said`."""
     for _ in range(blocks):
         if said.entry is not None and not said.entry.election and (about := schedule.find(said.entry.day)) is not None:
             said = said._replace(entry=said.entry._replace(election=about.snail_hash))
         number = schedule.number + 1
         schedule = RULES.step(schedule, hash_of(number), said, lambda number=number: seats(number))  # type: ignore[misc]
-        said = Said()
+        said = ScheduleRecords()
     return schedule
 
 
-def entry(day: int, number: int, *, ends: bool = False, signers: Sequence[bytes] = IDS[:2]) -> Said:
+def entry(day: int, number: int, *, ends: bool = False, signers: Sequence[bytes] = IDS[:2]) -> ScheduleRecords:
     """`grow` fills in which election is meant."""
-    return Said(Entry(day, number, b"%32d" % number, ends, b""), tuple(signers))
+    return ScheduleRecords(Entry(day, number, b"%32d" % number, ends, b""), tuple(signers))
 
 
 def test_schedule_elects_second_day_after_as_many_blocks_as_seats() -> None:
@@ -61,7 +70,9 @@ def test_schedule_elects_second_day_after_as_many_blocks_as_seats() -> None:
 
 
 def test_one_node_with_several_blocks_has_several_seats() -> None:
-    schedule = RULES.step(grow(FIRST, 5), hash_of(6), Said(), lambda: (IDS[7], IDS[2], IDS[7], IDS[7], IDS[1], IDS[2]))
+    schedule = RULES.step(
+        grow(FIRST, 5), hash_of(6), ScheduleRecords(), lambda: (IDS[7], IDS[2], IDS[7], IDS[7], IDS[1], IDS[2])
+    )
     assert schedule.day.members == (IDS[7], IDS[2], IDS[1])
     assert schedule.day.weights == {IDS[7]: 3, IDS[2]: 2, IDS[1]: 1}
     assert schedule.day.threshold == 2
@@ -83,8 +94,8 @@ def test_a_recorded_end_settles_the_day_before_and_only_then_is_another_elected(
 def test_schedule_closes_day_without_recorded_end_at_its_highest_record() -> None:
     schedule = grow(grow(FIRST, 2), 1, entry(1, 4))
     schedule = grow(schedule, 3)
-    assert RULES.cut(schedule.day) == 6 + 2 + 3
-    closing = RULES.close(schedule.day)
+    assert RULES.cut_height(schedule.day) == 6 + 2 + 3
+    closing = RULES.closing_height(schedule.day)
     assert closing == 6 + 2 + 2 * 3
     schedule = grow(schedule, closing - 6 - 1)
     assert schedule.end_of(1) is None
@@ -112,9 +123,9 @@ def test_a_day_that_did_nothing_ends_where_the_one_before_it_ended() -> None:
 
 
 def test_complaints_of_a_third_elect_at_once() -> None:
-    one = grow(grow(FIRST, 1), 1, Said(complaints=((FIRST.day.snail_hash, IDS[0]),)))
+    one = grow(grow(FIRST, 1), 1, ScheduleRecords(complaints=((FIRST.day.snail_hash, IDS[0]),)))
     assert one.day.number == 1
-    two = grow(one, 1, Said(complaints=((FIRST.day.snail_hash, IDS[3]),)))
+    two = grow(one, 1, ScheduleRecords(complaints=((FIRST.day.snail_hash, IDS[3]),)))
     assert (two.day.number, two.day.elected) == (2, 3)
     assert two.complaints == frozenset()
 
@@ -124,7 +135,9 @@ def test_no_committee_is_smaller_than_the_one_it_replaces_because_the_chain_is_y
     schedule = FIRST
     for number in range(1, 5):
         said = (
-            Said(complaints=((FIRST.day.snail_hash, IDS[0]), (FIRST.day.snail_hash, IDS[1]))) if number == 2 else Said()
+            ScheduleRecords(complaints=((FIRST.day.snail_hash, IDS[0]), (FIRST.day.snail_hash, IDS[1])))
+            if number == 2
+            else ScheduleRecords()
         )
         schedule = RULES.step(schedule, hash_of(number), said, lambda number=number: seats(number)[:number])  # type: ignore[misc]
         assert schedule.day.number == (1 if number < 4 else 2)
@@ -152,7 +165,12 @@ def test_schedule_fixed_election_interval_defeats_timed_complaints() -> None:
             if strikes and number > 100 and evil not in schedule.complaints and window.count(evil) > 33:
                 said.append(evil)
             complaints = tuple((bytes(32), node_id) for node_id in said) if schedule.day.number == 5 else ()
-            schedule = rules.step(schedule, hash_of(number), Said(complaints=complaints), lambda window=window: window)  # type: ignore[misc]
+            schedule = rules.step(
+                schedule,
+                hash_of(number),
+                ScheduleRecords(complaints=complaints),
+                lambda window=window: window,  # type: ignore[misc]
+            )
         return [day for day in schedule.days() if day.number == 6]
 
     def bad(interval: int, *, strikes: bool) -> int:
@@ -168,7 +186,12 @@ def test_schedule_fixed_election_interval_defeats_timed_complaints() -> None:
 def test_schedule_fixed_interval_waits_for_full_committee_and_one_handover_at_a_time() -> None:
     rules, schedule, elected = timetable(4), FIRST, list[int]()
     for number in range(1, 60):
-        schedule = rules.step(schedule, hash_of(number), Said(), lambda number=number: seats(number)[:number])  # type: ignore[misc]
+        schedule = rules.step(
+            schedule,
+            hash_of(number),
+            ScheduleRecords(),
+            lambda number=number: seats(number)[:number],  # type: ignore[misc]
+        )
         if schedule.day.elected == number:
             elected.append(number)
     # Six seats need six blocks. No end is signed, so each day is closed by force 8 blocks after the next election.
@@ -184,13 +207,16 @@ def test_schedule_fixed_interval_waits_for_full_committee_and_one_handover_at_a_
         (entry(2, 3), "record-day"),
         (entry(1, 3, ends=True), "record-end"),
         (entry(1, 2), "record-old"),
-        (Said(Entry(1, 3, b"%32d" % 3, False, hash_of(9)), tuple(IDS[:2])), "record-election"),
-        (Said(complaints=((FIRST.day.snail_hash, IDS[6]),)), "complaint-stranger"),
-        (Said(complaints=((hash_of(2), IDS[0]),)), "complaint-day"),
-        (Said(complaints=((FIRST.day.snail_hash, IDS[1]), (FIRST.day.snail_hash, IDS[1]))), "complaint-twice"),
+        (ScheduleRecords(Entry(1, 3, b"%32d" % 3, False, hash_of(9)), tuple(IDS[:2])), "record-election"),
+        (ScheduleRecords(complaints=((FIRST.day.snail_hash, IDS[6]),)), "complaint-stranger"),
+        (ScheduleRecords(complaints=((hash_of(2), IDS[0]),)), "complaint-day"),
+        (
+            ScheduleRecords(complaints=((FIRST.day.snail_hash, IDS[1]), (FIRST.day.snail_hash, IDS[1]))),
+            "complaint-twice",
+        ),
     ],
 )
-def test_a_false_record_makes_its_block_invalid(said: Said, reason: str) -> None:
+def test_a_false_record_makes_its_block_invalid(said: ScheduleRecords, reason: str) -> None:
     schedule = grow(grow(FIRST, 1), 1, entry(1, 2))
     with pytest.raises(InvalidBlock) as refusal:
         grow(schedule, 1, said)
@@ -215,9 +241,11 @@ def test_schedule_active_day_follows_from_last_block_and_settled_ends() -> None:
 
 def test_a_day_of_long_ago_is_found_in_few_steps() -> None:
     """A stranger's message about day 1 must not cost a walk through years."""
-    past: Past | None = None
+    past: EndedDay | None = None
     for number in range(1, 2_001):
-        past = Past(Day(number, number, hash_of(number), ()), End(number, number, hash_of(number), False, number), past)
+        past = EndedDay(
+            Day(number, number, hash_of(number), ()), End(number, number, hash_of(number), False, number), past
+        )
     schedule = FIRST._replace(day=Day(2_001, 2_001, hash_of(2_001), ()), past=past)
     assert [day.number for number in range(1, 2_002) if (day := schedule.find(number)) is not None] == [
         *range(1, 2_002)
@@ -236,12 +264,12 @@ def test_a_day_of_long_ago_is_found_in_few_steps() -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_day_in_charge_is_the_first_that_did_not_end_with_the_final_block(seed: int) -> None:
     random = Random(seed, 0)
-    past: Past | None = None
+    past: EndedDay | None = None
     ends = [(0, LOG)]
     for number in range(1, 101):
         # A Byzantine committee can end its day with any block, also with that of an earlier day.
         ends.append((random.below(3), hash_of(random.below(2))) if random.chance(1, 8) else ends[-1])
-        past = Past(Day(number, number, hash_of(number), ()), End(number, *ends[-1], True, number), past)
+        past = EndedDay(Day(number, number, hash_of(number), ()), End(number, *ends[-1], True, number), past)
     schedule = FIRST._replace(day=Day(101, 101, hash_of(101), ()), past=past)
     for day in list(schedule.days())[1:]:
         final = ends[day.number]

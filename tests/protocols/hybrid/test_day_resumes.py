@@ -5,7 +5,7 @@ import pytest
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.hybrid import HybridEngine
-from raclette.protocols.hybrid.day import CERTIFIED, records_of
+from raclette.protocols.hybrid.day import CERTIFIED, record_prefix
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.host import Host
 from raclette.sim.simulate import Simulation
@@ -37,7 +37,7 @@ def test_hybrid_pause_within_a_day_keeps_inner_state_and_view() -> None:
                 resumed += 1
                 kept = engine.run.records()
                 if engine.log.tip.number:
-                    assert kept[records_of(engine.run.day) + CERTIFIED][:32] in (
+                    assert kept[record_prefix(engine.run.day) + CERTIFIED][:32] in (
                         engine.log.tip.hash,
                         engine.log.final.hash,
                     )

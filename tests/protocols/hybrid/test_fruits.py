@@ -22,11 +22,11 @@ from raclette.protocols.hybrid.fruits import (
     ancestors,
     body_root,
     check_fruits,
-    choose,
+    choose_fruits,
     elect,
     fruit_target,
     is_block,
-    refusal,
+    rejection_reason,
 )
 from raclette.protocols.nakamoto.seal import HASH_SPACE, HashSeal, IdealSeal, target_of
 
@@ -90,8 +90,8 @@ class Branch:
     def window(self, freshness: int) -> dict[bytes, Header]:
         return ancestors(self.tip, freshness, self.known.get)
 
-    def refusal(self, fruit: Fruit, freshness: int, *included: bytes) -> str:
-        return refusal(fruit, self.tip.number + 1, freshness, self.window(freshness).get, included)
+    def rejection_reason(self, fruit: Fruit, freshness: int, *included: bytes) -> str:
+        return rejection_reason(fruit, self.tip.number + 1, freshness, self.window(freshness).get, included)
 
 
 # 2-for-1 mining.
@@ -268,19 +268,19 @@ def test_fruit_with_explicit_default_value_is_refused() -> None:
 def test_a_fruit_is_included_within_the_window_behind_the_block_and_not_beyond() -> None:
     """Pass and Shi: a fruit is recent if it hangs from one of the last blocks."""
     branch = Branch(20)  # the next block is 21
-    assert branch.refusal(branch.fruit(20), 5) == ""
-    assert branch.refusal(branch.fruit(16), 5) == ""
-    assert branch.refusal(branch.fruit(15), 5) == "fruit-pointer", "the window does not know it"
+    assert branch.rejection_reason(branch.fruit(20), 5) == ""
+    assert branch.rejection_reason(branch.fruit(16), 5) == ""
+    assert branch.rejection_reason(branch.fruit(15), 5) == "fruit-pointer", "the window does not know it"
     whole = branch.known.get
-    assert refusal(branch.fruit(15), 21, 5, whole, ()) == "fruit-stale"
-    assert refusal(branch.fruit(20), 20, 5, whole, ()) == "fruit-stale", "a block is not behind itself"
+    assert rejection_reason(branch.fruit(15), 21, 5, whole, ()) == "fruit-stale"
+    assert rejection_reason(branch.fruit(20), 20, 5, whole, ()) == "fruit-stale", "a block is not behind itself"
 
 
 def test_a_fruit_that_hangs_from_another_branch_is_refused() -> None:
     branch, other = Branch(6), Branch(3)
     side = header_on(other.tip, (MinerRecord(MINER, bytes(32), 77).encode(),))
     records = (MinerRecord(MINER, side.hash, 0).encode(),)
-    assert branch.refusal(Fruit.of(header_on(branch.tip, records), records), 5) == "fruit-pointer"
+    assert branch.rejection_reason(Fruit.of(header_on(branch.tip, records), records), 5) == "fruit-pointer"
 
 
 def test_an_orphaned_blocks_fruit_is_not_lost() -> None:
@@ -289,13 +289,13 @@ def test_an_orphaned_blocks_fruit_is_not_lost() -> None:
     records = (MinerRecord(MINER, branch.blocks[4].hash, 0).encode(),)
     orphan = header_on(branch.blocks[6], records)
     assert orphan.hash not in branch.known
-    assert branch.refusal(Fruit.of(orphan, records), 8) == ""
+    assert branch.rejection_reason(Fruit.of(orphan, records), 8) == ""
 
 
 def test_a_fruit_is_included_once() -> None:
     branch = Branch(8)
     fruit = branch.fruit(5)
-    assert branch.refusal(fruit, 8, fruit.hash) == "fruit-twice"
+    assert branch.rejection_reason(fruit, 8, fruit.hash) == "fruit-twice"
     with pytest.raises(InvalidBlock, match="fruit-twice"):
         check_fruits([fruit, fruit], 9, 8, branch.window(8).get, (), lambda fruit, pointer: True)
 
@@ -305,7 +305,7 @@ def test_an_inclusion_older_than_the_window_cannot_repeat() -> None:
     freshness, branch = 5, Branch(12)
     for at in range(8, 13):
         fruit = branch.fruit(at)
-        assert branch.refusal(fruit, freshness) == ""
+        assert branch.rejection_reason(fruit, freshness) == ""
         earliest = at + 1
         assert earliest >= branch.tip.number + 1 - (freshness - 1)
 
@@ -327,8 +327,8 @@ def test_a_miner_takes_what_expires_first_and_as_much_as_fits_in_any_order_of_ar
     branch = Branch(10)
     waiting = [branch.fruit(1 + counter % 10, counter) for counter in range(100)]
     lookup = branch.window(8).get
-    chosen = choose(waiting, 11, 8, lookup, {waiting[4].hash})
-    assert chosen == choose(waiting[::-1], 11, 8, lookup, {waiting[4].hash})
+    chosen = choose_fruits(waiting, 11, 8, lookup, {waiting[4].hash})
+    assert chosen == choose_fruits(waiting[::-1], 11, 8, lookup, {waiting[4].hash})
     numbers = [branch.known[fruit.pointer].number for fruit in chosen]
     assert len(chosen) == FRUITS_MAX
     assert numbers == sorted(numbers)
@@ -352,7 +352,7 @@ def test_fruits_hoarded_until_an_election_win_only_their_share_of_seats() -> Non
     branch = Branch(12)
     segment = [branch.fruit(place % 8, place) for place in range(1_000)]
     hoard = [branch.fruit(12, 10_000 + place) for place in range(8)]
-    block = choose([*segment[:16], *hoard], 13, 13, branch.window(13).get, ())
+    block = choose_fruits([*segment[:16], *hoard], 13, 13, branch.window(13).get, ())
     assert set(block[-8:]) == set(hoard), "fresh pointers come last"
     seats = [fruit in hoard for number in range(100) for fruit in elect([*segment, *hoard], 8, number)]
     assert len(seats) == 800

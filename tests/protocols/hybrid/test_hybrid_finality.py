@@ -35,7 +35,7 @@ def show(blocks: Iterable[Block], *hearers: Lone) -> None:
 def order(lone: Lone, block: Block) -> None:
     """The inner engine of the running day makes this block final."""
     assert lone.engine.run is not None
-    lone.engine.log.ordered(lone.engine.run.day, block.header)
+    lone.engine.log.on_ordered(lone.engine.run.day, block.header)
     lone.feed(Pending(lone.now))
 
 
@@ -223,7 +223,7 @@ def test_member_repeats_after_the_cut_what_it_signed_before() -> None:
     run = here.engine.run
     assert run is not None
     show(miner.mine(CUT), here)
-    here.engine.log.ordered(run.day, child_of(here, first).header)
+    here.engine.log.on_ordered(run.day, child_of(here, first).header)
     assert [word.entry.block_hash for word in said(tick(here), Signed)] == [first.hash]
     show(miner.mine(CLOSED - CUT), here)
     assert said(tick(here), Signed) == []

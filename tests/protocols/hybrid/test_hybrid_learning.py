@@ -26,7 +26,7 @@ def test_hybrid_keeps_bounded_memory_of_the_branches_that_it_learns() -> None:
         assert len(branch.headers) <= ANCESTORS_KEPT + BRANCH_BYTES_MAX // (64 * 1024)
         step = Block(replace(draft, number=number, parent_hash=step.hash), step.transactions)
     assert branch.work == 198
-    assert len(branch.noted) > 10
+    assert len(branch.dropped_span_ends) > 10
     for number in range(BRANCHES_MAX + 1):
         branches.add(bytes((number + 100,)) * 32, Block(draft), Branch(draft, work=1_000 if number else 1))
     assert len(branches) == BRANCHES_MAX
@@ -78,7 +78,7 @@ def test_hybrid_node_takes_no_branch_in_the_second_pass_that_it_has_not_weighed(
     other.mine(95)
     here.now = there.now = other.now = there.now
     effects = here.hear(IDS[1], SnailBlock(newest, ()))
-    while (branch := here.engine.snail._branches.get(IDS[1])) is None or not branch.marks:
+    while (branch := here.engine.snail._branches.get(IDS[1])) is None or not branch.expected_span_ends:
         (question,) = sent(effects, SnailQuestion)
         there.now = here.now = here.now + SECOND
         effects = here.hear(IDS[1], sent(there.hear(STRANGER, question), SnailBlocks)[0])

@@ -92,7 +92,7 @@ class Lone:
         for _ in range(blocks):
             self.now += SECOND
             self.engine.core.now = self.now
-            self.engine.snail.renew()
+            self.engine.snail.renew_candidate()
             self.engine.snail.feed(TimerFired(self.now, MINE))
             for effect in self.engine.core.take_effects():
                 if isinstance(effect, Seal):
@@ -147,7 +147,7 @@ def test_a_branch_without_enough_work_is_kept_nowhere_and_one_with_enough_is_tak
     here.now = max(here.now, there.now)
     answer(there, here, here.hear(IDS[1], SnailBlock(blocks[-1], ())))
     assert (len(snail.chain), len(snail._branches)) == (201, 0)
-    assert not any(block.hash in snail.chain._leaves for block in blocks)
+    assert not any(block.hash in snail.chain._tree_blocks for block in blocks)
     assert len(here.records) == len(Lone(before=here).records)
     heavier = there.mine(1)[-1]
     here.now = there.now
@@ -167,7 +167,7 @@ def test_hybrid_validates_headers_of_branch_outside_the_tree() -> None:
         (replace(second.header, timestamp=here.now // SECOND + 3_600), []),
     ):
         here.now += 2 * SECOND
-        here.engine.snail.ask(IDS[1], b"")
+        here.engine.snail.request_blocks(IDS[1], b"")
         here.engine.core.take_effects()
         reply = SnailBlocks((first, Block(false, second.transactions)), True, ())
         effects = here.hear(IDS[1], reply)
@@ -202,7 +202,7 @@ def test_hybrid_full_waiting_buffer_evicts_blocks_of_its_largest_users() -> None
     assert all(hold(peer, number) for peer in range(8) for number in range(1, 9))
     assert not hold(3, 9)
     assert all(hold(8, number) for number in range(1, 8))
-    assert log.waiting == HELD_MAX
+    assert log.held_count == HELD_MAX
     of_ninth = [held for held in log._held.values() if held.peer == bytes((8,)) * 32]
     assert len(of_ninth) == 7
     assert not hold(8, 8)
@@ -291,7 +291,7 @@ def test_hybrid_member_repeats_signature_under_its_original_election() -> None:
     day = here.engine.snail.chain.schedule().day
     assert (day.number, day.members) == (2, (IDS[1], IDS[0]))
     block = block_of(here, 2, 2)
-    here.engine.log.ordered(day, block.header)
+    here.engine.log.on_ordered(day, block.header)
     for rival in there.mine(2):
         here.hear(IDS[1], SnailBlock(rival, ()))
     elected = here.engine.snail.chain.schedule().day
@@ -354,7 +354,7 @@ def test_hybrid_member_restarted_after_unproven_end_resumes_its_day() -> None:
     here.mine(7)
     assert here.engine.run is not None
     end = block_of(here, 1, 2)
-    here.engine.log.ordered(here.engine.run.day, end.header)
+    here.engine.log.on_ordered(here.engine.run.day, end.header)
     here.feed(Received(here.now, STRANGER, Unproven(1)))
     assert here.chain.head.hash == end.hash
     again = Lone(before=here)
@@ -375,7 +375,7 @@ def test_hybrid_member_keeps_its_votes_when_a_day_reopens(monkeypatch: pytest.Mo
     said = engine.run.records()
     assert any(b"vote/" in key for key in said)
     for current in (following, first):
-        monkeypatch.setattr(engine, "_find_next", lambda current=current: current)
+        monkeypatch.setattr(engine, "_day_in_charge", lambda current=current: current)
         here.feed(Pending(here.now))
         assert engine.run.day is current
         assert said.items() <= here.records.items()
@@ -391,7 +391,7 @@ def test_hybrid_member_requests_missing_proof_from_sender_of_next_block() -> Non
         first.header, Draft(here.now // SECOND, mix_hash=first.header.mix_hash, nonce=nonce_of(1))
     )
     here.hear(IDS[3], logged(here, second))
-    assert here.engine.log.waiting == 1
+    assert here.engine.log.held_count == 1
 
     def tick() -> list[object]:
         here.now += SECOND
@@ -430,7 +430,7 @@ def test_hybrid_waiting_proof_expires_when_its_day_is_cut() -> None:
     draft = Draft(here.now // SECOND, mix_hash=first.header.mix_hash, nonce=nonce_of(1))
     second = here.chain.build(first.header, draft)
     assert here.engine.run is not None
-    here.engine.log.ordered(here.engine.run.day, second.header)
+    here.engine.log.on_ordered(here.engine.run.day, second.header)
     here.hear(IDS[3], logged(here, second))
     there.hear(IDS[3], logged(there, first))
     for block in there.mine(8):

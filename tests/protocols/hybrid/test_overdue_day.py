@@ -37,7 +37,7 @@ def test_day_ends_by_agreement_although_its_first_leader_never_proposes_the_end(
     world = Simulation(SimConfig(protocol="hybrid", nodes=4, parameters=values | {"inner": inner}, workload=load)).world
     world.run_until(SECOND // 2)
     liar: DayFrame = world.hosts[0].node.engine.run.frame
-    monkeypatch.setattr(liar, "due", lambda: None)
+    monkeypatch.setattr(liar, "stable_successor", lambda: None)
     snail: SnailChain = world.hosts[1].node.engine.snail.chain
     while (end := snail.schedule().end_of(1)) is None:
         world.run_until(world.kernel.now + SECOND)

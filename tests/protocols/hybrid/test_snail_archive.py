@@ -66,7 +66,7 @@ def flat(schedule: Schedule) -> list[object]:
 def answers(chain: SnailChain) -> list[object]:
     """Return what the chain answers about each block and day of the head's branch."""
     found: list[object] = [chain.locator()]
-    for block in chain.after((), b""):
+    for block in chain.blocks_after((), b""):
         depth = chain.head.number - block.number
         assert (chain.depth_of(block.hash), chain.canonical(block.number)) == (depth, block.header)
         found.append((block, chain.work(block.hash), chain.signatures_in(block.hash), flat(chain.schedule(depth))))
@@ -79,7 +79,7 @@ def answers(chain: SnailChain) -> list[object]:
         )
         assert elected is not None
         assert looked_up is not None
-        found.append((elected.seats, looked_up.snail_hash, end, end and chain.recorded(day, end.number)))
+        found.append((elected.seats, looked_up.snail_hash, end, end and chain.recorded_proof(day, end.number)))
     return found
 
 
@@ -240,7 +240,7 @@ def test_database_of_version_0_2_0_is_archived_at_the_first_start(tmp_path: Path
     written = {key: value for key, value in store.scan(Table.CONSENSUS) if key.startswith(RECORD)}
     assert problems(store) == []
     solo = Solo(store, 120)
-    assert {RECORD + block.hash: block.encoded for block in solo.snail.after((), b"")} == written
+    assert {RECORD + block.hash: block.encoded for block in solo.snail.blocks_after((), b"")} == written
     assert (solo.snail.head.number, solo.node.chain.finalized.number) == (120, 29)
     assert unarchived(dict(store.scan(Table.CONSENSUS))) == RECENT
     store.close()
@@ -299,11 +299,11 @@ def test_proof_of_an_old_day_is_found_without_reading_later_blocks() -> None:
     solo.mine(200)
     day = solo.snail.schedule().find(2)
     store.rows = 0
-    assert solo.snail.recorded(day, 2).entry.number == 2
+    assert solo.snail.recorded_proof(day, 2).entry.number == 2
     assert store.rows < 60
-    solo.snail._archive._leaves.clear()
-    assert solo.snail.recorded(day, 3) is None
-    assert solo.snail._archive._leaves == {}, "the day's blocks are read once"
+    solo.snail._archive._tree_blocks.clear()
+    assert solo.snail.recorded_proof(day, 3) is None
+    assert solo.snail._archive._tree_blocks == {}, "the day's blocks are read once"
 
 
 def test_recheck_of_a_held_block_reads_no_days_after_the_one_that_it_names(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -311,10 +311,10 @@ def test_recheck_of_a_held_block_reads_no_days_after_the_one_that_it_names(monke
     lone.mine(300)
     header = Header(parent_hash=STRANGER, number=10**6, timestamp=1, nonce=nonce_of(2))
     lone.hear(IDS[1], logged(lone, Block(header), day=2))
-    assert lone.engine.log.waiting == 1
+    assert lone.engine.log.held_count == 1
     read = Mock(wraps=lone.engine.snail.archive.get)
     monkeypatch.setattr(lone.engine.snail.archive, "get", read)
-    lone.engine.log.take(IDS[1], *lone.engine.log._held[header.hash][1:])
+    lone.engine.log.on_proved_block(IDS[1], *lone.engine.log._held[header.hash][1:])
     assert read.call_count <= 10
 
 

@@ -91,7 +91,7 @@ class Hiders:
         """Speak in the first round after the last that all honest replicas have spoken in."""
         world = self.world
         honest = {replica.number for replica in world.replicas}
-        graph = max((replica.engine for replica in world.replicas), key=lambda engine: engine.reached).graph
+        graph = max((replica.engine for replica in world.replicas), key=lambda engine: engine.quorum_round).graph
         below = max((round for round in graph.rounds if honest <= graph.authors(round).keys()), default=0)
         if below > max(1, self.last):
             self.last = below

@@ -40,7 +40,7 @@ def told(world: StoryWorld, vertex: Vertex, *places: int, teller: int = LIAR) ->
 def test_reference_to_unknown_author_stops_no_replica() -> None:
     """A replica asked the author if the peer that had shown the vertex had no vote."""
     world = world_with_liar(observers=1)
-    top = world[0].engine.reached
+    top = world[0].engine.quorum_round
     below = said(world, top)
     like = world[0].engine.graph.vertices[below[0].digest]
     lie = forge(world[LIAR].engine, top + 1, like, (Ref(top - 1, 10**9, bytes(32)), *below))
@@ -69,7 +69,7 @@ def test_hidden_chain_is_fetched_with_one_question() -> None:
     for number in range(4):
         world.submit(b"pay %d" % number)
         world.run_for(200)
-    top, liar = world[0].engine.reached, world[LIAR].engine
+    top, liar = world[0].engine.quorum_round, world[LIAR].engine
     like, chain = world[0].engine.graph.vertices[said(world, top)[0].digest], []
     for round in range(top - 10, top + 1):
         chain.append(forge(liar, round, like, (*said(world, round - 1), *map(liar._ref, chain[-1:]))))
@@ -87,7 +87,7 @@ def test_hidden_chain_is_fetched_with_one_question() -> None:
 def test_lost_answers_are_repeated_within_seconds_however_long_the_outage() -> None:
     """The time after which a replica hands out a vertex again doubled without limit: after an hour, another hour."""
     world = world_with_liar()
-    wanted = said(world, world[0].engine.reached)[0]
+    wanted = said(world, world[0].engine.quorum_round)[0]
     answers = []
     for second in range(0, 3_600, 4):
         world[0].sent.clear()
@@ -131,7 +131,7 @@ def test_chain_goes_on_after_more_absent_leaders_than_rounds_may_lack_seals(monk
         world.submit(b"pay %d" % number)
         world.run_until(lambda: world.included_everywhere(world.submitted), ms=10_000)
     assert world.included_everywhere(world.submitted)
-    assert world[0].engine.reached > world[0].engine.committee.seats
+    assert world[0].engine.quorum_round > world[0].engine.committee.seats
 
 
 def test_old_transaction_in_liars_vertices_makes_no_blocks() -> None:
@@ -140,15 +140,15 @@ def test_old_transaction_in_liars_vertices_makes_no_blocks() -> None:
     world.run_for(1_000)
     graph, liar = world[0].engine.graph, world[LIAR].engine
     old = next(vertex for vertex in graph.vertices.values() if vertex.block.transactions == (b"pay bob",))
-    height, begun, spoken = world[0].height, world[0].engine.reached, set()
+    height, begun, spoken = world[0].height, world[0].engine.quorum_round, set()
     for _ in range(200):
-        top = world[0].engine.reached
+        top = world[0].engine.quorum_round
         if top not in spoken:
             spoken.add(top)
             told(world, forge(liar, top + 1, old, said(world, top)), 0, 1, 2)
         world.run_for(10)
     assert world[0].height - height <= 2
-    assert world[0].engine.reached - begun < 10
+    assert world[0].engine.quorum_round - begun < 10
     # What can be executed still counts, though only the graph has it. MYS-39 would keep it out after this pause.
     world[1].engine.dates.admit_work = lambda round: True
     payments = [b"%d pays eve" % number for number in range(20)]
@@ -167,7 +167,7 @@ def test_replica_takes_few_vertices_that_only_their_author_refers_to() -> None:
     for payment in busy:
         world.submit(payment)
         world.run_for(200)
-    engine, liar, top = world[0].engine, world[LIAR].engine, world[0].engine.reached
+    engine, liar, top = world[0].engine, world[LIAR].engine, world[0].engine.quorum_round
     like, made = engine.graph.vertices[said(world, top)[0].digest], []
 
     def grow(round: int) -> Ref:

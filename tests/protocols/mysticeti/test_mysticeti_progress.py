@@ -37,7 +37,7 @@ def test_mysticeti_replica_that_receives_two_rounds_at_once_skips_neither() -> N
         world.run_for(300)
     assert world.included_everywhere(world.submitted)
     rounds = world[0].engine.graph.rounds
-    assert all(set(range(7)) == set(rounds[round]) for round in range(1, world[0].engine.reached))
+    assert all(set(range(7)) == set(rounds[round]) for round in range(1, world[0].engine.quorum_round))
 
 
 @pytest.mark.slow
@@ -49,7 +49,7 @@ def test_mysticeti_fetches_parents_of_honest_vertices_despite_fake_references() 
     world.submit(b"pay bob")
     world.run_for(300)
     liar, graph = world[3].engine, world[0].engine.graph
-    top = world[0].engine.reached - 1
+    top = world[0].engine.quorum_round - 1
 
     def said(round: int) -> tuple[Ref, ...]:
         return tuple(graph.authors(round)[author][0] for author in range(3))

@@ -15,7 +15,7 @@ from raclette.engine.events import Pending, Received
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.kit.evidence import check_evidence
 from raclette.protocols.mysticeti import engine
-from raclette.protocols.mysticeti.graph import SPARE
+from raclette.protocols.mysticeti.graph import SPARE_ROUNDS
 from raclette.protocols.mysticeti.messages import Ref, Vertex, Want
 from raclette.protocols.mysticeti.order import QUIET_MAX
 from raclette.protocols.records import BODY
@@ -82,7 +82,7 @@ def test_mysticeti_stopped_clock_causes_no_endless_rounds() -> None:
     busy(world, 2)
     world[0].skew = -10_000 * MILLISECOND
     busy(world, 2)
-    assert world[0].engine.reached < 100
+    assert world[0].engine.quorum_round < 100
     assert world.included_everywhere(world.submitted)
 
 
@@ -117,7 +117,7 @@ def test_mysticeti_reference_with_false_round_or_author_does_not_resolve() -> No
     world.drops = lambda sender, receiver, message: receiver.place == 3
     busy(world, 2)
     engine, liar = world[0].engine, world[3].engine
-    top = engine.reached
+    top = engine.quorum_round
     (supporter, *_) = engine.graph.authors(top)[0]
     parents = tuple(Ref(top, author, supporter.digest) for author in range(3))
     (true,) = (vertex for vertex in engine.graph.vertices.values() if vertex.claim.digest == supporter.digest)
@@ -248,8 +248,8 @@ def test_mysticeti_prunes_ordered_rounds() -> None:
     world = world_of(seed=9, depth=8)
     busy(world, 40)
     rounds = world[0].engine.graph.rounds
-    assert world[0].engine.reached > 2 * QUIET_MAX
-    assert min(rounds) > world[0].engine.graph.horizon - SPARE > 0
+    assert world[0].engine.quorum_round > 2 * QUIET_MAX
+    assert min(rounds) > world[0].engine.graph.horizon - SPARE_ROUNDS > 0
     assert world[0].engine.graph.horizon > 0
 
 
@@ -393,7 +393,7 @@ def test_mysticeti_liars_with_few_seats_cannot_set_block_time() -> None:
     world.drops = lambda sender, receiver, message: not sender.honest
     honest = world[0].engine
     world.submit(b"pay bob")
-    assert world.run_until(lambda: all(replica.engine.reached == 5 for replica in world.replicas), ms=1_000)
+    assert world.run_until(lambda: all(replica.engine.quorum_round == 5 for replica in world.replicas), ms=1_000)
 
     def said(round: int) -> tuple[Ref, ...]:
         return tuple(honest.graph.authors(round)[author][0] for author in range(3))
@@ -426,4 +426,4 @@ def test_mysticeti_replica_with_wiped_disk_does_not_equivocate_when_idle(seed: i
     world.run_for(10 * PATIENCE_MS)
     busy(world, 5, b"later")
     assert not world.accusations
-    assert 0 in world[1].engine.graph.authors(world[1].engine.reached)
+    assert 0 in world[1].engine.graph.authors(world[1].engine.quorum_round)

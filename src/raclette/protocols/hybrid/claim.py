@@ -14,7 +14,7 @@ from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.probabilities import by_lot
 
 # The accepted chance that a third of a committee is Byzantine, under the best mining strategy.
-CHANCE = 1e-3
+RISK_LIMIT = 1e-3
 
 
 def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
@@ -40,18 +40,18 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     seat_share = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
     # The binomial chance that the attacker wins more than the tolerated f = (seats - 1) // 3 seats.
     chance = by_lot(Fraction(seat_share), seats, (seats - 1) // 3 + 1)
-    if chance <= CHANCE:
+    if chance <= RISK_LIMIT:
         return ""
     return (
         f"Byzantine nodes have {100 * share:.4g}% of the hash power, so they may win a third of a committee of {seats} "
-        f"seats with probability {float(chance):.2g}, above the limit of {CHANCE:g}; give them less hash power, or "
+        f"seats with probability {float(chance):.2g}, above the limit of {RISK_LIMIT:g}; give them less hash power, or "
         "raise committee_size"
     )
 
 
 CLAIM = FaultTolerance(
     "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
-    f"the hash power so little that work elects a worse committee with probability {CHANCE:g} at most; no snail "
+    f"the hash power so little that work elects a worse committee with probability {RISK_LIMIT:g} at most; no snail "
     "block being reverted that is stable_depth deep; an honest miner recording each final block within patience "
     "snail blocks (Pass and Shi 2017, Hybrid Consensus)",
     _check,

@@ -76,15 +76,15 @@ class End(NamedTuple):
 
 
 class StoredLinks(NamedTuple):
-    """Archive keys of a `Past` (`name`) and of the two that it links to, and the function that loads one by key."""
+    """Archive keys of an `EndedDay` (`name`) and of the two that it links to, and a function that loads one by key."""
 
     name: bytes
     before: bytes
     jump: bytes
-    load: Callable[[bytes], "Past | None"]
+    load: Callable[[bytes], "EndedDay | None"]
 
 
-class Past:
+class EndedDay:
     """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983).
 
     All days from `same_since` to this one ended with the same log block.
@@ -92,7 +92,7 @@ class Past:
 
     __slots__ = ("_before", "_jump", "day", "end", "same_since", "stored")
 
-    def __init__(self, day: Day, end: End, before: "Past | None" = None) -> None:
+    def __init__(self, day: Day, end: End, before: "EndedDay | None" = None) -> None:
         self.day = day
         self.end = end
         self.same_since: int = day.number
@@ -110,12 +110,12 @@ class Past:
                 self._jump = far
 
     @property
-    def before(self) -> "Past | None":
+    def before(self) -> "EndedDay | None":
         """The day that ended before this one."""
         return self._before if self.stored is None else self.stored.load(self.stored.before)
 
     @property
-    def jump(self) -> "Past | None":
+    def jump(self) -> "EndedDay | None":
         """An earlier day, often far earlier."""
         return self._jump if self.stored is None else self.stored.load(self.stored.jump)
 
@@ -135,7 +135,7 @@ class Schedule(NamedTuple):
     entry_before: Entry | None  # the highest recorded entry of `before`
     complaints: frozenset[bytes]  # the members of `day` who have complained that it orders nothing
     since: int  # the snail height from which the length of `day` counts
-    past: Past | None  # the ended days, newest first
+    past: EndedDay | None  # the ended days, newest first
 
     def days(self) -> Iterator[Day]:
         """Yield all days, newest first."""
@@ -152,12 +152,12 @@ class Schedule(NamedTuple):
         for day in (self.day, self.before):
             if day is not None and day.number == number:
                 return day
-        past = self._past(number)
+        past = self._find_ended(number)
         return past.day if past is not None else None
 
     def end_of(self, number: int) -> End | None:
         """Return how a day ended, if it has."""
-        past = self._past(number)
+        past = self._find_ended(number)
         return past.end if past is not None else None
 
     def last_with_end_of(self, number: int) -> int:
@@ -171,7 +171,7 @@ class Schedule(NamedTuple):
             past = jump if jump is not None and jump.same_since > number else past.before
         return past.day.number if past is not None else number
 
-    def _past(self, number: int) -> Past | None:
+    def _find_ended(self, number: int) -> EndedDay | None:
         past = self.past
         while past is not None and past.day.number > number:
             jump = past.jump
@@ -185,7 +185,7 @@ class Schedule(NamedTuple):
         return self.entry_before if self.before is not None and day == self.before.number else None
 
 
-class Said(NamedTuple):
+class ScheduleRecords(NamedTuple):
     """Records of a snail block, with verified signatures: an entry, its signers, and (election, node) complaints."""
 
     entry: Entry | None = None
@@ -198,12 +198,12 @@ class Rules:
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
         """Read the rules from the parameters. `genesis_hash` is that of the log."""
-        # A committee has `length` seats. If `interval` is 0, a regular day also lasts at least that many snail blocks.
-        # A snail block that is `stable` deep is assumed never to be reverted. `patience` is the grace period, in snail
-        # blocks, before `cut` and again before `close`.
-        self.length = parameters.committee_size
+        # A committee has `committee_size` seats. If `interval` is 0, a regular day also lasts at least that many snail
+        # blocks. A snail block that is `stable_depth` deep is assumed never to be reverted. `patience` is the grace
+        # period, in snail blocks, before `cut_height` and again before `closing_height`.
+        self.committee_size = parameters.committee_size
         self.interval = parameters.election_interval
-        self.stable = parameters.stable_depth
+        self.stable_depth = parameters.stable_depth
         self.patience = parameters.patience
         self._genesis_hash = genesis_hash
         self._genesis_seats = parameters.node_ids
@@ -215,20 +215,22 @@ class Rules:
             0, first_day, before=None, entry=None, entry_before=None, complaints=frozenset(), since=0, past=None
         )
 
-    def cut(self, day: Day) -> int:
+    def cut_height(self, day: Day) -> int:
         """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
-        return day.elected + self.stable + self.patience
+        return day.elected + self.stable_depth + self.patience
 
-    def close(self, day: Day) -> int:
+    def closing_height(self, day: Day) -> int:
         """Return the snail height at which the day before `day` is closed by force (HYB-14)."""
-        return self.cut(day) + self.patience
+        return self.cut_height(day) + self.patience
 
-    def step(self, before: Schedule, snail_hash: bytes, said: Said, seats: Callable[[], tuple[bytes, ...]]) -> Schedule:
+    def step(
+        self, before: Schedule, snail_hash: bytes, records: ScheduleRecords, seats: Callable[[], tuple[bytes, ...]]
+    ) -> Schedule:
         """Return the schedule after the next block; `seats()` gives its election result. Raises InvalidBlock."""
         after = before._replace(number=before.number + 1)
-        after = self._record(after, said)
-        after = self._complain(after, said)
-        after = self._settle(after)
+        after = self._apply_entry(after, records)
+        after = self._apply_complaints(after, records)
+        after = self._end_previous_day(after)
         return self._elect(after, snail_hash, seats)
 
     def check_entry(self, schedule: Schedule, entry: Entry, signers: Iterable[bytes]) -> None:
@@ -262,7 +264,7 @@ class Rules:
 
     # --- parts of `step` ------------------------------------------------------------------------------------------
 
-    def _record(self, after: Schedule, records: Said) -> Schedule:
+    def _apply_entry(self, after: Schedule, records: ScheduleRecords) -> Schedule:
         entry = records.entry
         if entry is None:
             return after
@@ -271,27 +273,27 @@ class Rules:
             return after._replace(entry=entry)
         return after._replace(entry_before=entry)
 
-    def _complain(self, after: Schedule, records: Said) -> Schedule:
+    def _apply_complaints(self, after: Schedule, records: ScheduleRecords) -> Schedule:
         for election, node_id in records.complaints:
             self.check_complaint(after, election, node_id)
             after = after._replace(complaints=after.complaints | {node_id})
         return after
 
-    def _settle(self, after: Schedule) -> Schedule:
+    def _end_previous_day(self, after: Schedule) -> Schedule:
         """End the previous day if its last block is recorded, or by force once its deadline is reached (HYB-14)."""
         before, entry = after.before, after.entry_before
         if before is None:
             return after
         if entry is not None and entry.ends:
             end, since = End(before.number, entry.number, entry.block_hash, forced=False, at=after.number), after.since
-        elif after.number >= self.close(after.day):
+        elif after.number >= self.closing_height(after.day):
             number, block_hash = self._last_recorded(after)
             end = End(before.number, number, block_hash, forced=True, at=after.number)
             # The new committee cannot begin before this closing is stable, so its day's length counts from then.
-            since = after.number + self.stable
+            since = after.number + self.stable_depth
         else:
             return after
-        return after._replace(before=None, entry_before=None, since=since, past=Past(before, end, after.past))
+        return after._replace(before=None, entry_before=None, since=since, past=EndedDay(before, end, after.past))
 
     def _last_recorded(self, after: Schedule) -> tuple[int, bytes]:
         """Return number and hash of the last log block that the snail chain has recorded."""
@@ -301,21 +303,21 @@ class Rules:
             return after.past.end.number, after.past.end.block_hash
         return 0, self._genesis_hash
 
-    def _is_due(self, after: Schedule) -> bool:
+    def _is_election_due(self, after: Schedule) -> bool:
         """Return whether an election is due at this block."""
         if self.interval:
             # HYB-19: only the height decides. A node that could time the election could choose who gets the seats.
             return after.number % self.interval == 0 and after.number >= after.since
         deposed = after.day.weigh(after.complaints) >= after.day.threshold
-        return deposed or after.number - after.since >= self.length
+        return deposed or after.number - after.since >= self.committee_size
 
     def _elect(self, after: Schedule, snail_hash: bytes, seats: Callable[[], tuple[bytes, ...]]) -> Schedule:
         """Add a new day if an election is due and the chain has enough blocks or fruits for its seats (HYB-10)."""
-        if after.before is not None or not self._is_due(after):
+        if after.before is not None or not self._is_election_due(after):
             return after  # HYB-16: one hand-over at a time
         elected = seats()
         # A young chain may not fill all seats. Without a fixed interval, the current committee's size is enough.
-        if len(elected) < (self.length if self.interval else min(self.length, len(after.day.seats))):
+        if len(elected) < (self.committee_size if self.interval else min(self.committee_size, len(after.day.seats))):
             return after  # an attacker could easily capture so small a committee
         return Schedule(
             number=after.number,
@@ -348,4 +350,4 @@ def in_charge(schedule: Schedule, final: tuple[int, bytes], named_day: Day) -> D
         day = following
 
 
-__all__ = ["Day", "End", "Entry", "Past", "Rules", "Said", "Schedule", "StoredLinks", "in_charge"]
+__all__ = ["Day", "End", "EndedDay", "Entry", "Rules", "Schedule", "ScheduleRecords", "StoredLinks", "in_charge"]

@@ -53,7 +53,7 @@ CERTIFIED = b"certified"
 # Name prefix of the inner engines' timers.
 TIMER = "day/"
 # Snail blocks by which two honest nodes' heads may differ: the tolerance in checks of an election's depth.
-LAG = 1
+HEAD_LAG_BLOCKS = 1
 
 
 def day_of(header: Header) -> int:
@@ -66,24 +66,24 @@ def nonce_of(day: int) -> bytes:
     return day.to_bytes(DAY_BYTES, "big")
 
 
-def records_of(day: Day) -> bytes:
+def record_prefix(day: Day) -> bytes:
     """Return the key prefix of a day's records: its number and election."""
-    return prefix_of(day.number, day.snail_hash)
+    return record_prefix_for(day.number, day.snail_hash)
 
 
-def prefix_of(day: int, election: bytes) -> bytes:
+def record_prefix_for(day: int, election: bytes) -> bytes:
     """Return the key prefix, of `PREFIX_BYTES`, of the records of the day with this number and election."""
     return RECORD + nonce_of(day) + election[:ELECTION_BYTES]
 
 
-def marked(snail: SnailChain, header: Header) -> Day | None:
+def day_named_by(snail: SnailChain, header: Header) -> Day | None:
     """Return the day that `header` names for the next block; None if that election is unknown (HYB-31)."""
     return snail.elected_at(header.mix_hash if header.number else snail.genesis.hash)
 
 
-def orderer(snail: SnailChain, header: Header) -> Day | None:
+def ordering_day(snail: SnailChain, header: Header) -> Day | None:
     """Return the day that ordered `header`, on the branch of the election that it names; None if unknown (HYB-31)."""
-    named = marked(snail, header)
+    named = day_named_by(snail, header)
     return named if named is None or named.number == day_of(header) else snail.elected_before(named)
 
 
@@ -93,7 +93,7 @@ class DayView:
     def __init__(self, run: "DayRun", chain: ChainView) -> None:
         self._run = run
         self._chain = chain
-        self.chain_id = _domain(chain.chain_id, run.day)
+        self.chain_id = _signing_domain(chain.chain_id, run.day)
         # (hash, certificate) of the inner engine's last final block. The chain stores only the log's own proofs.
         self._certified: tuple[bytes, bytes] = (b"", b"")
 
@@ -169,26 +169,26 @@ class DayFrame:
         self._day = day
         self._base = base
         self._snail = snail
-        self._stable = stable_depth
+        self._stable_depth = stable_depth
         self._nonce = nonce_of(day.number)
 
     def has_ended(self, parent: Header) -> bool:
         """Return whether `parent` or an ancestor ends this day."""
         return parent.hash != self._base.hash and parent.mix_hash != self._day.snail_hash
 
-    def due(self) -> Day | None:
+    def stable_successor(self) -> Day | None:
         """Return the next day if its election is stable here (HYB-32)."""
         next_day = self._snail.schedule().find(self._day.number + 1)
         if next_day is None:
             return None
         depth = self._snail.depth_of(next_day.snail_hash)
-        return next_day if depth is not None and depth >= self._stable else None
+        return next_day if depth is not None and depth >= self._stable_depth else None
 
     def mark(self, parent: Header, now: int) -> Mark:
         """Return the next block's mark: this day's election, or the next once it is stable (HYB-31, HYB-32)."""
         if self.has_ended(parent):
             return Mark(parent.mix_hash, self._nonce)
-        next_day = self.due()
+        next_day = self.stable_successor()
         return Mark((next_day or self._day).snail_hash, self._nonce)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
@@ -202,14 +202,16 @@ class DayFrame:
             if header.mix_hash != parent.mix_hash:
                 raise InvalidHeader("header-mark", "the day has ended with another mark")
         elif header.mix_hash != self._day.snail_hash:
-            check_handover(self._snail, self._day, header.mix_hash, self._stable - LAG)
+            check_handover(self._snail, self._day, header.mix_hash, self._stable_depth - HEAD_LAG_BLOCKS)
         elif self._is_overdue():
             raise NotYet("header-mark", f"day {self._day.number} is overdue, and block {header.number} does not end it")
 
     def _is_overdue(self) -> bool:
         """Return whether the next election is stable even at a proposer that lags (HYB-32)."""
-        next_day = self.due()
-        return next_day is not None and self._snail.head.number - next_day.elected > self._stable + LAG
+        next_day = self.stable_successor()
+        return (
+            next_day is not None and self._snail.head.number - next_day.elected > self._stable_depth + HEAD_LAG_BLOCKS
+        )
 
     def worth(self, block: Block) -> bool:
         """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
@@ -218,7 +220,7 @@ class DayFrame:
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a block is needed to end the day, even without transactions (HYB-32)."""
-        return not self.has_ended(parent) and self.due() is not None
+        return not self.has_ended(parent) and self.stable_successor() is not None
 
 
 def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
@@ -303,7 +305,7 @@ class DayRun:
         return name[len(self._timer_prefix) :] if name.startswith(self._timer_prefix) else None
 
     def _key(self, key: bytes) -> bytes:
-        return records_of(self.day) + key
+        return record_prefix(self.day) + key
 
     def _translate_effect(self, effect: Effect) -> None:
         core = self._core
@@ -343,7 +345,7 @@ class DayRun:
         self._decided(header)
 
 
-def _domain(chain_id: int, day: Day) -> int:
+def _signing_domain(chain_id: int, day: Day) -> int:
     """Return the day's 63-bit signing domain, so that signatures cannot be replayed on another day (HYB-30)."""
     preimage = b"raclette/hybrid/day" + chain_id.to_bytes(8, "big") + nonce_of(day.number) + day.snail_hash
     return int.from_bytes(blake2b(preimage, digest_size=8).digest(), "big") >> 1

@@ -23,7 +23,17 @@ ANCESTORS_KEPT = 64
 class Branch:
     """One peer's staged blocks, in order. `tip` is the last one, and `work` the total work from genesis to `tip`."""
 
-    __slots__ = ("blocks", "bytes", "fork", "fork_work", "headers", "marks", "noted", "tip", "work")
+    __slots__ = (
+        "blocks",
+        "bytes",
+        "dropped_span_ends",
+        "expected_span_ends",
+        "fork",
+        "fork_work",
+        "headers",
+        "tip",
+        "work",
+    )
 
     def __init__(self, fork: Header, work: int) -> None:
         """Start at the tree's block `fork`, which has this cumulative `work`."""
@@ -34,9 +44,9 @@ class Branch:
         self.headers: dict[bytes, Header] = {}
         self.bytes = 0
         # First pass: the last hash of each dropped span, oldest first.
-        self.noted: list[bytes] = []
+        self.dropped_span_ends: list[bytes] = []
         # Second pass: the last hash of each span still to come, the next one last. Empty in the first pass.
-        self.marks: list[bytes] = []
+        self.expected_span_ends: list[bytes] = []
 
     def add(self, block: Block) -> None:
         """Append the next block. Drops a full span, unless it ends as the second pass expects."""
@@ -44,11 +54,11 @@ class Branch:
         self.tip = self.headers[block.hash] = block.header
         self.work += block.header.difficulty
         self.bytes += block_bytes(block)
-        # `marks[-1:]` holds the expected end of this span in the second pass, and nothing in the first.
-        if self.bytes > BRANCH_BYTES_MAX and block.hash not in self.marks[-1:]:
+        # `expected_span_ends[-1:]` holds the expected end of this span in the second pass, and nothing in the first.
+        if self.bytes > BRANCH_BYTES_MAX and block.hash not in self.expected_span_ends[-1:]:
             # If this was a second pass, the peer has changed its branch, and a new first pass begins.
-            self.marks.clear()
-            self.noted.append(block.hash)
+            self.expected_span_ends.clear()
+            self.dropped_span_ends.append(block.hash)
             self._drop_blocks()
 
     def take(self, work: int) -> list[Block] | None:
@@ -57,16 +67,16 @@ class Branch:
         The list is empty until the branch is heavier or, in the second pass, a span is complete. Returns None if it is
         heavier but spans were dropped: the second pass then begins, with `tip` back at the fork.
         """
-        if self.marks:
-            if self.marks[-1] != self.tip.hash:
+        if self.expected_span_ends:
+            if self.expected_span_ends[-1] != self.tip.hash:
                 return []
-            self.marks.pop()
+            self.expected_span_ends.pop()
         elif self.work <= work:
             return []
-        elif self.noted:
+        elif self.dropped_span_ends:
             # Begin the second pass. `fromkeys` removes the duplicate if the tip also ended the last dropped span.
-            self.marks = list(dict.fromkeys([self.tip.hash, *reversed(self.noted)]))
-            self.noted = []
+            self.expected_span_ends = list(dict.fromkeys([self.tip.hash, *reversed(self.dropped_span_ends)]))
+            self.dropped_span_ends = []
             self._drop_blocks()
             self.tip, self.work = self.fork, self.fork_work
             return None

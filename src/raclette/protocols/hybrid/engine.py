@@ -36,7 +36,7 @@ from raclette.protocols.hybrid import day, log, snail
 from raclette.protocols.hybrid.codec import Codec, Running
 from raclette.protocols.hybrid.committee_schedule import Day, Rules
 from raclette.protocols.hybrid.core import Core
-from raclette.protocols.hybrid.day import DayRun, day_of, marked, nonce_of, records_of
+from raclette.protocols.hybrid.day import DayRun, day_named_by, day_of, nonce_of, record_prefix
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.messages import (
@@ -75,14 +75,18 @@ class HybridEngine(DecidingEngine):
         self.log = Log(self.core, rules)
         self.snail = Snail(self.core, rules, seal, self.log.proof_for)
         # `Log` and `Snail` need each other, so the log gets its references after both exist.
-        self.log.snail, self.log.news, self.log.has_grown = self.snail.chain, self.snail.renew, self.snail.has_grown
+        self.log.snail, self.log.on_new_proof, self.log.has_grown = (
+            self.snail.chain,
+            self.snail.renew_candidate,
+            self.snail.has_grown,
+        )
         seats = max(parameters.committee_size, len(parameters.node_ids))
         self.codec = Codec(setup.chain.chain_id, seats, self._running)
         super().__init__(self.codec)
         self.run: DayRun | None = None
         # The last day known to be in charge.
         self.day: Day = self.snail.chain.schedule().day
-        # Cached result of `_find_next`, and the state of both chains for which it is valid.
+        # Cached result of `_day_in_charge`, and the state of both chains for which it is valid.
         self._next_day: Day | None = None
         self._next_day_key: tuple[object, ...] = ()
         # The persisted records, without the archive of old snail blocks, which is read on demand. After `_start` this
@@ -122,25 +126,27 @@ class HybridEngine(DecidingEngine):
                 self._on_timer(name)
             case BlockReceived(_, peer, block, certificate):
                 if certificate:
-                    self.log.show(peer, block, certificate)  # checks the proof, and finalises the block if it can
+                    self.log.on_certified_block(
+                        peer, block, certificate
+                    )  # checks the proof, and finalises the block if it can
                 else:
                     # A descendant's proof may finalise the block, or the inner engine may have requested it.
-                    self.log.show_unproved(block)
+                    self.log.on_unproved_block(block)
                     self._feed_inner(event)
             case Sealed(_, header):  # This node's miner has found a nonce.
-                self.snail.sealed(header)
+                self.snail.on_sealed(header)
             case Pending():  # Transactions are waiting.
                 self._feed_inner(event)
             case Started():
                 self._start()
             case _:
                 pass  # Only `Gathered` (batched votes) remains, which this engine does not ask the node for.
-        self._settle(tip)
+        self._recheck_until_stable(tip)
         self.snail.archive_old()
         return self.core.take_effects()
 
     def _start(self) -> None:
-        """Restore the snail chain, then the log; `_settle` then starts the inner engine (HYB-51)."""
+        """Restore the snail chain, then the log; `_recheck_until_stable` then starts the inner engine (HYB-51)."""
         records = self._records
         self._records = {key: value for key, value in records.items() if key.startswith(day.RECORD)}
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
@@ -156,7 +162,7 @@ class HybridEngine(DecidingEngine):
             if message.inner is not None and run is not None and run.day.snail_hash == message.election:
                 run.feed(Received(event.now, peer, message.inner))
             elif self._is_sender_ahead(message):
-                self.snail.ask(peer, target=b"")  # for all blocks up to its head
+                self.snail.request_blocks(peer, target=b"")  # for all blocks up to its head
             return
         handler = self._handlers.get(type(message))
         if handler is not None:
@@ -194,10 +200,10 @@ class HybridEngine(DecidingEngine):
 
     # --- changes of day, and periodic work ------------------------------------------------------------------------
 
-    def _settle(self, tip: bytes) -> None:
+    def _recheck_until_stable(self, tip: bytes) -> None:
         """Recheck the log and switch days until neither chain moves. `tip` is the tip's hash before the event."""
         while True:
-            snail_moved, self.snail.moved = self.snail.moved, False
+            snail_moved, self.snail.head_moved = self.snail.head_moved, False
             log_moved, tip = self.log.tip.hash != tip, self.log.tip.hash
             if snail_moved or log_moved:
                 self.log.recheck()
@@ -206,12 +212,12 @@ class HybridEngine(DecidingEngine):
                 # Wake the inner engine. It may now be able to propose or accept the day's end (HYB-32), or the log may
                 # have overtaken it (HYB-36).
                 self._feed_inner(Pending(self.core.now))
-            if not (self.snail.moved or self.log.tip.hash != tip):
+            if not (self.snail.head_moved or self.log.tip.hash != tip):
                 return
 
     def _change_day(self) -> bool:
         """Run the inner engine of the day in charge if this node has a seat; return whether one started (HYB-34)."""
-        current = self._find_next()
+        current = self._day_in_charge()
         if current is None:
             return False
         self.day = current
@@ -231,13 +237,13 @@ class HybridEngine(DecidingEngine):
             self._base_of_day(current),
             self.snail.chain,
             self._tip,
-            partial(self.log.ordered, current),
+            partial(self.log.on_ordered, current),
             self._take_records(current),
         )
         self.run.start()
         return True
 
-    def _find_next(self) -> Day | None:
+    def _day_in_charge(self) -> Day | None:
         """Return the day that orders the next block, cached until the snail chain or the log changes."""
         snail, log = self.snail.chain, self.log
         cache_key = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)  # `added` counts new snail blocks
@@ -262,7 +268,7 @@ class HybridEngine(DecidingEngine):
 
         A day closed by force may return on another snail branch; without its records a member would equivocate.
         """
-        first_needed = marked(self.snail.chain, self.log.final)
+        first_needed = day_named_by(self.snail.chain, self.log.final)
         if first_needed is not None:
             # Keys sort by day, since the day's number follows the prefix in big-endian form.
             for key in [key for key in self._records if key < day.RECORD + nonce_of(first_needed.number)]:
@@ -272,7 +278,7 @@ class HybridEngine(DecidingEngine):
     def _take_records(self, current: Day) -> dict[bytes, bytes]:
         """Remove and return this day's records from before a restart or pause (HYB-51)."""
         self._forget_days()
-        prefix = records_of(current)
+        prefix = record_prefix(current)
         keys = [key for key in self._records if key.startswith(prefix)]
         return {key[len(prefix) :]: self._records.pop(key) for key in keys}
 
@@ -280,7 +286,7 @@ class HybridEngine(DecidingEngine):
         """Retransmit what may have been lost (HYB-26), and complain about a stall (HYB-12)."""
         run, tip = self.run, self.log.tip.number
         if tip > self.log.final.number and self.core.setup.active:
-            self.log.repeat()
+            self.log.resend_signatures()
         self.log.ask_again()  # repeats our requests for missing blocks and proofs
         self._prune_snail_chain()
         stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
@@ -411,11 +417,11 @@ class HybridEngine(DecidingEngine):
             "final": self.log.final.number,
             "tip": self.log.tip.number,
             "snail": {"number": self.snail.chain.head.number, "hash": "0x" + self.snail.chain.head.hash.hex()},
-            "snail_reorganised": self.snail.deepest,
+            "snail_reorganised": self.snail.deepest_reorg,
             "current": self.log.is_current,
             "forked": self.log.is_forked,
             "complaints": len(schedule.complaints),
-            "held": self.log.waiting,
+            "held": self.log.held_count,
             "abandoned": self.log.abandoned,
             "conflicts": self.log.conflicts,
             "leader": inner.get("leader", ""),

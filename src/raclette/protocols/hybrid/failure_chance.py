@@ -21,7 +21,7 @@ YEAR_S = 365 * 86_400
 DELAY_S = 0.1
 # A miner may back-date a block to just after the median of the last eleven timestamps (NAK-16). That is about this many
 # block intervals before the block was found.
-BACK_DATED = 6
+BACK_DATED_INTERVALS = 6
 # HYB-44: factor by which an attacker raises its share of the seats if easy and hard fruits have the same chance.
 EQUAL_LOTS_GAIN = 1.12
 # HYB-26: a proof that Byzantine members do not announce is published within so many `timeout_ms`.
@@ -53,7 +53,10 @@ def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> 
     gain = EQUAL_LOTS_GAIN if parameters.fruits and parameters.fruit_lots == "equal" else 1
     # `captured` is the chance that this share wins a third of the seats in one election.
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
-    stability, record = _stability(parameters, share, unheard_s=0), _record(parameters, share, unheard_s=2 * delay_s)
+    stability, record = (
+        _reorg_chance(parameters, share, unheard_s=0),
+        _unrecorded_chance(parameters, share, unheard_s=2 * delay_s),
+    )
     return FailureChances(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
 
 
@@ -66,7 +69,9 @@ def total_per_year(share: float, **chosen: Any) -> float:
 def per_partition(parameters: Parameters, share: float, lasting_s: float, delay_s: float = DELAY_S) -> float:
     """Return an upper bound on the chance that one partition forks the log, for the worst split and timing."""
     share = _effective_share(parameters, share, delay_s)
-    return min(1, _stability(parameters, share, lasting_s) + _record(parameters, share, lasting_s + 2 * delay_s))
+    return min(
+        1, _reorg_chance(parameters, share, lasting_s) + _unrecorded_chance(parameters, share, lasting_s + 2 * delay_s)
+    )
 
 
 def pause(parameters: Parameters, share: float) -> float:
@@ -77,7 +82,7 @@ def pause(parameters: Parameters, share: float) -> float:
     patience = parameters.patience
     # `poisson(mean, n)` gives the chances of 0 to n - 1 blocks. A back-dated block shortens the window.
     withheld = sum(poisson((1 - share) * 3 * patience, patience))
-    back_dated = sum(poisson((1 - share) * max(0, 3 * patience - BACK_DATED), patience))
+    back_dated = sum(poisson((1 - share) * max(0, 3 * patience - BACK_DATED_INTERVALS), patience))
     # The attacker mines at most share / (1 - share) of the chain's blocks, and can back-date only those.
     return withheld + min(1, share / (1 - share)) * (back_dated - withheld)
 
@@ -93,7 +98,7 @@ def _doublings(parameters: Parameters, seconds: float) -> float:
     return 0 if parameters.difficulty_rule == "fixed" else max(-64, min(64, seconds / parameters.half_life_s))
 
 
-def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
+def _reorg_chance(parameters: Parameters, share: float, unheard_s: float) -> float:
     """Return the chance of replacing a given stable block; back-dating lets the attacker need fewer, harder blocks.
 
     `unheard_s` is the time in which honest blocks do not help, as in a partition.
@@ -102,17 +107,17 @@ def _stability(parameters: Parameters, share: float, unheard_s: float) -> float:
 
     def work(number: int) -> float:
         """Return the work of the attacker's block `number` (from 0), relative to an honest block."""
-        return 2 ** _doublings(parameters, max(number, BACK_DATED) * interval)
+        return 2 ** _doublings(parameters, max(number, BACK_DATED_INTERVALS) * interval)
 
     # The chance that a secretly mined branch outweighs at least `replaced` honest blocks.
     return by_private_branch(share, work, replaced=parameters.stable_depth, unheard=unheard_s / interval)
 
 
-def _record(parameters: Parameters, share: float, unheard_s: float) -> float:
+def _unrecorded_chance(parameters: Parameters, share: float, unheard_s: float) -> float:
     """Return the chance that no snail block from a day's cut to its closing records its last final log block.
 
     Honest miners lack the proof for `unheard_s` after it is published. The attacker dates its blocks ahead, to make
-    them cheap. Branches that fork deeper than `stable_depth` are counted by `_stability`.
+    them cheap. Branches that fork deeper than `stable_depth` are counted by `_reorg_chance`.
     """
     interval = parameters.block_interval_s
     # The least work of an attacker's block, relative to an honest one.

@@ -17,9 +17,9 @@ from raclette.protocols.hybrid.fruits import (
     FruitSeal,
     ancestors,
     check_fruits,
-    choose,
+    choose_fruits,
     fruit_target,
-    refusal,
+    rejection_reason,
 )
 
 # Most fruits in a miner's pool (held by `snail`), about a kilobyte each; beyond this the oldest are dropped. Included
@@ -84,14 +84,14 @@ class FruitRules:
         included, number = self._included(window, fruits_of), parent.number + 1
         for key in [key for key, fruit in waiting.items() if self._is_expired(fruit, number, lookup)]:
             del waiting[key]
-        return choose(waiting.values(), number, self.freshness, window.get, included)
+        return choose_fruits(waiting.values(), number, self.freshness, window.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
         """Return whether to keep and relay a fruit: its work is valid and the next block could include it (HYB-43)."""
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
-        return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
+        return not rejection_reason(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
     def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
         """Return whether the pointer is unknown, or more than twice `freshness` blocks below height `number`.

@@ -26,7 +26,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.blocks import import_block
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Rules, Schedule, in_charge
 from raclette.protocols.hybrid.core import Core
-from raclette.protocols.hybrid.day import LAG, check_handover, day_of, marked, orderer
+from raclette.protocols.hybrid.day import HEAD_LAG_BLOCKS, check_handover, day_named_by, day_of, ordering_day
 from raclette.protocols.hybrid.evidence import encode_evidence
 from raclette.protocols.hybrid.messages import Logged, Signed, Unproven, entry_digest
 from raclette.protocols.hybrid.pending_blocks import HELD_MAX as HELD_MAX
@@ -43,9 +43,9 @@ RECORD_SIGNED = b"signed/"
 AHEAD_MAX = 64
 # If the last `patience` snail blocks took more than this many times their target time, most miners are presumably on a
 # branch that this node does not see. (`patience` is a day's grace period for handing over, in snail blocks.)
-SLOW = 3
+SLOWDOWN_LIMIT = 3
 # Rejections for which no peer is accused: an honest one causes them if it has not learned that the day is over.
-OVERTAKEN = frozenset(("entry-day", "entry-late"))
+BLAMELESS_REASONS = frozenset(("entry-day", "entry-late"))
 
 
 class Log:
@@ -60,7 +60,7 @@ class Log:
         # The highest proofs of the last two days, for the snail chain to record.
         self._proofs = Proofs()
         # number -> proof of a block that we have ordered, above one whose proof we lack.
-        self._ready: dict[int, Proof] = {}
+        self._queued_proofs: dict[int, Proof] = {}
         # Block number -> signer -> its signed entry; only above the final block.
         self._signed: dict[int, dict[bytes, Signed]] = {}
         self._held = HeldBlocks()
@@ -69,41 +69,41 @@ class Log:
         # Hash -> number of the blocks that are persisted under `RECORD`.
         self._persisted: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
-        self._own: set[bytes] = set()
+        self._own_signed_hashes: set[bytes] = set()
         # Number of the final block at the last tick, and ticks without progress; -1 before the first tick.
         self._final_at_tick = self._stalled_ticks = -1
         # Number of the last block whose proof was asked for.
-        self._requested = 0
+        self._requested_height = 0
         # Counts of blocks that the inner engine ordered in conflict with ours, and of blocks that we abandoned.
         self.conflicts = self.abandoned = 0
         # Set by the engine once there is a snail chain.
         self.snail: SnailChain
-        self.news: Callable[[], None]  # tells the miner that there may be a new proof to record
+        self.on_new_proof: Callable[[], None]  # tells the miner that there may be a new proof to record
         # HYB-18: tells whether a newly mined snail block has arrived since the restart. Until then nothing is signed.
         self.has_grown: Callable[[], bool]
 
     # --- days and committees --------------------------------------------------------------------------------------
 
     @property
-    def _schedule(self) -> Schedule:
+    def _stable_schedule(self) -> Schedule:
         """The stable committee schedule: the elected days, their recorded entries and their ends.
 
-        It is read `LAG` (one) block short of the stable depth, since other nodes may be that far ahead of us.
-        `self.snail.schedule()`, in contrast, is the schedule at the head, which may still be reverted.
+        It is read `HEAD_LAG_BLOCKS` (one) block short of the stable depth, since other nodes may be that far ahead of
+        us. `self.snail.schedule()`, in contrast, is the schedule at the head, which may still be reverted.
         """
-        return self.snail.schedule(self._core.parameters.stable_depth - LAG)
+        return self.snail.schedule(self._core.parameters.stable_depth - HEAD_LAG_BLOCKS)
 
     def next_day(self, parent: Header) -> Day | None:
         """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
-        day = marked(self.snail, parent)
+        day = day_named_by(self.snail, parent)
         if day is None:
             return None
         depth = self.snail.depth_of(day.snail_hash)  # None if the election is on a side branch
         # The first day needs no depth: its committee is fixed in genesis.
-        if depth is None or (day.number > 1 and depth < self._core.parameters.stable_depth - LAG):
+        if depth is None or (day.number > 1 and depth < self._core.parameters.stable_depth - HEAD_LAG_BLOCKS):
             return None
         # `in_charge` moves on to a later day if this one was closed at `parent`.
-        return in_charge(self._schedule, (parent.number, parent.hash), day)
+        return in_charge(self._stable_schedule, (parent.number, parent.hash), day)
 
     @property
     def is_current(self) -> bool:
@@ -114,7 +114,7 @@ class Log:
         parameters = self._core.parameters
         window_start = self.snail.canonical(max(0, self.snail.head.number - parameters.patience))
         age_ns = self._core.clock - (window_start or self.snail.genesis).timestamp * SECOND
-        return age_ns <= SLOW * parameters.patience * parameters.block_interval_s * SECOND
+        return age_ns <= SLOWDOWN_LIMIT * parameters.patience * parameters.block_interval_s * SECOND
 
     def may_sign(self, day: Day) -> bool:
         """Return whether a member of this day may still order blocks (HYB-15, HYB-18)."""
@@ -124,14 +124,14 @@ class Log:
         """Return whether a day is past its cut and its end is not stable yet, so it may not sign (HYB-15)."""
         schedule = self.snail.schedule()
         following = schedule.find(day.number + 1)
-        is_late = following is not None and schedule.number >= self._rules.cut(following)
-        return is_late and self._schedule.end_of(day.number) is None
+        is_late = following is not None and schedule.number >= self._rules.cut_height(following)
+        return is_late and self._stable_schedule.end_of(day.number) is None
 
     def _check_proved(self, header: Header, parent: Header, proof: Proof) -> None:
         """Check that the proved block is the log's next (HYB-24). Raises NotYet, InvalidHeader."""
         entry = proof.entry
         day = self.next_day(parent)
-        if not self._is_about(header, entry):
+        if not self._matches_entry(header, entry):
             raise InvalidHeader("entry-block", f"it is not about block {header.number}")
         # The entry may be valid: the days in between may have ended without this node learning of it.
         if day is None or entry.day > day.number:
@@ -144,7 +144,7 @@ class Log:
             raise InvalidHeader("entry-end", f"block {header.number}")
         if entry.ends:
             # The named snail block must elect the next day, and be stable.
-            check_handover(self.snail, day, header.mix_hash, self._core.parameters.stable_depth - LAG)
+            check_handover(self.snail, day, header.mix_hash, self._core.parameters.stable_depth - HEAD_LAG_BLOCKS)
         self._check_signers(day, proof)
         self._check_in_time(day, entry)
 
@@ -163,7 +163,7 @@ class Log:
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
         """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
-        end = self._schedule.end_of(day.number)
+        end = self._stable_schedule.end_of(day.number)
         if end is not None:
             if entry.number > end.number or (entry.number == end.number and entry.block_hash != end.block_hash):
                 raise InvalidHeader("entry-late", f"day {day.number} ended with block {end.number}")
@@ -171,16 +171,16 @@ class Log:
             raise NotYet("entry-age", f"whether day {day.number} is over is not known here")
         elif self.is_cut(day):
             # A record in a shallower snail block may still be replaced, and the day closed without it.
-            record = self._schedule.record_of(day.number)
+            record = self._stable_schedule.record_of(day.number)
             if record is None or record.number < entry.number:
                 raise NotYet("entry-late", f"block {entry.number} of day {day.number} is not recorded")
 
     # --- ordering -------------------------------------------------------------------------------------------------
 
-    def ordered(self, day: Day, header: Header) -> None:
+    def on_ordered(self, day: Day, header: Header) -> None:
         """Adopt and sign the log blocks up to `header`, which the inner engine finalised (HYB-21)."""
-        end = self._schedule.end_of(day.number)
-        for ordered in self._path(day, header):
+        end = self._stable_schedule.end_of(day.number)
+        for ordered in self._new_log_headers(day, header):
             if not self.may_sign(day) or (end is not None and ordered.number > end.number):
                 return
             block = self._core.chain.block(ordered.hash)
@@ -191,7 +191,7 @@ class Log:
             if self.has_grown():
                 self._sign(day.entry(ordered.number, ordered.hash, ends=ordered.mix_hash != day.snail_hash))
 
-    def _path(self, day: Day, header: Header) -> list[Header]:
+    def _new_log_headers(self, day: Day, header: Header) -> list[Header]:
         """Return the headers after the tip up to `header`, but not beyond the day's end (HYB-33)."""
         # If the tip has ended this day, later blocks of its inner engine are not part of the log.
         if day_of(self.tip) == day.number and self.tip.mix_hash != day.snail_hash:
@@ -221,8 +221,8 @@ class Log:
         self._core.emit(Persist(RECORD + block.hash, block.encoded))
 
     def _sign(self, entry: Entry) -> None:
-        if entry.block_hash not in self._own:
-            self._own.add(entry.block_hash)
+        if entry.block_hash not in self._own_signed_hashes:
+            self._own_signed_hashes.add(entry.block_hash)
             self._core.emit(Persist(RECORD_SIGNED + entry.block_hash, b"\x01"))
         claim = self._core.sign(entry_digest(self._core.chain.chain_id, entry))
         signed = Signed(entry, claim)
@@ -232,7 +232,7 @@ class Log:
     def restore(self, blocks: list[Block], own: set[bytes]) -> None:
         """Restore the ordered, unfinalised blocks and the latest proofs. `own` are the hashes that this node signed."""
         self._restore_proofs()
-        self._own = own
+        self._own_signed_hashes = own
         # Of two blocks with one number, prefer the later day's: the other was abandoned when its day closed (HYB-28).
         for block in sorted(blocks, key=lambda block: (block.number, -day_of(block.header), block.hash)):
             self._persisted[block.hash] = block.number
@@ -247,27 +247,27 @@ class Log:
                 self._proofs[day_of(header)] = decode_proof(certificate)
             header = self._core.chain.header(header.parent_hash)
 
-    def repeat(self) -> bool:
+    def resend_signatures(self) -> bool:
         """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
         for number in range(self.final.number + 1, self.tip.number + 1):
             # The header may be gone: a signature earlier in this loop can have finalised several blocks.
             header = self._ordered.get(number)
-            day = orderer(self.snail, header) if header is not None else None
+            day = ordering_day(self.snail, header) if header is not None else None
             if header is None or day is None:
                 continue
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
             own_signed = self._signed.get(number, {}).get(self._core.me)
             has_ended = self.snail.schedule().end_of(day.number) is not None
             # After the cut, sign again only what this node had signed before it.
-            if self.has_grown() and (self.may_sign(day) or (header.hash in self._own and not has_ended)):
+            if self.has_grown() and (self.may_sign(day) or (header.hash in self._own_signed_hashes and not has_ended)):
                 self._sign(entry)
             elif own_signed is not None and own_signed.entry == entry and not has_ended:
                 # An entry signed before the cut can still be recorded if it reaches the miners.
                 self._core.emit(Broadcast(own_signed))
         if self.tip.number == self.final.number:
             return False
-        self._requested = self.final.number + 1
-        self._core.emit(Broadcast(Unproven(self._requested)))
+        self._requested_height = self.final.number + 1
+        self._core.emit(Broadcast(Unproven(self._requested_height)))
         return True
 
     def on_unproven(self, peer: bytes, number: int) -> None:
@@ -311,7 +311,7 @@ class Log:
         """
         number = signed.entry.number
         if number - self.final.number > AHEAD_MAX:
-            return  # only our own can be this far ahead, and `repeat` signs it again
+            return  # only our own can be this far ahead, and `resend_signatures` signs it again
         by_signer = self._signed.setdefault(number, {})
         earlier = by_signer.get(signed.signer)
         if earlier is None or earlier.entry.day < signed.entry.day or self._elected_day(earlier.entry) is None:
@@ -332,12 +332,12 @@ class Log:
         if block is None:
             return
         proof = Proof(entry, tuple((node_id, by_signer[node_id].claim.signature) for node_id in signers))
-        if self._outlives_us(day, signers):
-            self.take(None, block, proof)
+        if self._may_finalize_own_proof(day, signers):
+            self.on_proved_block(None, block, proof)
         elif self._proofs.keep(day, proof):  # True if it is the day's new highest proof, which miners should record
-            self.news()
+            self.on_new_proof()
 
-    def _outlives_us(self, day: Day, signers: list[bytes]) -> bool:
+    def _may_finalize_own_proof(self, day: Day, signers: list[bytes]) -> bool:
         """Return whether the others could form this proof without us, or could never form any (HYB-22).
 
         Otherwise we must not finalise yet: if we crashed, the proof would be lost and the day might close without it.
@@ -351,58 +351,58 @@ class Log:
     def on_logged(self, peer: bytes, message: Logged) -> None:
         """Process a gossiped final block, fetching its body if necessary."""
         if message.block is not None:
-            self.show(peer, message.block, message.certificate)
+            self.on_certified_block(peer, message.block, message.certificate)
         elif message.header.number > self.tip.number:
             self._core.emit(Fetch(peer, message.header.hash))
 
-    def show(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
+    def on_certified_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """Process a block with an encoded proof, from gossip or sync."""
         try:
             proof = decode_proof(certificate)
         except DecodeError as fault:
             self._core.accuse(peer, fault.reason)
             return
-        self.take(peer, block, proof)
+        self.on_proved_block(peer, block, proof)
 
-    def show_unproved(self, block: Block) -> None:
+    def on_unproved_block(self, block: Block) -> None:
         """Import a fetched block without a proof if a descendant's proof may finalise it (HYB-25)."""
         if self._held and self._proves_ancestors(block.header):
             import_block(self._core.chain, block)
 
-    def take(self, peer: bytes | None, block: Block, proof: Proof) -> None:
+    def on_proved_block(self, peer: bytes | None, block: Block, proof: Proof) -> None:
         """Finalise a proved block if it continues the log or is one that we ordered (HYB-24, HYB-25)."""
         if block.number <= self.final.number:
             return
         old_final, day = self.final, self._elected_day(proof.entry)
         # Keep the proof for the miner even if the block cannot become final here.
-        is_new = day is not None and self._is_about(block.header, proof.entry) and self._proofs.keep(day, proof)
-        self._take(peer, block, proof)
+        is_new = day is not None and self._matches_entry(block.header, proof.entry) and self._proofs.keep(day, proof)
+        self._finalize_or_hold(peer, block, proof)
         if is_new and self.final is old_final:
-            self.news()  # HYB-6: record the proof anyway, since the block may be final at other nodes
-        if peer is not None and old_final.number < self._requested <= self.final.number < self.tip.number:
+            self.on_new_proof()  # HYB-6: record the proof anyway, since the block may be final at other nodes
+        if peer is not None and old_final.number < self._requested_height <= self.final.number < self.tip.number:
             # HYB-26: the requested proof has come. Ask for the next now: one per tick would never catch up.
-            self._requested = self.final.number + 1
-            self._core.emit(Send(peer, Unproven(self._requested)))
+            self._requested_height = self.final.number + 1
+            self._core.emit(Send(peer, Unproven(self._requested_height)))
 
     @staticmethod
-    def _is_about(header: Header, entry: Entry) -> bool:
+    def _matches_entry(header: Header, entry: Entry) -> bool:
         return (entry.day, entry.number, entry.block_hash) == (day_of(header), header.number, header.hash)
 
-    def _take(self, peer: bytes | None, block: Block, proof: Proof) -> None:
+    def _finalize_or_hold(self, peer: bytes | None, block: Block, proof: Proof) -> None:
         header = block.header
         # Three cases: we ordered this block ourselves; it connects to our log; or it is an orphan, which must wait.
         ours = self._ordered.get(header.number)
         if ours is not None and ours.hash == header.hash:
-            self._take_ordered(peer, header, proof)
-        elif (base := self._base_of(header)) is not None:
-            self._take_next(peer, block, proof, base)
+            self._finalize_ordered(peer, header, proof)
+        elif (base := self._ancestor_in_log(header)) is not None:
+            self._finalize_received(peer, block, proof, base)
         elif peer is not None and header.number > self.tip.number and header.hash not in self._held:
             is_held = self._hold(peer, block, proof)
             # One request, for the lowest orphan, fetches all its ancestors.
             if is_held and header.parent_hash not in self._held:
                 self._core.emit(Fetch(peer, header.hash))
 
-    def _take_ordered(self, peer: bytes | None, header: Header, proof: Proof) -> None:
+    def _finalize_ordered(self, peer: bytes | None, header: Header, proof: Proof) -> None:
         """Queue the proof of a block that we ordered, and finalise lowest first, so each block keeps its own proof.
 
         Proofs that have waited are validated again, since the day may have been cut meanwhile (HYB-15).
@@ -411,19 +411,19 @@ class Log:
         # A block without its body suffices: only blocks above the tip are held for later.
         if parent is None or not self._validate(peer, Block(header), parent, proof):
             return
-        self._ready[header.number] = proof
-        while self._ready:
-            ordered = self._ordered[min(self._ready)]
+        self._queued_proofs[header.number] = proof
+        while self._queued_proofs:
+            ordered = self._ordered[min(self._queued_proofs)]
             if ordered.parent_hash != self.final.hash and not self._proves_ancestors(ordered):
                 return
-            next_proof = self._ready.pop(ordered.number)
+            next_proof = self._queued_proofs.pop(ordered.number)
             if next_proof is not proof and not self._validate(None, Block(ordered), self.final, next_proof):
                 return
             self._finalize(ordered, next_proof)
 
     def _recorded_end(self, day: Day) -> int:
         """Return the number of the highest block of a cut or ended day whose record is stable; else 0."""
-        schedule = self._schedule
+        schedule = self._stable_schedule
         end = schedule.end_of(day.number) or (schedule.record_of(day.number) if self.is_cut(day) else None)
         return end.number if end is not None else 0
 
@@ -437,7 +437,7 @@ class Log:
             return False
         return self.final.number < header.number <= self._recorded_end(day)
 
-    def _base_of(self, header: Header) -> Header | None:
+    def _ancestor_in_log(self, header: Header) -> Header | None:
         """Return a block's highest ancestor in the log; None unless its proof would finalise all blocks in between."""
         if header.parent_hash == self.final.hash:
             return self.final
@@ -447,7 +447,7 @@ class Log:
             cursor = self._core.chain.header(cursor.parent_hash)
         return cursor if cursor is not None and (cursor.number > self.final.number or cursor == self.final) else None
 
-    def _take_next(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
+    def _finalize_received(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
         """Finalise a descendant of `base`, abandoning conflicting blocks that we ordered (HYB-28)."""
         if not self._validate(peer, block, self.final, proof) or not import_block(self._core.chain, block):
             return
@@ -462,7 +462,7 @@ class Log:
         self.tip = back_to
         for number in [height for height in self._ordered if height > back_to.number]:
             del self._ordered[number]
-            self._ready.pop(number, None)
+            self._queued_proofs.pop(number, None)
         self._core.emit(Adopt(back_to.hash))
 
     def _validate(self, peer: bytes | None, block: Block, parent: Header, proof: Proof) -> bool:
@@ -474,7 +474,7 @@ class Log:
                 self._hold(peer, block, proof)
             return False
         except InvalidHeader as fault:
-            if fault.reason not in OVERTAKEN:
+            if fault.reason not in BLAMELESS_REASONS:
                 self._core.accuse(peer, fault.reason)
             return False
         return True
@@ -493,14 +493,14 @@ class Log:
         core = self._core
         for number in range(self.final.number + 1, header.number + 1):
             self._ordered.pop(number, None)
-            self._ready.pop(number, None)
+            self._queued_proofs.pop(number, None)
         self.final = header
         core.emit(Finalize(header.hash, encode_proof(proof)))
         for block_hash in [key for key, number in self._persisted.items() if number <= header.number]:
             del self._persisted[block_hash]
             core.emit(Persist(RECORD + block_hash, None))
-            if block_hash in self._own:
-                self._own.remove(block_hash)
+            if block_hash in self._own_signed_hashes:
+                self._own_signed_hashes.remove(block_hash)
                 core.emit(Persist(RECORD_SIGNED + block_hash, None))
         for number in [height for height in self._signed if height <= header.number]:
             del self._signed[number]
@@ -508,12 +508,13 @@ class Log:
             block = core.chain.block(header.hash)
             if block is not None:
                 self._publish(block, proof)
-        self.news()
+        self.on_new_proof()
 
     def _announces(self, header: Header, proof: Proof) -> bool:
         """Return whether this node announces the block: its proposer and its first signer do (HYB-22).
 
-        A signer that has a third of the seats is skipped, since it may still wait for others (`_outlives_us`).
+        A signer that has a third of the seats is skipped, since it may still wait for others
+        (`_may_finalize_own_proof`).
         """
         day = self._elected_day(proof.entry)
         eligible = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
@@ -528,11 +529,11 @@ class Log:
         for held in self._held.in_order():
             if held.block.hash in self._held:
                 del self._held[held.block.hash]
-                self.take(held.peer, held.block, held.proof)
+                self.on_proved_block(held.peer, held.block, held.proof)
         for number in sorted(self._signed):
             for entry in dict.fromkeys(signed.entry for signed in self._signed.get(number, {}).values()):
                 self._try_prove(number, entry)
-        self._take_recorded()
+        self._finalize_recorded()
         target = self._sync_target
         if target is not None and not self._held:
             self._sync_target = None
@@ -540,23 +541,23 @@ class Log:
             if target_number > self.tip.number:
                 self._core.emit(Fetch(source, target_hash))
 
-    def _take_recorded(self) -> None:
+    def _finalize_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
         while (day := self.next_day(self.final)) is not None:
             number = self.final.number + 1
             if self._recorded_end(day) < number:
                 return
-            proof = self.snail.recorded(day, number)
+            proof = self.snail.recorded_proof(day, number)
             block = self._core.chain.block(proof.entry.block_hash) if proof is not None else None
             if proof is None or block is None:
                 return
-            self.take(None, block, proof)
+            self.on_proved_block(None, block, proof)
             if self.final.number < number:
                 return
 
     def _abandon_expired(self) -> None:
         """Abandon unproved blocks from the first one that lies beyond its day's end (HYB-28)."""
-        schedule = self._schedule
+        schedule = self._stable_schedule
         below = self.final
         for number in sorted(self._ordered):
             header = self._ordered[number]
@@ -569,13 +570,13 @@ class Log:
     @property
     def ends_unproved(self) -> bool:
         """Whether the tip ends its day and is not proved yet (HYB-34)."""
-        day = marked(self.snail, self.tip)
+        day = day_named_by(self.snail, self.tip)
         return self.tip.hash != self.final.hash and day is not None and day.number != day_of(self.tip)
 
     @property
     def is_forked(self) -> bool:
         """Whether the final block's day ended below it or with another block, so that this log cannot go on."""
-        end, final = self._schedule.end_of(day_of(self.final)), self.final
+        end, final = self._stable_schedule.end_of(day_of(self.final)), self.final
         return (
             end is not None
             and final.number >= end.number
@@ -641,6 +642,6 @@ class Log:
         return self._proofs.to_record(schedule, self._rules)
 
     @property
-    def waiting(self) -> int:
+    def held_count(self) -> int:
         """Number of held blocks."""
         return len(self._held)

@@ -39,7 +39,7 @@ def member_reader(inner: PromiseReader, chain: ChainView) -> PromiseReader:
         # These two wrap a message of the inner engine. `Signed` is a member's signature on an entry.
         if isinstance(message, (Daily, DailyBlock)) and message.inner is not None:
             promises = inner.in_message(message.inner)
-            return promises and (InnerPromises(day.prefix_of(message.day, message.election), promises),)
+            return promises and (InnerPromises(day.record_prefix_for(message.day, message.election), promises),)
         if isinstance(message, Signed):
             header, signed = chain.header(message.entry.block_hash), _signature_promise(message.entry.block_hash)
             return (signed,) if header is None else (_entry_promise(header), signed)

@@ -23,7 +23,7 @@ from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_t
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.hybrid import fruits
-from raclette.protocols.hybrid.committee_schedule import Entry, Said
+from raclette.protocols.hybrid.committee_schedule import Entry, ScheduleRecords
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, Fruit
 from raclette.protocols.hybrid.messages import Complaint, complaint_digest, entry_digest
 from raclette.protocols.wire import expect, frame, u64
@@ -59,12 +59,12 @@ class Body(NamedTuple):
     signatures: tuple[Claim, ...]
 
     @property
-    def said(self) -> Said:
+    def schedule_records(self) -> ScheduleRecords:
         """The records that affect the committee schedule."""
         complaints = tuple((complaint.election, complaint.author) for complaint in self.complaints)
         if self.proof is None:
-            return Said(complaints=complaints)
-        return Said(self.proof.entry, self.proof.nodes, complaints)
+            return ScheduleRecords(complaints=complaints)
+        return ScheduleRecords(self.proof.entry, self.proof.nodes, complaints)
 
 
 def encode_entry(entry: Entry) -> list[bytes]:
@@ -117,7 +117,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 
 
 def encode_records(
-    claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
+    claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], block_fruits: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
     """Encode a snail block's body."""
     records = [claim.encode()]
@@ -126,7 +126,7 @@ def encode_records(
     records += [
         frame(COMPLAINT, [complaint.election, complaint.author, complaint.claim.signature]) for complaint in complaints
     ]
-    records += [bytes((FRUIT,)) + fruit.encode() for fruit in ripe]
+    records += [bytes((FRUIT,)) + fruit.encode() for fruit in block_fruits]
     return tuple(records)
 
 

@@ -27,8 +27,8 @@ from raclette.protocols.hybrid.fruits import Fruit, MinerRecord, body_root, is_b
 from raclette.protocols.hybrid.messages import Complaint, FreshFruit, SnailBlock, SnailBlocks, SnailQuestion
 from raclette.protocols.hybrid.records import COMPLAINTS_MAX, Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail_genesis
-from raclette.protocols.hybrid.snail_freshness import Growth
-from raclette.protocols.hybrid.snail_requests import Questions
+from raclette.protocols.hybrid.snail_freshness import GrowthCheck
+from raclette.protocols.hybrid.snail_requests import SyncRequests
 from raclette.protocols.nakamoto.mining import REFRESH
 from raclette.protocols.records import Archive, damaged
 
@@ -45,7 +45,7 @@ CANDIDATES_MAX = 4
 
 
 class Snail:
-    """Miner, gossip and sync of the snail chain. `moved` is set when the head moves; the hybrid engine resets it."""
+    """Miner, gossip and sync of the snail chain. It sets `head_moved`, which the hybrid engine resets."""
 
     def __init__(
         self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Schedule], Proof | None]
@@ -58,14 +58,14 @@ class Snail:
         self.fruit_rules = FruitRules(parameters.fruits, parameters.freshness, seal, parameters.fruit_lots == "work")
         genesis = snail_genesis(core.chain.genesis, parameters.initial_difficulty)
         self.archive = Archive(setup)
-        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._fill, self.archive)
+        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._make_records, self.archive)
         self._engine = nakamoto.make_engine(
             setup._replace(parameters=parameters.snail, chain=self.chain, records={}, archive=None),
             seal_check=self.fruit_rules.block_seal,
         )
-        self.moved = False
+        self.head_moved = False
         # Depth in blocks of the deepest reorganisation since the start.
-        self.deepest = 0
+        self.deepest_reorg = 0
         # Complaints about the newest day, by author, and fruits by hash: what the next block may hold.
         self.complaints: dict[bytes, Complaint] = {}
         self._fruits: dict[bytes, Fruit] = {}
@@ -74,12 +74,12 @@ class Snail:
         # Body root -> records, of our latest candidates.
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         # For each peer: the open sync requests, and its staged branch.
-        self._questions = Questions()
+        self._questions = SyncRequests()
         self._branches = Branches()
         # Watches for a newly mined block after a restart. `note` reports the blocks that may be one.
-        self._growth = Growth(self.chain.on_branch, parameters, is_new=not setup.records)
+        self._growth = GrowthCheck(self.chain.on_branch, parameters, is_new=not setup.records)
         # Height of the head when the node started.
-        self._resumed_at = 0
+        self._start_height = 0
 
     def has_grown(self) -> bool:
         """Return whether new blocks show that miners extend this chain now (HYB-18)."""
@@ -90,7 +90,7 @@ class Snail:
     def feed(self, event: Event, *, relay: bool = False) -> None:
         """Pass an event to the proof-of-work engine and persist new blocks; with `relay`, publish them too."""
         effects = self._engine.handle(event)
-        for block in self.chain.take_news():
+        for block in self.chain.take_added_blocks():
             self._core.emit(Persist(RECORD + block.hash, block.encoded))
             if relay:
                 self._core.emit(Publish(self.message(block)))
@@ -101,15 +101,15 @@ class Snail:
         core = self._core
         match effect:
             case Adopt(block_hash):
-                self.deepest = max(self.deepest, self.chain.adopt(block_hash))
-                self.moved = True
+                self.deepest_reorg = max(self.deepest_reorg, self.chain.adopt(block_hash))
+                self.head_moved = True
                 # A day is identified by its election, the hash of the snail block that elected it.
                 newest = self.chain.schedule().day.snail_hash
                 self.complaints = {member: item for member, item in self.complaints.items() if item.election == newest}
             case Publish():
                 pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
-                self.ask(peer, block_hash)
+                self.request_blocks(peer, block_hash)
             case Seal(header, target):
                 # Start the nonce search. With fruits it uses their easier target.
                 core.emit(Seal(header, self.fruit_rules.target(target)))
@@ -132,10 +132,10 @@ class Snail:
         # Adopt only the last head. During the replay two branches may take the lead in turn, and each switch would
         # rewrite the archive's index.
         self.chain.adopt(head)
-        self._resumed_at = self.chain.head.number
+        self._start_height = self.chain.head.number
         # Discard the list of added blocks: they are already stored, and need no relaying.
-        self.chain.take_news()
-        self.moved = True
+        self.chain.take_added_blocks()
+        self.head_moved = True
         self.feed(Started(self._core.now))
 
     def archive_old(self) -> None:
@@ -143,7 +143,7 @@ class Snail:
         archived = self.chain.archive_old()
         self._core.emit(*self.archive.take_effects(), *(Persist(RECORD + block_hash, None) for block_hash in archived))
 
-    def sealed(self, header: Header) -> None:
+    def on_sealed(self, header: Header) -> None:
         """Process a header that our miner has solved: a block or, with fruits, a fruit and perhaps a block (HYB-40)."""
         core = self._core
         self._growth.note(header, core.clock)
@@ -160,11 +160,11 @@ class Snail:
         # The search goes on; a new candidate has a new counter, so it finds another nonce.
         self.feed(TimerFired(core.now, REFRESH))
 
-    def renew(self) -> None:
+    def renew_candidate(self) -> None:
         """Renew the candidate, since there is more to record."""
         self.feed(Pending(self._core.now))
 
-    def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
+    def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         """Return the records for a block on `parent` (HYB-6)."""
         complaints: list[Complaint] = []
         for author in sorted(self.complaints):
@@ -200,11 +200,11 @@ class Snail:
         """Process a gossiped block. One far below the head, where work may be cheap, only triggers a sync request."""
         if block.number + SIDE_MAX < self.chain.head.number:
             if self.chain.header(block.hash) is None:
-                self.ask(peer, target=b"")
+                self.request_blocks(peer, target=b"")
             return
         if self.chain.header(block.hash) is not None:
             # HYB-18: a known block may still be newly mined, if a sync answer delivered it before the gossip did.
-            if block.number > self._resumed_at:
+            if block.number > self._start_height:
                 self._growth.note(block.header, self._core.clock)
         elif self._is_well_formed(peer, block):
             self._growth.note(block.header, self._core.clock)
@@ -224,7 +224,7 @@ class Snail:
             branch = self._branches.get(peer)
             if branch is not None and branch.tip.hash != block.hash:
                 # HYB-9: the staged branch proved heavier but was too long to buffer. Fetch it again from its fork.
-                self.ask(peer, target=b"", above=branch.tip)
+                self.request_blocks(peer, target=b"", above=branch.tip)
                 return
         # Stop after the last page, or after one without progress: the request was for blocks above height `upto`.
         if last is None or not answer.more or last.number <= request.upto:
@@ -232,7 +232,7 @@ class Snail:
         elif self._branches.get(peer) is not None or self.chain.header(last.hash) is not None:
             # Name `last` explicitly. While the peer's branch is lighter, our locator (a sample of hashes of the head's
             # branch) lacks it, so the peer would send the same page again.
-            self.ask(peer, target=b"", above=last)
+            self.request_blocks(peer, target=b"", above=last)
 
     def _add_or_stage(self, peer: bytes, block: Block) -> bool:
         """Add a block to the tree, or stage it until its branch is heavier (HYB-9). Returns whether to continue."""
@@ -255,7 +255,7 @@ class Snail:
             return False
         # `take` releases blocks only once the branch has proved to have more work than our head.
         released = branch.take(self.chain.work(self.chain.head.hash))
-        if released and not branch.marks:
+        if released and not branch.expected_span_ends:
             self._branches.forget(peer)
         for staged_block in released or ():
             self.feed(BlockReceived(self._core.now, peer, staged_block, certificate=b""))
@@ -294,15 +294,15 @@ class Snail:
             return False
         return True
 
-    def ask(self, peer: bytes, target: bytes, above: Header | None = None) -> None:
+    def request_blocks(self, peer: bytes, target: bytes, above: Header | None = None) -> None:
         """Request the blocks up to `target` (empty: the peer's head), after `above` or the staged branch (HYB-7)."""
         core = self._core
         if peer == core.me or not self._questions.may_ask(core.now, peer):
             return
-        goes_on, branch = above is not None, self._branches.get(peer)
+        is_next_page, branch = above is not None, self._branches.get(peer)
         if above is None and branch is not None:
             above = branch.tip
-        self._questions.ask(core.now, peer, above.number if above is not None else 0, goes_on=goes_on)
+        self._questions.ask(core.now, peer, above.number if above is not None else 0, is_next_page=is_next_page)
         known = (above.hash,) if above is not None else ()
         core.emit(Send(peer, SnailQuestion((*known, *self.chain.locator()), target)))
 
@@ -313,7 +313,7 @@ class Snail:
         blocks: list[Block] = []
         signatures: list[Claim] = []
         size, more = 0, False
-        for block in self.chain.after(question.locator, question.target):
+        for block in self.chain.blocks_after(question.locator, question.target):
             size += block_bytes(block)
             if len(blocks) == ANSWER_BLOCKS_MAX or (blocks and size > ANSWER_BYTES_MAX):
                 more = True
@@ -335,7 +335,7 @@ class Snail:
             return  # the peer may be on another branch, with other seats; not a fault
         self.complaints[complaint.author] = complaint
         self._core.emit(Publish(complaint))
-        self.renew()
+        self.renew_candidate()
 
     def on_fruit(self, fruit: Fruit) -> None:
         """Keep a fruit for the next block and relay it once (HYB-43).
@@ -348,7 +348,7 @@ class Snail:
         if len(self._fruits) > WAITING_MAX:
             del self._fruits[next(iter(self._fruits))]
         self._core.emit(Publish(FreshFruit(fruit)))
-        self.renew()
+        self.renew_candidate()
 
 
 def restore_block(key: bytes, value: bytes) -> Block:

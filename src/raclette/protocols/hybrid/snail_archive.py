@@ -11,7 +11,7 @@ always holds one branch from block 1 on, without gaps. So the archive is consist
 |----------------|----------------------------------------------------------------------------------------|
 | block/HASH     | block, work, and its schedule: day, day before, two entries, complaints, since, end    |
 | day/HASH       | the day that this block elected: number, the block's number, seats                     |
-| end/HASH       | the end that this block settled: the day, `End`, `same_since` and the links of `Past`  |
+| end/HASH       | the end that this block settled: the day, `End`, `same_since` and links of `EndedDay`  |
 | number/NUMBER  | hash of the block on the head's branch                                                 |
 | side/NUMBER    | hashes of the blocks at this number that were archived as blocks of other branches      |
 | first          | the lowest number that is not pruned; absent while none is                             |
@@ -29,7 +29,7 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_to_bytes
-from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Schedule, StoredLinks
+from raclette.protocols.hybrid.committee_schedule import Day, End, EndedDay, Entry, Schedule, StoredLinks
 from raclette.protocols.hybrid.records import Body, decode_entry, decode_records, encode_entry
 from raclette.protocols.records import Archive, damaged
 
@@ -44,7 +44,7 @@ WORK_BYTES_MAX = 40
 T = TypeVar("T")
 
 
-class Leaf(NamedTuple):
+class TreeBlock(NamedTuple):
     """A block of the tree, with its decoded body (None for genesis) and the committee schedule after it."""
 
     block: Block
@@ -63,9 +63,9 @@ class SnailArchive:
         self._chain_id = chain_id
         self._first_day = first
         # Caches of decoded records, by the hash in their keys.
-        self._leaves: dict[bytes, Leaf] = {}
+        self._tree_blocks: dict[bytes, TreeBlock] = {}
         self._days: dict[bytes, Day] = {}
-        self._ends: dict[bytes, Past] = {}
+        self._ends: dict[bytes, EndedDay] = {}
         # The index has the blocks from this number on.
         self.first = int.from_bytes(records.get(FIRST) or b"\x01")
         self.height = self._find_height()
@@ -103,7 +103,7 @@ class SnailArchive:
             hashes = self._records.get(key) or b""
             for offset in range(0, len(hashes), HASH_BYTES):
                 self._records.put(BLOCK + hashes[offset : offset + HASH_BYTES], None)
-                self._leaves.pop(hashes[offset : offset + HASH_BYTES], None)
+                self._tree_blocks.pop(hashes[offset : offset + HASH_BYTES], None)
             if hashes:
                 self._records.put(key, None)
         self.first += 1
@@ -122,36 +122,38 @@ class SnailArchive:
     # --- blocks ---------------------------------------------------------------------------------------------------
 
     def __contains__(self, block_hash: bytes) -> bool:
-        return block_hash in self._leaves or self._records.get(BLOCK + block_hash) is not None
+        return block_hash in self._tree_blocks or self._records.get(BLOCK + block_hash) is not None
 
     def block(self, block_hash: bytes) -> Block | None:
         """Return an archived block without decoding its records and schedule."""
-        if block_hash in self._leaves:
-            return self._leaves[block_hash].block
+        if block_hash in self._tree_blocks:
+            return self._tree_blocks[block_hash].block
         if block_hash not in self:
             return None
-        # The block is the first of the record's nine items (see `_decode_leaf`).
+        # The block is the first of the record's nine items (see `_decode_tree_block`).
         return self._read(BLOCK + block_hash, lambda value: _decode_block(block_hash, rlp.decode_list(value, 9)[0]))
 
-    def leaf(self, block_hash: bytes) -> Leaf:
+    def tree_block(self, block_hash: bytes) -> TreeBlock:
         """Return a block that is known to be archived."""
-        return self._load(self._leaves, BLOCK, block_hash, self._decode_leaf)
+        return self._load(self._tree_blocks, BLOCK, block_hash, self._decode_tree_block)
 
-    def add(self, leaf: Leaf) -> None:
+    def add(self, tree_block: TreeBlock) -> None:
         """Archive a block whose parent is archived, and release the earlier days that its schedule holds in memory."""
-        for key, value in _encode(leaf):
+        for key, value in _encode(tree_block):
             self._records.put(key, value)
         # `past` heads a linked list of ended days: `before` is the previous one, and `jump` skips further back. If it
-        # is newly stored, replace these references with the names under which `_past` loads them.
-        past = leaf.schedule.past
+        # is newly stored, replace these references with the names under which `_load_ended_day` loads them.
+        past = tree_block.schedule.past
         if past is not None and past.stored is None:
-            past.unlink(StoredLinks(leaf.block.hash, _name_of(past.before), _name_of(past.jump), self._past))
+            past.unlink(
+                StoredLinks(tree_block.block.hash, _name_of(past.before), _name_of(past.jump), self._load_ended_day)
+            )
 
-    def compare(self, leaf: Leaf) -> None:
+    def compare(self, tree_block: TreeBlock) -> None:
         """Check that the archive has the records that `add` would write for this block. Raises StoreDamaged."""
-        for key, value in _encode(leaf):
+        for key, value in _encode(tree_block):
             if self._records.get(key) != value:
-                raise damaged(key, ValueError(f"does not follow from snail block {leaf.block.number}"))
+                raise damaged(key, ValueError(f"does not follow from snail block {tree_block.block.number}"))
 
     # --- decoding -------------------------------------------------------------------------------------------------
 
@@ -171,37 +173,39 @@ class SnailArchive:
             del cache[next(iter(cache))]
         return record
 
-    def _day(self, election: bytes) -> Day:
+    def _load_day(self, election: bytes) -> Day:
         if election == self._first_day.snail_hash:
             return self._first_day
         return self._load(self._days, DAY, election, _decode_day)
 
-    def _past(self, name: bytes) -> Past | None:
+    def _load_ended_day(self, name: bytes) -> EndedDay | None:
         return self._load(self._ends, END, name, self._decode_end) if name else None
 
-    def _decode_leaf(self, block_hash: bytes, value: bytes) -> Leaf:
+    def _decode_tree_block(self, block_hash: bytes, value: bytes) -> TreeBlock:
         encoded, work, day, before, entry, entry_before, complaints, since, past = rlp.decode_list(value, 9)
         block = _decode_block(block_hash, encoded)
         schedule = Schedule(
             number=block.number,
-            day=self._day(as_bytes(day)),
-            before=self._day(as_bytes(before)) if before else None,
+            day=self._load_day(as_bytes(day)),
+            before=self._load_day(as_bytes(before)) if before else None,
             entry=decode_entry(as_list(entry)) if entry else None,
             entry_before=decode_entry(as_list(entry_before)) if entry_before else None,
             complaints=frozenset(map(as_bytes, as_list(complaints))),
             since=bytes_to_int(since),
-            past=self._past(as_bytes(past)),
+            past=self._load_ended_day(as_bytes(past)),
         )
         body = decode_records(self._chain_id, block.transactions)
-        return Leaf(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
+        return TreeBlock(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
 
-    def _decode_end(self, name: bytes, value: bytes) -> Past:
+    def _decode_end(self, name: bytes, value: bytes) -> EndedDay:
         election, number, block_hash, forced, at, same_since, before, jump = rlp.decode_list(value, 8)
-        day = self._day(as_bytes(election))
-        past = Past(day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at)))
+        day = self._load_day(as_bytes(election))
+        past = EndedDay(
+            day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at))
+        )
         # The first of the consecutive days that ended with this same log block.
         past.same_since = bytes_to_int(same_since)
-        past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._past))
+        past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._load_ended_day))
         return past
 
 
@@ -209,7 +213,7 @@ def _number_key(number: int) -> bytes:
     return NUMBER + number.to_bytes(8, "big")
 
 
-def _name_of(past: Past | None) -> bytes:
+def _name_of(past: EndedDay | None) -> bytes:
     """Return the name of an archived end; empty for None."""
     if past is None:
         return b""
@@ -217,10 +221,10 @@ def _name_of(past: Past | None) -> bytes:
     return past.stored.name
 
 
-def _encode(leaf: Leaf) -> Iterator[tuple[bytes, bytes]]:
+def _encode(tree_block: TreeBlock) -> Iterator[tuple[bytes, bytes]]:
     """Yield the keys and values of a block's records; the block's own is the last."""
-    name = leaf.block.hash
-    number, day, before, entry, entry_before, complaints, since, past = leaf.schedule
+    name = tree_block.block.hash
+    number, day, before, entry, entry_before, complaints, since, past = tree_block.schedule
     # A day is stored only with the block that elected it, and an end only with the block that settled it.
     if day.snail_hash == name:
         yield DAY + name, rlp.encode([int_to_bytes(day.number), int_to_bytes(day.elected), list(day.seats)])
@@ -246,7 +250,7 @@ def _encode(leaf: Leaf) -> Iterator[tuple[bytes, bytes]]:
         int_to_bytes(since),
         last_end,
     ]
-    yield BLOCK + name, rlp.encode([leaf.block.encoded, int_to_bytes(leaf.work), *schedule])
+    yield BLOCK + name, rlp.encode([tree_block.block.encoded, int_to_bytes(tree_block.work), *schedule])
 
 
 def _entry_items(entry: Entry | None) -> list[bytes]:

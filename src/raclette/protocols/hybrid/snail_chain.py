@@ -2,8 +2,8 @@
 
 The *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*. The *seats*
 (votes) go to the miners of recent blocks or of *fruits*, easier proofs of work that blocks include. A snail block's
-body is a list of *records*, among them fruits and a *proof*: a committee's signatures on a log block. A `Leaf` is any
-block of the tree with the data derived from it. HYB-n are rules of spec/hybrid.md.
+body is a list of *records*, among them fruits and a *proof*: a committee's signatures on a log block. A `TreeBlock` is
+any block of the tree with the data derived from it. HYB-n are rules of spec/hybrid.md.
 
 A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
 (`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
@@ -27,7 +27,7 @@ from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit, body_root, elect
 from raclette.protocols.hybrid.records import Body, Proof, decode_records
-from raclette.protocols.hybrid.snail_archive import Leaf, SnailArchive
+from raclette.protocols.hybrid.snail_archive import SnailArchive, TreeBlock
 from raclette.protocols.records import Archive
 
 # Seats are drawn from the fruits of this many windows of `freshness` blocks (a fruit's lifetime). A miner with a share
@@ -39,7 +39,7 @@ RECENT_BLOCKS = 1_024
 # Archived blocks deleted in one event.
 PRUNED_AT_ONCE = 32
 # Callback that supplies a new block's body: (schedule after the parent, parent) -> records.
-Fill = Callable[[Schedule, Header], tuple[bytes, ...]]
+MakeRecords = Callable[[Schedule, Header], tuple[bytes, ...]]
 
 
 def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
@@ -63,7 +63,7 @@ class SnailChain:
         genesis: Header,
         rules: Rules,
         fruit_rules: FruitRules,
-        fill: Fill,
+        fill: MakeRecords,
         records: Archive | None = None,
     ) -> None:
         """Open the tree of the blocks in `records`; the head is the highest indexed one. Raises StoreDamaged."""
@@ -74,27 +74,32 @@ class SnailChain:
         self.ahead = 0
         self._rules = rules
         self._fruit_rules = fruit_rules
-        self._fill = fill
-        self._recent = max(RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0)
+        self._make_records = fill
+        self._heights_in_memory = max(
+            RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0
+        )
         first = rules.first(genesis.hash)  # the schedule at genesis
         # The archive indexes the head's branch from height `first` (1 unless it is pruned) to `height`.
         self._archive = SnailArchive(records or Archive(), chain_id, first.day)
         # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
-        self._leaves: dict[bytes, Leaf] = {genesis.hash: Leaf(Block(genesis), body=None, schedule=first, work=0)}
+        self._tree_blocks: dict[bytes, TreeBlock] = {
+            genesis.hash: TreeBlock(Block(genesis), body=None, schedule=first, work=0)
+        }
         self._archive_queue: list[tuple[int, bytes]] = []
         # Number -> hash on the head's branch, where the archive's index does not have it.
         self._canonical: dict[int, bytes] = {0: genesis.hash}
-        self.head = self._leaf(self._at(self._archive.height)).block.header
+        self.head = self._tree_block(self._hash_at(self._archive.height)).block.header
         self.added = 0
-        # Cache of `recorded`: the (election hash, top block hash) of the last search, and its proofs, lowest first. A
-        # syncing node asks for each log block of a day, which may span more snail blocks than the archive caches.
+        # Cache of `recorded_proof`: the (election hash, top block hash) of the last search, and its proofs, lowest
+        # first. A syncing node asks for each log block of a day, which may span more snail blocks than the archive
+        # caches.
         self._search_key = (b"", b"")
         self._proofs: list[Proof] = []
-        # Blocks that entered the tree since `take_news`.
-        self._news: list[Block] = []
+        # Blocks that entered the tree since `take_added_blocks`.
+        self._added_blocks: list[Block] = []
 
     def __len__(self) -> int:
-        return len(self._leaves)
+        return len(self._tree_blocks)
 
     # --- chain view of the proof-of-work engine -------------------------------------------------------------------
 
@@ -105,11 +110,11 @@ class SnailChain:
         return block.header if block is not None else None
 
     def block(self, block_hash: bytes) -> Block | None:
-        leaf = self._leaves.get(block_hash)
-        return leaf.block if leaf is not None else self._archive.block(block_hash)
+        tree_block = self._tree_blocks.get(block_hash)
+        return tree_block.block if tree_block is not None else self._archive.block(block_hash)
 
     def canonical(self, number: int) -> Header | None:
-        return self._leaf(block_hash).block.header if (block_hash := self._at(number)) else None
+        return self._tree_block(block_hash).block.header if (block_hash := self._hash_at(number)) else None
 
     def certificate(self, block_hash: bytes) -> bytes:
         return b""
@@ -134,10 +139,10 @@ class SnailChain:
 
     def build(self, parent: Header, draft: Draft) -> Block:
         """Build an unsealed block. It joins the tree once it is sealed."""
-        leaf = self._find(parent.hash)
-        if leaf is None:
+        tree_block = self._find(parent.hash)
+        if tree_block is None:
             raise Misuse(f"building on unknown snail block {parent.number}")
-        records = self._fill(leaf.schedule, parent)
+        records = self._make_records(tree_block.schedule, parent)
         header = Header(
             parent_hash=parent.hash,
             number=parent.number + 1,
@@ -150,14 +155,14 @@ class SnailChain:
 
     def check(self, block: Block) -> None:
         """Validate a block and add it to the tree (HYB-3, HYB-4). Raises UnknownParent, InvalidBlock."""
-        if block.hash in self._leaves or self.is_archived(block.hash):
+        if block.hash in self._tree_blocks or self.is_archived(block.hash):
             return
-        self._leaves[block.hash] = self._derive(block)
+        self._tree_blocks[block.hash] = self._validate_and_derive(block)
         heappush(self._archive_queue, (block.number, block.hash))
-        self._news.append(block)
+        self._added_blocks.append(block)
         self.added += 1
 
-    def _derive(self, block: Block) -> Leaf:
+    def _validate_and_derive(self, block: Block) -> TreeBlock:
         """Validate a block's records, and compute its schedule and total work. Raises UnknownParent, InvalidBlock."""
         parent = self._find(block.parent_hash)
         if parent is None or parent.block.number < self.lowest_parent:
@@ -169,20 +174,22 @@ class SnailChain:
             raise InvalidBlock(error.reason, error.detail) from error
         self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
         # The seats are computed only if an election is due.
-        schedule = self._rules.step(parent.schedule, block.hash, body.said, lambda: self._seats(block, body))
-        return Leaf(block, body, schedule, parent.work + block.header.difficulty)
+        schedule = self._rules.step(
+            parent.schedule, block.hash, body.schedule_records, lambda: self._elect_seats(block, body)
+        )
+        return TreeBlock(block, body, schedule, parent.work + block.header.difficulty)
 
     # --- the archive ----------------------------------------------------------------------------------------------
 
     def archive_old(self) -> list[bytes]:
         """Move the blocks of all branches that are far below the head to the archive, and return their hashes."""
         moved: list[bytes] = []
-        upto = self.head.number - self._recent
+        upto = self.head.number - self._heights_in_memory
         while self._archive_queue and self._archive_queue[0][0] <= upto:
             number, block_hash = heappop(self._archive_queue)
-            if self._at(number) != block_hash:
+            if self._hash_at(number) != block_hash:
                 self._archive.note_side(number, block_hash)  # The index omits side blocks, but pruning must find them.
-            self._archive.add(self._leaves.pop(block_hash))
+            self._archive.add(self._tree_blocks.pop(block_hash))
             moved.append(block_hash)
         while self._archive.height < upto:
             self._archive.extend(self._canonical.pop(self._archive.height + 1))
@@ -191,28 +198,29 @@ class SnailChain:
     @property
     def lowest_parent(self) -> int:
         """The lowest height at which a block can get a child, whose validation needs unpruned ancestors."""
-        return self._archive.first + self._recent if self._archive.first > 1 else 0
+        return self._archive.first + self._heights_in_memory if self._archive.first > 1 else 0
 
     def prune(self, needed: int) -> None:
         """Delete a few of the archived blocks that neither block `needed` nor a later one depends on."""
         archive = self._archive
-        # Each call deletes one height. Validating a block may need its `_recent` last ancestors, so those stay.
-        for _ in range(min(PRUNED_AT_ONCE, min(needed, archive.height) - self._recent - archive.first)):
+        # Each call deletes one height. Validating a block may need its `_heights_in_memory` last ancestors, so those
+        # stay.
+        for _ in range(min(PRUNED_AT_ONCE, min(needed, archive.height) - self._heights_in_memory - archive.first)):
             archive.prune()
 
     def is_archived(self, block_hash: bytes) -> bool:
         """Return whether the block is in the archive."""
-        return block_hash not in self._leaves and block_hash in self._archive
+        return block_hash not in self._tree_blocks and block_hash in self._archive
 
     def check_archive(self) -> None:
         """Derive each indexed block's work and schedule again, and compare its records. Raises StoreDamaged."""
-        parent = self._at(self.lowest_parent)
+        parent = self._hash_at(self.lowest_parent)
         for number in range(self.lowest_parent + 1, self._archive.height + 1):
-            block = self._leaf(self._at(number)).block
+            block = self._tree_block(self._hash_at(number)).block
             try:
                 if block.parent_hash != parent:
                     raise InvalidBlock("snail-index", "it does not follow the block before it in the index")
-                self._archive.compare(self._derive(block))
+                self._archive.compare(self._validate_and_derive(block))
             except InvalidBlock as error:
                 raise StoreDamaged(f"table consensus, snail block {number}: {error}") from error
             parent = block.hash
@@ -222,70 +230,70 @@ class SnailChain:
     def adopt(self, block_hash: bytes) -> int:
         """Make a known block the head. Returns how many blocks of the former branch were reverted."""
         branch: dict[int, bytes] = {}
-        old_head, ancestor = self.head, self._leaf(block_hash).block
+        old_head, ancestor = self.head, self._tree_block(block_hash).block
         self.head = ancestor.header
-        while self._at(ancestor.number) != ancestor.hash:
+        while self._hash_at(ancestor.number) != ancestor.hash:
             branch[ancestor.number] = ancestor.hash
-            ancestor = self._leaf(ancestor.parent_hash).block
+            ancestor = self._tree_block(ancestor.parent_hash).block
         for number in range(ancestor.number + 1, old_head.number + 1):
             self._canonical.pop(number, None)
         self._archive.truncate(ancestor.number)
         self._canonical |= branch
         return old_head.number - ancestor.number
 
-    def take_news(self) -> list[Block]:
+    def take_added_blocks(self) -> list[Block]:
         """Return the blocks that entered the tree since the last call."""
-        news, self._news = self._news, []
-        return news
+        added_blocks, self._added_blocks = self._added_blocks, []
+        return added_blocks
 
     def schedule(self, depth: int = 0) -> Schedule:
         """Return the schedule after the block `depth` below the head, or after genesis if there is none."""
-        return self._leaf(self._at(max(0, self.head.number - depth))).schedule
+        return self._tree_block(self._hash_at(max(0, self.head.number - depth))).schedule
 
     def signatures_in(self, block_hash: bytes) -> tuple[Claim, ...]:
         """Return the signatures in a known block's records."""
-        body = self._leaf(block_hash).body
+        body = self._tree_block(block_hash).body
         return body.signatures if body is not None else ()
 
     def elected_at(self, block_hash: bytes) -> Day | None:
         """Return the day that this block elected; None if it is unknown or elected none."""
-        leaf = self._find(block_hash)
-        day = leaf.schedule.day if leaf is not None else None
+        tree_block = self._find(block_hash)
+        day = tree_block.schedule.day if tree_block is not None else None
         return day if day is not None and day.snail_hash == block_hash else None
 
     def elected_before(self, day: Day) -> Day | None:
         """Return the day before `day` on its electing block's branch."""
-        leaf = self._find(day.snail_hash)
-        return leaf.schedule.before if leaf is not None else None
+        tree_block = self._find(day.snail_hash)
+        return tree_block.schedule.before if tree_block is not None else None
 
     def depth_of(self, block_hash: bytes) -> int | None:
         """Return a block's depth below the head; None if it is not on the head's branch."""
         block = self.block(block_hash)
-        if block is None or self._at(block.number) != block_hash:
+        if block is None or self._hash_at(block.number) != block_hash:
             return None
         return self.head.number - block.number
 
-    def recorded(self, day: Day, number: int) -> Proof | None:
+    def recorded_proof(self, day: Day, number: int) -> Proof | None:
         """Return the lowest proof of `day` on the head's branch that is for log block `number` or a higher one."""
         # The search can stop at snail height `end.at`, where the day ended: no later block records a proof of it.
         end = self.schedule().end_of(day.number)
-        top = self.head.hash if end is None else self._at(end.at)
+        top = self.head.hash if end is None else self._hash_at(end.at)
         if self._search_key != (day.snail_hash, top):
             self._search_key, self._proofs = (day.snail_hash, top), list(self._proofs_below(day, top))[::-1]
         return next((proof for proof in self._proofs if proof.entry.number >= number), None)
 
     def _proofs_below(self, day: Day, top: bytes) -> Iterator[Proof]:
         """Yield the proofs of `day` in block `top` and its ancestors, highest first."""
-        leaf = self._leaf(top)
-        while leaf.body is not None and leaf.block.number > day.elected:
-            proof = leaf.body.proof
+        tree_block = self._tree_block(top)
+        while tree_block.body is not None and tree_block.block.number > day.elected:
+            proof = tree_block.body.proof
             if proof is not None and proof.entry.election == day.snail_hash:
                 yield proof
-            leaf = self._leaf(leaf.block.parent_hash)
+            tree_block = self._tree_block(tree_block.block.parent_hash)
 
     def work(self, block_hash: bytes) -> int:
         """Return the cumulative work of a known block, in expected hashes."""
-        return self._leaf(block_hash).work
+        return self._tree_block(block_hash).work
 
     def on_branch(self, block_hash: bytes) -> Header | None:
         """Return a block's header if it is on the head's branch."""
@@ -300,26 +308,26 @@ class SnailChain:
             if len(numbers) >= 8:
                 stride *= 2
             number -= stride
-        return tuple(self._at(number) for number in (*numbers, 0))
+        return tuple(self._hash_at(number) for number in (*numbers, 0))
 
-    def after(self, locator: tuple[bytes, ...], target: bytes) -> Iterator[Block]:
+    def blocks_after(self, locator: tuple[bytes, ...], target: bytes) -> Iterator[Block]:
         """Yield, oldest first, the blocks from the first matching `locator` hash to `target`.
 
         If `target` is unknown, the blocks lead to our head instead. They also do if `target` is on a side branch of
         which archived blocks would be needed, since walking down that branch could take any number of disk reads.
         """
-        tip = self.block(target) or self._leaf(self.head.hash).block
-        if self._at(tip.number) == tip.hash:
+        tip = self.block(target) or self._tree_block(self.head.hash).block
+        if self._hash_at(tip.number) == tip.hash:
             yield from self._after_on_branch(locator, tip.number)
             return
         side: list[Block] = []
         known = set(locator)
-        while self._at(tip.number) != tip.hash and tip.hash not in known:
-            if tip.hash not in self._leaves:
+        while self._hash_at(tip.number) != tip.hash and tip.hash not in known:
+            if tip.hash not in self._tree_blocks:
                 yield from self._after_on_branch(locator, self.head.number)
                 return
             side.append(tip)
-            tip = self._leaf(tip.parent_hash).block
+            tip = self._tree_block(tip.parent_hash).block
         if tip.hash not in known:
             yield from self._after_on_branch(locator, tip.number)
         yield from reversed(side)
@@ -329,37 +337,37 @@ class SnailChain:
         start = 0
         for block_hash in locator:
             block = self.block(block_hash)
-            if block is not None and block.number <= end and self._at(block.number) == block_hash:
+            if block is not None and block.number <= end and self._hash_at(block.number) == block_hash:
                 start = block.number
                 break
         if start + 1 < self._archive.first:
             return
         for number in range(start + 1, end + 1):
-            yield self._leaf(self._at(number)).block
+            yield self._tree_block(self._hash_at(number)).block
 
     # --- lookups and elections ------------------------------------------------------------------------------------
 
-    def _at(self, number: int) -> bytes:
+    def _hash_at(self, number: int) -> bytes:
         """Return the hash at this number on the head's branch; empty above the head, or if it is pruned."""
         if 0 < number < self._archive.first:
             return b""
         return self._archive.hash_at(number) if 0 < number <= self._archive.height else self._canonical.get(number, b"")
 
-    def _leaf(self, block_hash: bytes) -> Leaf:
+    def _tree_block(self, block_hash: bytes) -> TreeBlock:
         """Return a known block. Raises StoreDamaged."""
-        return self._leaves.get(block_hash) or self._archive.leaf(block_hash)
+        return self._tree_blocks.get(block_hash) or self._archive.tree_block(block_hash)
 
-    def _find(self, block_hash: bytes) -> Leaf | None:
-        return self._leaf(block_hash) if block_hash in self._leaves or block_hash in self._archive else None
+    def _find(self, block_hash: bytes) -> TreeBlock | None:
+        return self._tree_block(block_hash) if block_hash in self._tree_blocks or block_hash in self._archive else None
 
     def fruits_of(self, block_hash: bytes) -> tuple[bytes, ...]:
         """Return the hashes of the fruits in a known block."""
-        body = self._leaf(block_hash).body
+        body = self._tree_block(block_hash).body
         return tuple(fruit.hash for fruit in body.fruits) if body is not None else ()
 
-    def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
+    def _elect_seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
-        seat_count = self._rules.length
+        seat_count = self._rules.committee_size
         if not self._fruit_rules.expected:  # This chain has no fruits. A body's `claim` names its miner.
             last = islice(self._bodies(block, body), seat_count)
             return tuple(reversed([recent.claim.node_id for recent in last]))
@@ -370,15 +378,15 @@ class SnailChain:
 
     def _work_of(self, fruit: Fruit) -> int:
         """Return a fruit's work: the difficulty of the earlier block that it points to (HYB-41)."""
-        return self._leaf(fruit.pointer).block.header.difficulty
+        return self._tree_block(fruit.pointer).block.header.difficulty
 
     def _bodies(self, block: Block, body: Body) -> Iterator[Body]:
         """Yield the bodies of a new block and its ancestors, newest first."""
         current: Body | None = body
         while current is not None:
             yield current
-            leaf = self._leaf(block.parent_hash)
-            block, current = leaf.block, leaf.body
+            tree_block = self._tree_block(block.parent_hash)
+            block, current = tree_block.block, tree_block.body
 
 
 def _equal_work(fruit: Fruit) -> int:

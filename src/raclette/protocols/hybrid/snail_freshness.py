@@ -12,7 +12,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.parameters import Parameters
 
 
-class Growth:
+class GrowthCheck:
     """HYB-18: whether a newly mined block has joined the head's branch since the node started.
 
     Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. Once passed, the
@@ -28,16 +28,16 @@ class Growth:
         self._is_proved = is_new
         # Greatest age in seconds of a block that counts as newly mined: half of a committee's grace period for handing
         # over (`patience` blocks), plus the tolerated clock skew.
-        self._age_max = parameters.patience * parameters.block_interval_s // 2 + parameters.future_limit_s
+        self._age_max_s = parameters.patience * parameters.block_interval_s // 2 + parameters.future_limit_s
         # Hash of the last newly mined block, which joins the chain once its ancestors are here.
-        self._found = b""
+        self._new_block_hash = b""
 
     def note(self, header: Header, clock: int) -> None:
         """Remember an own or gossiped block, unless it is too old at `clock` (ns) to be newly mined."""
-        if not self.is_proved() and header.timestamp + self._age_max >= clock // SECOND:
-            self._found = header.hash
+        if not self.is_proved() and header.timestamp + self._age_max_s >= clock // SECOND:
+            self._new_block_hash = header.hash
 
     def is_proved(self) -> bool:
         """Return whether a newly mined block has joined the head's branch."""
-        self._is_proved = self._is_proved or self._on_branch(self._found) is not None
+        self._is_proved = self._is_proved or self._on_branch(self._new_block_hash) is not None
         return self._is_proved

@@ -12,7 +12,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols.hybrid.messages import SnailBlocks
 
 # Least and greatest retry timeout. Each retry doubles it, up to a round trip over the slowest links that we know of.
-PATIENCE = 1_000 * MILLISECOND
+TIMEOUT_MIN = 1_000 * MILLISECOND
 PATIENCE_MAX = 64_000 * MILLISECOND
 # Most peers tracked; the least recently asked one is forgotten first.
 ASKED_MAX = 1_024
@@ -20,7 +20,7 @@ ASKED_MAX = 1_024
 OWED_MAX = 64
 
 
-class Asked(NamedTuple):
+class RequestState(NamedTuple):
     """Request state of one peer."""
 
     at: int = -PATIENCE_MAX  # when the last request was sent; the default means long ago
@@ -28,44 +28,44 @@ class Asked(NamedTuple):
     upto: int = 0  # the last request was for blocks above this height
     stale: int = 0  # how many of the outstanding answers are to requests for earlier pages
     tries: int = 0  # requests since the last accepted answer
-    patience: int = PATIENCE  # the retry timeout
+    patience: int = TIMEOUT_MIN  # the retry timeout
 
 
-class Questions:
+class SyncRequests:
     """Outstanding requests to all peers."""
 
     def __init__(self) -> None:
-        self._asked: dict[bytes, Asked] = {}
+        self._by_peer: dict[bytes, RequestState] = {}
 
     def __len__(self) -> int:
         """Return the number of tracked peers."""
-        return len(self._asked)
+        return len(self._by_peer)
 
     def may_ask(self, now: int, peer: bytes) -> bool:
         """Return whether the peer has answered or its retry timeout has passed."""
-        state = self._asked.get(peer, Asked())
+        state = self._by_peer.get(peer, RequestState())
         return not state.tries or now - state.at >= state.patience
 
-    def ask(self, now: int, peer: bytes, upto: int, *, goes_on: bool) -> None:
-        """Record a request for the blocks above `upto`; `goes_on` if it continues the last page."""
-        state = self._asked.pop(peer, Asked())
-        self._asked[peer] = Asked(
+    def ask(self, now: int, peer: bytes, upto: int, *, is_next_page: bool) -> None:
+        """Record a request for the blocks above `upto`; `is_next_page` if it continues the last page."""
+        state = self._by_peer.pop(peer, RequestState())
+        self._by_peer[peer] = RequestState(
             at=now,
             owed=min(state.owed + 1, OWED_MAX),
             upto=upto,
-            stale=state.owed if goes_on else state.stale,
+            stale=state.owed if is_next_page else state.stale,
             tries=state.tries + 1,
             patience=min(2 * state.patience, PATIENCE_MAX) if state.tries else state.patience,
         )
-        if len(self._asked) > ASKED_MAX:
-            del self._asked[next(iter(self._asked))]
+        if len(self._by_peer) > ASKED_MAX:
+            del self._by_peer[next(iter(self._by_peer))]
 
-    def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> Asked | None:
+    def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> RequestState | None:
         """Record an answer and return its request's state; None if it is unsolicited or a duplicate page.
 
         `tip` is the last block of the branch that is being buffered from this peer, if any.
         """
-        state = self._asked.get(peer)
+        state = self._by_peer.get(peer)
         if state is None or not state.owed:
             return None
         state = state._replace(owed=state.owed - 1, stale=max(state.stale - 1, 0))
@@ -73,12 +73,12 @@ class Questions:
         follows = not blocks or tip is None or blocks[0].parent_hash == tip.hash
         # While answers for earlier pages are outstanding, this may be one of them. Accept it only if it is empty, or if
         # it continues `tip` and reaches above the height that we asked from.
-        if self._asked[peer].stale and not (follows and (not blocks or blocks[-1].number > state.upto)):
-            self._asked[peer] = state
+        if self._by_peer[peer].stale and not (follows and (not blocks or blocks[-1].number > state.upto)):
+            self._by_peer[peer] = state
             return None
         if state.tries == 1:
             # Only a request without retries gives an unambiguous round-trip time. The timeout becomes twice that time,
             # but falls by at most half.
-            timeout = min(max(2 * (now - state.at), timeout // 2, PATIENCE), PATIENCE_MAX)
-        self._asked[peer] = state._replace(tries=0, patience=timeout)
+            timeout = min(max(2 * (now - state.at), timeout // 2, TIMEOUT_MIN), PATIENCE_MAX)
+        self._by_peer[peer] = state._replace(tries=0, patience=timeout)
         return state

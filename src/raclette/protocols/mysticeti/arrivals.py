@@ -50,11 +50,11 @@ class Arrivals:
             children = self._children.pop(ref, {})
             ready += [(child, self._waiting[child]) for child in children if child in self._waiting]
 
-    def missing_below(self, top: Ref, teller: int, now: int, pause: int) -> list[Ref]:
+    def missing_below(self, top: Ref, sender: int, now: int, interval_ns: int) -> list[Ref]:
         """Return the missing ancestors of `top`, which the replica that sent `top` must have.
 
-        `teller` is that replica's number. Each waiting vertex is searched at most once per `pause` for each sender. The
-        result is limited to `PARENTS_MAX`, the most references that fit into one message.
+        `sender` is that replica's number. Each waiting vertex is searched at most once per `interval_ns` for each
+        sender. The result is limited to `PARENTS_MAX`, the most references that fit into one message.
         """
         missing: dict[Ref, None] = {}
         stack = [top] if top in self._waiting else []
@@ -63,22 +63,22 @@ class Arrivals:
             vertex = self._waiting.get(ref)
             if vertex is None:
                 missing[ref] = None
-            elif now - self._searched_at.setdefault(ref, {}).get(teller, now - pause) >= pause:
-                self._searched_at[ref][teller] = now
+            elif now - self._searched_at.setdefault(ref, {}).get(sender, now - interval_ns) >= interval_ns:
+                self._searched_at[ref][sender] = now
                 stack += self._graph.missing(vertex)
         return list(missing)
 
-    def is_needed(self, ref: Ref, chain: Container[Ref]) -> bool:
+    def is_needed(self, ref: Ref, final_refs: Container[Ref]) -> bool:
         """Return whether a final block, or a waiting vertex of another author, depends on `ref`.
 
-        The caller uses this to decide whether to accept a second vertex of one author and round. `chain` holds the
+        The caller uses this to decide whether to accept a second vertex of one author and round. `final_refs` holds the
         vertices that final blocks name. False means that only the author's own vertices depend on `ref`.
         """
         seen = {ref}
         stack = [ref]
         while stack:
             current = stack.pop()
-            if current.author != ref.author or current in chain:
+            if current.author != ref.author or current in final_refs:
                 return True
             children = [child for child in self._children.get(current, ()) if child not in seen]
             seen.update(children)
@@ -117,7 +117,7 @@ class Arrivals:
 
     def wanted(self) -> tuple[Ref, ...]:
         """Return the missing vertices, oldest first. Above the request limit, each waiting author gets a fair share."""
-        missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_age)
+        missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_oldest_first_key)
         if len(missing) > PARENTS_MAX:
             # Serve the authors in turn, so that one cannot fill the request. `served` counts, by author, the older
             # missing vertices that it needs. A vertex's priority is the lowest count among the authors that need it.
@@ -127,14 +127,14 @@ class Arrivals:
             for ref in missing:
                 priority[ref] = min(served[author] for author in dependents[ref])
                 served.update(dependents[ref])
-            missing = sorted(sorted(missing, key=priority.__getitem__)[:PARENTS_MAX], key=_age)
+            missing = sorted(sorted(missing, key=priority.__getitem__)[:PARENTS_MAX], key=_oldest_first_key)
         return tuple(missing)
 
     def _dependents(self) -> dict[Ref, set[int]]:
         """Return, for each missing vertex, the authors whose vertices wait for it directly or transitively."""
         dependents: dict[Ref, set[int]] = {}
         # Go from later rounds to earlier ones, so that a vertex's children are computed before it.
-        for ref in sorted(self._children, key=_age, reverse=True):
+        for ref in sorted(self._children, key=_oldest_first_key, reverse=True):
             dependents[ref] = {
                 author for child in self._children[ref] for author in (child.author, *dependents.get(child, ()))
             }
@@ -144,10 +144,10 @@ class Arrivals:
         """Stop waiting for rounds up to `horizon`. Returns the unblocked vertices, which must be added again."""
         freed = [child for ref, children in self._children.items() if ref.round <= horizon for child in children]
         self._waiting = {ref: vertex for ref, vertex in self._waiting.items() if ref.round > horizon}
-        self._searched_at = {ref: tellers for ref, tellers in self._searched_at.items() if ref.round > horizon}
+        self._searched_at = {ref: senders for ref, senders in self._searched_at.items() if ref.round > horizon}
         self._children = {ref: children for ref, children in self._children.items() if ref.round > horizon}
         return [vertex for ref in dict.fromkeys(freed) if (vertex := self._remove(ref)) is not None]
 
 
-def _age(ref: Ref) -> tuple[int, int, bytes]:
+def _oldest_first_key(ref: Ref) -> tuple[int, int, bytes]:
     return ref.round, ref.author, ref.digest

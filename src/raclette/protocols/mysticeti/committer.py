@@ -55,7 +55,7 @@ class Committer:
         verdicts: dict[Slot, Verdict | None] = {}
         # Go backwards, since an open slot needs the verdicts of later slots to find its anchor.
         for slot in reversed(slots):
-            verdicts[slot] = self._directly(slot) or self._by_anchor(slot, slots, verdicts)
+            verdicts[slot] = self._decide_directly(slot) or self._decide_indirectly(slot, slots, verdicts)
         decided: list[tuple[Slot, Verdict]] = []
         for slot in slots:
             verdict = verdicts[slot]
@@ -82,7 +82,7 @@ class Committer:
         # `graph.link(ref, round, author)` is the vertex of that round and author to which `ref` refers, or None.
         return any(self._graph.link(ref, proposal.round, proposal.author) == proposal for ref in voter_vertices)
 
-    def _directly(self, slot: Slot) -> Verdict | None:
+    def _decide_directly(self, slot: Slot) -> Verdict | None:
         """Commit if a quorum certifies the vertex (MYS-21); skip if a quorum omits the leader (MYS-22).
 
         Returns None if neither holds yet, which leaves the slot open.
@@ -109,7 +109,9 @@ class Committer:
                 return Verdict(proposal)
         return None
 
-    def _by_anchor(self, slot: Slot, slots: Sequence[Slot], verdicts: dict[Slot, Verdict | None]) -> Verdict | None:
+    def _decide_indirectly(
+        self, slot: Slot, slots: Sequence[Slot], verdicts: dict[Slot, Verdict | None]
+    ) -> Verdict | None:
         """Decide a slot from the history of the first later slot that is not skipped (MYS-23)."""
         for later in slots:
             if later.round < slot.round + ANCHOR:
@@ -118,10 +120,10 @@ class Committer:
             if verdict is None:
                 return None
             if verdict.chosen is not None:
-                return self._seen_from(verdict.chosen, slot)
+                return self._verdict_from_anchor(verdict.chosen, slot)
         return None
 
-    def _seen_from(self, anchor: Ref, slot: Slot) -> Verdict:
+    def _verdict_from_anchor(self, anchor: Ref, slot: Slot) -> Verdict:
         """Commit the slot's proposal if an ancestor of `anchor` certifies it; otherwise skip the slot."""
         author = self._leaders(slot.round)[slot.rank]
         ancestors = self._graph.history(anchor, lowest=slot.round + WAVE)

@@ -1,8 +1,8 @@
 """Contents of a Mysticeti replica's next *vertex*, its proposal for a round: references and transactions.
 
 Every replica proposes in every round and knows all pending transactions. To avoid duplicates, each account is assigned
-to one replica at a time. `core` is the replica's engine: `core.loose` has the vertices to which none refers yet, and
-`core.cargo` those with transactions that are not ordered yet. MYS-n are rules of spec/mysticeti.md.
+to one replica at a time. `core` is the replica's engine: `core.unreferenced` has the vertices to which none refers yet,
+and `core.pending_vertices` those with transactions that are not ordered yet. MYS-n are rules of spec/mysticeti.md.
 """
 
 from typing import TYPE_CHECKING
@@ -14,26 +14,27 @@ if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
 # MYS-12: rounds for which one replica proposes the transactions of the same accounts; then the next one does.
-TURN = 8
+ROUNDS_PER_TURN = 8
 
 
-def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
-    """Return the references for a vertex of round `here + 1`, at most one per author and round.
+def parents(core: "MysticetiEngine", previous_round: int) -> tuple[Ref, ...]:
+    """Return the references for a vertex of round `previous_round + 1`, at most one per author and round.
 
-    The references are the vertices of `here`, and older vertices to which nothing refers yet.
+    The references are the vertices of `previous_round`, and older vertices to which nothing refers yet.
     """
-    # `timely` gives each author's first vertex of the round. In round 1 it leaves out future-dated ones if it can.
-    by_round_and_author = {(here, ref.author): ref for ref in core.pace.timely(here)}
-    for ref in core.loose:
-        if ref.round < here and len(by_round_and_author) < PARENTS_MAX:
+    # `eligible_parents` gives each author's first vertex of the round. In round 1 it leaves out future-dated ones if it
+    # can.
+    by_round_and_author = {(previous_round, ref.author): ref for ref in core.pace.eligible_parents(previous_round)}
+    for ref in core.unreferenced:
+        if ref.round < previous_round and len(by_round_and_author) < PARENTS_MAX:
             by_round_and_author.setdefault((ref.round, ref.author), ref)
     return tuple(by_round_and_author[key] for key in sorted(by_round_and_author))
 
 
 def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
-    size, turn = core.committee.size, round // TURN
-    bodies = (vertex.block for vertex in core.cargo.values())
+    size, turn = core.committee.size, round // ROUNDS_PER_TURN
+    bodies = (vertex.block for vertex in core.pending_vertices.values())
     in_graph = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
 
     def is_ours(account: bytes) -> bool:

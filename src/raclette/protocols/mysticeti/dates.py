@@ -46,14 +46,14 @@ class Dates:
             # MYS-38: without parents, the leader's own clock would date the block. If ours is ahead, the others would
             # wait for that date, and we could not sign a corrected vertex.
             return False
-        if self._is_recent(core.pace.timely(round - 1)):
+        if self._is_recent(core.pace.eligible_parents(round - 1)):
             self._old_since = None
             return True
         if self._old_since is None:
             self._old_since = round
         # MYS-39: admit work anyway once one of our empty vertices since that round has been ordered. If the date is
         # still old then, the cause is a wrong clock or slow rounds, which must not keep transactions out.
-        return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.done or ())
+        return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.ordered or ())
 
     def _is_recent(self, parents: Sequence[Ref]) -> bool:
         core = self._core

@@ -44,11 +44,11 @@ from raclette.protocols.mysticeti.committer import Committer
 from raclette.protocols.mysticeti.dates import Dates
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref, Seal, Vertex, Want
-from raclette.protocols.mysticeti.order import Order, place_of, slot_of
+from raclette.protocols.mysticeti.order import Order, encode_slot, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
 from raclette.protocols.mysticeti.promise_reader import with_seals
-from raclette.protocols.mysticeti.vertex_requests import Intake
+from raclette.protocols.mysticeti.vertex_requests import VertexRequests
 from raclette.protocols.parameters import repeat_interval
 
 # MYS-34: of several blocks that become final together, only the last is sealed, and any whose number is a multiple of
@@ -66,7 +66,7 @@ VERTEX = b"vertex/"
 # The size limit of a cache of decoded vertices by (chain id, validators, stored bytes). The replicas of a simulation
 # share the cache, since they restore the same graph.
 READ_MAX = 4_096
-_vertices_read: dict[tuple[int, tuple[bytes, ...], bytes], Vertex] = {}
+_decoded_vertices: dict[tuple[int, tuple[bytes, ...], bytes], Vertex] = {}
 
 
 class MysticetiEngine(Replica):
@@ -81,9 +81,9 @@ class MysticetiEngine(Replica):
         self.graph = Graph()
         self.arrivals = Arrivals(self.graph)
         # The vertices to which no other refers yet, as an ordered set.
-        self.loose: dict[Ref, None] = {}
+        self.unreferenced: dict[Ref, None] = {}
         # The vertices with transactions that are not ordered yet, and still can be.
-        self.cargo: dict[Ref, Vertex] = {}
+        self.pending_vertices: dict[Ref, Vertex] = {}
         # Filled by `restore`, which the base class's constructor calls.
         self._stored: list[Vertex] = []
         # A cache of `leaders`, by the round modulo the number of seats; the rotation repeats after that many rounds.
@@ -91,25 +91,25 @@ class MysticetiEngine(Replica):
         # Whether the graph has grown since the last search for decided slots.
         self._has_grown = True
         # The highest round with vertices of a quorum, and the highest with a vertex of ours.
-        self.reached = self.heard_own = 0
+        self.quorum_round = self.highest_own_round = 0
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         # `committer` decides the slots, and `order` turns them into blocks. `pace` says when to propose, `dates`
-        # whether our vertex may hold transactions, and `intake` requests missing vertices.
+        # whether our vertex may hold transactions, and `vertex_requests` requests missing vertices.
         self.committer = Committer(self.graph, self.committee, self.leaders)
         self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
         self.pace = Pace(self)
         self.dates = Dates(self)
-        self.intake = Intake(self)
+        self.vertex_requests = VertexRequests(self)
         # The quorum of SEALs for the highest block that this replica has not reached.
-        self._ahead: Quorum[Seal] | None = None
+        self._unreached_quorum: Quorum[Seal] | None = None
         # Peer -> vertex sent to it -> (earliest time of a resend, next back-off), in nanoseconds.
-        self._handed: dict[int, dict[Ref, tuple[int, int]]] = {}
+        self._resend_state: dict[int, dict[Ref, tuple[int, int]]] = {}
         # Peer -> number of vertices sent to it since `_recent_since`.
         self._recent_sends: Counter[int] = Counter()
         self._recent_since = 0
         self.graph.forget(self.order.horizon)
         for vertex in sorted(self._stored, key=lambda vertex: vertex.round):
-            self._admit(vertex, again=True)
+            self._admit(vertex, is_stored=True)
         # Admit our last vertex, in case a crash came before it entered the graph. The kit has read its body into
         # `restored`; an entry in `bodies` lets the kit delete a stored body later.
         last = self.said(Vertex)
@@ -130,7 +130,7 @@ class MysticetiEngine(Replica):
     def round(self) -> int:
         """MYS-10: the round after the last one with vertices from a quorum."""
         # `order.last` is the last decided slot. It is ahead of the graph after a block was adopted from a peer.
-        return 1 + max(self.reached, self.order.last.round)
+        return 1 + max(self.quorum_round, self.order.last.round)
 
     def leaders(self, round: int) -> list[int]:
         """Return a round's distinct leaders, in rotation by seats (MYS-11)."""
@@ -166,9 +166,9 @@ class MysticetiEngine(Replica):
         first = self.heard(Vertex, vertex.round).get(ref.author, vertex)
         equivocates = first.claim.digest != vertex.claim.digest
         # An author's second vertex of a round is accepted only if other vertices or final blocks depend on it.
-        if vertex.block is None or (equivocates and not self.intake.takes_second(ref)):
+        if vertex.block is None or (equivocates and not self.vertex_requests.accepts_equivocation(ref)):
             return
-        fault = self._fault(vertex)
+        fault = self._malformation(vertex)
         if fault:
             self.accuse(ref.author, f"vertex-{fault}")
             return
@@ -177,9 +177,9 @@ class MysticetiEngine(Replica):
         self._admit(vertex)
         if ref in self.arrivals:
             # The vertex waits for missing ancestors, which the peer that sent it must have.
-            self.intake.ask_teller(ref)
+            self.vertex_requests.ask_sender(ref)
 
-    def _fault(self, vertex: Vertex) -> str:
+    def _malformation(self, vertex: Vertex) -> str:
         """Return why a vertex is malformed (MYS-14); empty if it is not."""
         header, positions = vertex.header, {(ref.round, ref.author) for ref in vertex.parents}
         if header.extra_data != extra_data(vertex.sender, vertex.round) or header.number != vertex.round:
@@ -205,33 +205,33 @@ class MysticetiEngine(Replica):
     def _ref(self, vertex: Vertex) -> Ref:
         return Ref(vertex.round, self.committee.numbers[vertex.sender], vertex.claim.digest)
 
-    def _admit(self, vertex: Vertex, *, again: bool = False) -> None:
+    def _admit(self, vertex: Vertex, *, is_stored: bool = False) -> None:
         """Add a vertex to the graph, with those that waited for it, or buffer it until its parents arrive."""
         ref = self._ref(vertex)
         if ref in self.graph or ref in self.arrivals:
             return
         for new_ref, new_vertex in self.arrivals.add(ref, vertex):
             self.graph.add(new_ref, new_vertex)
-            self.intake.arrived(new_ref)
+            self.vertex_requests.arrived(new_ref)
             if new_ref.author == self.me:
-                self.heard_own = max(self.heard_own, new_ref.round)
-            if not again:
+                self.highest_own_round = max(self.highest_own_round, new_ref.round)
+            if not is_stored:
                 # MYS-41: persist a vertex before referring to it.
                 body = b"" if new_vertex.block is None else new_vertex.block.encoded
                 self.persist(VERTEX + new_ref.digest, rlp.encode([self.codec.encode(new_vertex), body]))
             if new_ref.round <= self.graph.horizon:
                 continue
-            self.loose[new_ref] = None
+            self.unreferenced[new_ref] = None
             for parent in new_vertex.parents:
-                self.loose.pop(parent, None)
+                self.unreferenced.pop(parent, None)
             if (
                 new_vertex.block is not None
                 and new_vertex.block.transactions
                 and new_ref.round > self.order.expired_round
             ):
-                self.cargo[new_ref] = new_vertex
+                self.pending_vertices[new_ref] = new_vertex
             if self.committee.weigh(self.graph.authors(new_ref.round)) >= self.committee.quorum:
-                self.reached = max(self.reached, new_ref.round)
+                self.quorum_round = max(self.quorum_round, new_ref.round)
                 # A round without vertices of a quorum decides nothing.
                 self._has_grown = True
 
@@ -243,18 +243,18 @@ class MysticetiEngine(Replica):
         peer = self.committee.numbers.get(self.teller)
         if peer is None:
             return
-        repeat = repeat_interval(self.parameters.repeat_ms)
-        if self.now - self._recent_since >= repeat:
+        repeat_ns = repeat_interval(self.parameters.repeat_ms)
+        if self.now - self._recent_since >= repeat_ns:
             self._recent_sends, self._recent_since = Counter(), self.now
-        sent = self._handed.setdefault(peer, {})
-        max_backoff = REPEATS_MAX * repeat
+        sent = self._resend_state.setdefault(peer, {})
+        max_backoff = REPEATS_MAX * repeat_ns
         # These were sent recently, so they are sent again only if the peer names them, not as ancestors.
         in_flight = {ref for ref, (resend_at, _) in sent.items() if self.now < resend_at + max_backoff}
         for wanted in want.refs:
             # Stop before the search: each requested vertex may have the whole graph as its ancestors.
             if self._recent_sends[peer] >= HANDED_MAX:
                 break
-            resend_at, backoff = sent.get(wanted, (self.now, repeat))
+            resend_at, backoff = sent.get(wanted, (self.now, repeat_ns))
             if self.now < resend_at:
                 continue
             in_flight.discard(wanted)
@@ -262,7 +262,7 @@ class MysticetiEngine(Replica):
             for ref in self.graph.history(wanted, min(want.since, wanted.round), in_flight, peer):
                 if self._recent_sends[peer] < HANDED_MAX:
                     self._recent_sends[peer] += 1
-                    delay = backoff if ref == wanted else repeat
+                    delay = backoff if ref == wanted else repeat_ns
                     sent[ref] = self.now + delay, min(2 * delay, max_backoff)
                     in_flight.add(ref)
                     self.tell(self.graph.vertices[ref.digest], peer)
@@ -274,12 +274,14 @@ class MysticetiEngine(Replica):
         accept; a whole round from every peer would saturate a slow link. MYS-44: it also gets its own last vertex if
         that is above `round`, since it may have lost its records.
         """
-        by_author = self.graph.authors(min(self.reached, round + WINDOW))
+        by_author = self.graph.authors(min(self.quorum_round, round + WINDOW))
         # Here and below, -1 is a number that no replica has.
         sample = by_author.get(self.me if self.me is not None else -1) or next(iter(by_author.values()), ())
         peer = self.committee.numbers.get(self.teller, -1)
         of_peer = (
-            self.graph.authors(recent).get(peer) for recent in (self.reached + 1, self.reached) if recent > round
+            self.graph.authors(recent).get(peer)
+            for recent in (self.quorum_round + 1, self.quorum_round)
+            if recent > round
         )
         forgotten = next(filter(None, of_peer), [])
         return [self.graph.vertices[ref.digest] for ref in (*sample[:1], *forgotten[:1])]
@@ -287,7 +289,7 @@ class MysticetiEngine(Replica):
     def ask_again(self) -> None:
         """Repeat requests and SEALs that may have been lost."""
         super().ask_again()
-        self.intake.ask_next()
+        self.vertex_requests.ask_next()
         # MYS-16: crashes may have lost our SEALs, and without a quorum of them no replica proposes again. Seal the next
         # milestone, or each uncertified block if no milestone is among them.
         if self._awaits_seals():
@@ -310,10 +312,10 @@ class MysticetiEngine(Replica):
     def advance(self) -> None:
         """Commit, seal and propose, as far as the state allows."""
         # The set of ordered vertices is unknown after a start or a block from a peer.
-        if self.order.done is None:
-            self.order.recollect()
+        if self.order.ordered is None:
+            self.order.rebuild_ordered()
             self._has_grown = True
-            self._forget()
+            self._drop_old_vertices()
         blocks = self._decide()
         if blocks:
             # Tell the kit of the new final block, so that it drops the state of earlier rounds.
@@ -322,8 +324,8 @@ class MysticetiEngine(Replica):
             # MYS-34: a seal also proves the block's ancestors.
             if block is blocks[-1] or block.number % MILESTONE == 0:
                 self._seal(block.header)
-        lacking = self.intake.lacking()
-        self.intake.ask_first(lacking)
+        lacking = self.vertex_requests.lacking()
+        self.vertex_requests.ask_first(lacking)
         if lacking:
             # A running timer makes the kit repeat the request.
             self.over("vertices", lacking[0], self.parameters.patience_ms)
@@ -338,12 +340,12 @@ class MysticetiEngine(Replica):
         before = self.order.last
         blocks = self.order.execute_decided(max(self.graph.rounds, default=0))
         if self.order.last != before:
-            self._forget()
+            self._drop_old_vertices()
         return blocks
 
     def _propose(self) -> None:
         """Propose one vertex per round, on a quorum of the previous round, if there is work (MYS-12, MYS-16)."""
-        last_proposed, quorum_round = self.spoke_last(), self.reached
+        last_proposed, quorum_round = self.last_proposed_round(), self.quorum_round
         if not self.pace.is_busy():
             return
         # Wait until a quorum has proposed in the round of our last vertex, and in that of the last decided slot. The
@@ -354,7 +356,7 @@ class MysticetiEngine(Replica):
             return
         # MYS-44: if no vertex of ours is stored, the records may have been lost, and a missing vertex may be our own.
         # Wait for it for one timeout, so as not to sign a second vertex for its round.
-        may_lack_own = self.said(Vertex) is None and bool(self.intake.lacking())
+        may_lack_own = self.said(Vertex) is None and bool(self.vertex_requests.lacking())
         if may_lack_own and not self.over("records", 0, self.parameters.patience_ms):
             return
         round = self.pace.next_round(last_proposed)
@@ -374,32 +376,34 @@ class MysticetiEngine(Replica):
             mix_hash=mark.mix_hash,
             nonce=mark.nonce,
         )
-        self.pace.spoke.append(self.now)
+        self.pace.proposal_times.append(self.now)
         # `due` asks for a block although there are no transactions.
-        due = takes_work and not raws and not self.cargo and contents.is_due(self)
+        due = takes_work and not raws and not self.pending_vertices and contents.is_due(self)
         self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
 
-    def spoke_last(self) -> int:
+    def last_proposed_round(self) -> int:
         """Return the round of this replica's last vertex, from its records or from peers (MYS-44)."""
         last = self.said(Vertex)
-        return max(self.heard_own, last.round if last is not None else 0)
+        return max(self.highest_own_round, last.round if last is not None else 0)
 
-    def _forget(self) -> None:
+    def _drop_old_vertices(self) -> None:
         """Drop vertices that are too old to be ordered (MYS-32)."""
-        horizon, expired_round, done = self.order.horizon, self.order.expired_round, self.order.done or ()
-        self.cargo = {
-            ref: vertex for ref, vertex in self.cargo.items() if ref.round > expired_round and ref not in done
+        horizon, expired_round, ordered = self.order.horizon, self.order.expired_round, self.order.ordered or ()
+        self.pending_vertices = {
+            ref: vertex
+            for ref, vertex in self.pending_vertices.items()
+            if ref.round > expired_round and ref not in ordered
         }
         if horizon == self.graph.horizon:
             return
         for ref in self.graph.forget(horizon):
             self.forget(VERTEX + ref.digest)
-            for handed in self._handed.values():
-                handed.pop(ref, None)
+            for sent in self._resend_state.values():
+                sent.pop(ref, None)
         freed = self.arrivals.forget(horizon)
         self.committer.forget()
-        self.loose = {ref: None for ref in self.loose if ref.round > horizon}
-        self.intake.forget(horizon)
+        self.unreferenced = {ref: None for ref in self.unreferenced if ref.round > horizon}
+        self.vertex_requests.forget(horizon)
         for vertex in freed:
             self._admit(vertex)
 
@@ -410,8 +414,8 @@ class MysticetiEngine(Replica):
         seal = quorum.word
         header = self.chain.header(seal.block_hash)
         if header is None or header.number > self.final.number:
-            if self._ahead is None or seal.number > self._ahead.word.number:
-                self._ahead = quorum
+            if self._unreached_quorum is None or seal.number > self._unreached_quorum.word.number:
+                self._unreached_quorum = quorum
             return
         # The blocks that still lack a certificate, newest first: `path[0]` is the sealed block.
         path: list[Header] = []
@@ -427,7 +431,7 @@ class MysticetiEngine(Replica):
             self.emit(Certify(path[depth].hash, certificate))
         self.order.certify(path[0])
         # Apply the new horizon at once: a waiting vertex may refer to an old one that its holders have discarded.
-        self._forget()
+        self._drop_old_vertices()
         # Only the leader whose vertex produced the block announces it to the whole network.
         if self.announces(path[0], quorum):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
@@ -475,11 +479,11 @@ class MysticetiEngine(Replica):
 
     def _catch_up(self) -> None:
         """Fetch a certified block that this replica has failed to reach for too long (MYS-42)."""
-        ahead = self._ahead
+        ahead = self._unreached_quorum
         if ahead is None:
             return
         if ahead.word.number <= self.final.number:
-            self._ahead = None
+            self._unreached_quorum = None
             self.on_quorum(ahead)
         elif self.over("behind", self.final.number, 2 * self.parameters.patience_ms):
             self.finalize(ahead.word.block_hash, ahead)
@@ -488,7 +492,7 @@ class MysticetiEngine(Replica):
         """Resume ordering from a final block that came from a peer."""
         self.on_quorum(proof)
         self.order.resume()
-        self._forget()
+        self._drop_old_vertices()
 
     def overtaken(self) -> None:
         """Resume ordering from a block that sync has proven by a later certificate (TERM-36)."""
@@ -497,7 +501,7 @@ class MysticetiEngine(Replica):
         if self.final is not before:
             self.order.certify(self.final)
             self.order.resume()
-            self._forget()
+            self._drop_old_vertices()
 
     def proves(self, proof: Quorum[Seal]) -> bytes:
         """Return the hash of the sealed block (MYS-35)."""
@@ -516,7 +520,7 @@ class MysticetiEngine(Replica):
             raise InvalidHeader("header-round", f"{slot} after {parent_slot}")
         leaders = self.leaders(slot.round)
         author = self.committee.ids[leaders[slot.rank]] if slot.rank < len(leaders) else b""
-        if header.extra_data != extra_data(author, place_of(slot)):
+        if header.extra_data != extra_data(author, encode_slot(slot)):
             raise InvalidHeader("header-proposer", "extra data does not name the leader of its slot")
         if header.nonce != ZERO_NONCE:
             self.frame.check(header, parent, now)
@@ -532,11 +536,11 @@ class MysticetiEngine(Replica):
         if not key.startswith(VERTEX):
             return False
         record = self.committee.chain_id, self.committee.ids, value
-        if record not in _vertices_read:
-            if len(_vertices_read) >= READ_MAX:
-                _vertices_read.clear()
-            _vertices_read[record] = self._read_vertex(value)
-        self._stored.append(_vertices_read[record])
+        if record not in _decoded_vertices:
+            if len(_decoded_vertices) >= READ_MAX:
+                _decoded_vertices.clear()
+            _decoded_vertices[record] = self._read_vertex(value)
+        self._stored.append(_decoded_vertices[record])
         return True
 
     def _read_vertex(self, value: bytes) -> Vertex:
@@ -554,6 +558,10 @@ class MysticetiEngine(Replica):
 
     def status(self) -> dict[str, Any]:
         """Return the state for status output, without a leader, since all replicas propose."""
-        sizes = {"vertices": len(self.graph.vertices), "waiting": len(self.arrivals.wanted()), "cargo": len(self.cargo)}
+        sizes = {
+            "vertices": len(self.graph.vertices),
+            "waiting": len(self.arrivals.wanted()),
+            "cargo": len(self.pending_vertices),
+        }
         common = {name: value for name, value in super().status().items() if name != "leader"}
         return {**common, **sizes, "decided": self.order.last.round, "certified": self.proven.number}

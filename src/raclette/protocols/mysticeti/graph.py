@@ -10,7 +10,7 @@ from weakref import WeakValueDictionary
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 
 # So many rounds below the horizon are still kept, so that a replica that returns from an outage can fetch them.
-SPARE = 64
+SPARE_ROUNDS = 64
 # A replica that has a vertex is expected to refer to it within this many rounds, even if it arrived late.
 LATE_MAX = 3
 
@@ -61,11 +61,11 @@ class Graph:
         """Return the parent of `ref` with this round and author, if any."""
         return self.links[ref.digest].get((round, author))
 
-    def history(self, top: Ref, lowest: int, without: Container[Ref] = (), reader: int | None = None) -> list[Ref]:
+    def history(self, top: Ref, lowest: int, without: Container[Ref] = (), requester: int | None = None) -> list[Ref]:
         """Return `top` and its ancestors from round `lowest` on, sorted by round, author and digest.
 
-        The search stops at vertices in `without`. `reader` is the replica that requested the history, if any; vertices
-        below `lowest` are then included too if that replica seems to lack them.
+        The search stops at vertices in `without`. `requester` is the replica that requested the history, if any;
+        vertices below `lowest` are then included too if that replica seems to lack them.
         """
         visited: set[Ref] = set()
         stack: list[Ref] = [top]
@@ -73,25 +73,25 @@ class Graph:
             ref = stack.pop()
             if ref in visited or ref in without or ref not in self:
                 continue
-            if ref.round < lowest and (reader is None or not self._is_unseen(ref, reader)):
+            if ref.round < lowest and (requester is None or not self._seems_unreceived(ref, requester)):
                 continue
             visited.add(ref)
             stack.extend(self.vertices[ref.digest].parents)
         return sorted(visited, key=lambda ref: (ref.round, ref.author, ref.digest))
 
-    def _is_unseen(self, ref: Ref, reader: int) -> bool:
-        """Return whether `reader` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds.
+    def _seems_unreceived(self, ref: Ref, requester: int) -> bool:
+        """Return whether `requester` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds.
 
-        This suggests that the replica `reader` has passed the round of `ref` without receiving that vertex.
+        This suggests that the replica `requester` has passed the round of `ref` without receiving that vertex.
         """
-        by_reader = [self.authors(ref.round + 1 + delay).get(reader, ()) for delay in range(LATE_MAX)]
-        seen = any(self.link(child, ref.round, ref.author) == ref for refs in by_reader for child in refs)
-        return ref.author != reader and bool(by_reader[0]) and not seen
+        by_requester = [self.authors(ref.round + 1 + delay).get(requester, ()) for delay in range(LATE_MAX)]
+        seen = any(self.link(child, ref.round, ref.author) == ref for refs in by_requester for child in refs)
+        return ref.author != requester and bool(by_requester[0]) and not seen
 
     def forget(self, horizon: int) -> list[Ref]:
         """Raise the horizon and return the vertices that were dropped."""
         self.horizon = max(self.horizon, horizon)
-        last = self.horizon - SPARE
+        last = self.horizon - SPARE_ROUNDS
         dropped = [ref for round in sorted(self.rounds) if round <= last for ref in self._refs_in(round)]
         for ref in dropped:
             del self.vertices[ref.digest], self.links[ref.digest]

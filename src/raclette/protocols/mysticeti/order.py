@@ -32,7 +32,7 @@ RANK_BITS = 8
 QUIET_MAX = 24
 
 
-def place_of(slot: Slot) -> int:
+def encode_slot(slot: Slot) -> int:
     """Encode a slot as an order-preserving 64-bit integer."""
     return slot.round << RANK_BITS | slot.rank
 
@@ -41,16 +41,17 @@ def slot_of(header: Header, start: int = 0) -> Slot:
     """Return the slot that produced a block (MYS-31); Slot(0, 0) for the starting block, number `start`."""
     if len(header.extra_data) != NODE_ID_BYTES + ROUND_BYTES or header.number <= start:
         return Slot(0, 0)
-    place = int.from_bytes(header.extra_data[NODE_ID_BYTES:], "big")
-    return Slot(place >> RANK_BITS, place & ((1 << RANK_BITS) - 1))
+    encoded = int.from_bytes(header.extra_data[NODE_ID_BYTES:], "big")
+    return Slot(encoded >> RANK_BITS, encoded & ((1 << RANK_BITS) - 1))
 
 
 class Order:
     """Ordering state: `last` is the last decided slot, `certified` the last block that a quorum sealed.
 
-    `done` holds the ordered vertices that a later leader can still reach. After a start, or a block from a peer, it is
-    None until `recollect` has rebuilt it; meanwhile `missing` lists the leader vertices that must be fetched for that.
-    Rounds up to `horizon` are no longer needed (MYS-32), since a replica that lacks them can start from `certified`.
+    `ordered` holds the ordered vertices that a later leader can still reach. After a start, or a block from a peer, it
+    is None until `rebuild_ordered` has rebuilt it; meanwhile `missing` lists the leader vertices that must be fetched
+    for that. Rounds up to `horizon` are no longer needed (MYS-32), since a replica that lacks them can start from
+    `certified`.
     """
 
     def __init__(self, core: CommitteeCore, graph: Graph, committer: Committer, depth: int, certified: Header) -> None:
@@ -58,7 +59,7 @@ class Order:
         self._graph = graph
         self._committer = committer
         self._depth = depth  # how many rounds of its history a leader vertex orders
-        self.done: set[Ref] | None = None
+        self.ordered: set[Ref] | None = None
         self.missing: tuple[Ref, ...] = ()
         # Whether the last block built from the graph had no transactions.
         self.last_was_empty = False
@@ -91,19 +92,19 @@ class Order:
     def resume(self) -> None:
         """Continue from the last final block, wherever it came from (MYS-40)."""
         self.last = self.slot_of(self._core.final)
-        self.done = None
+        self.ordered = None
 
-    def recollect(self) -> None:
-        """Reconstruct `done` from the leader vertices that the last blocks name, once they are present."""
-        leaders = list(self._leaders())
+    def rebuild_ordered(self) -> None:
+        """Reconstruct `ordered` from the leader vertices that the last blocks name, once they are present."""
+        leaders = list(self._final_leaders())
         self.missing = tuple(ref for ref in leaders if ref not in self._graph)
         if not self.missing:
-            self.done = set()
+            self.ordered = set()
             for ref in reversed(leaders):
                 # `history` returns the vertex and its ancestors, and stops at the vertices in `without`.
-                self.done.update(self._graph.history(ref, lowest=self.horizon + 1, without=self.done))
+                self.ordered.update(self._graph.history(ref, lowest=self.horizon + 1, without=self.ordered))
 
-    def _leaders(self) -> Iterator[Ref]:
+    def _final_leaders(self) -> Iterator[Ref]:
         """Yield the leader vertices of the final blocks above the horizon, newest first."""
         core = self._core
         header: Header | None = core.final
@@ -116,7 +117,7 @@ class Order:
 
     def execute_decided(self, top: int) -> list[Block]:
         """Execute all newly decided slots and return their blocks. `top` is the graph's highest round."""
-        if self.done is None:
+        if self.ordered is None:
             return []
         blocks: list[Block] = []
         before = self.last
@@ -128,7 +129,7 @@ class Order:
                 blocks.append(block)
         if self.last != before:
             horizon = self.horizon
-            self.done = {ref for ref in self.done if ref.round > horizon}
+            self.ordered = {ref for ref in self.ordered if ref.round > horizon}
         return blocks
 
     def _execute(self, slot: Slot, leader: Ref) -> Block | None:
@@ -136,11 +137,11 @@ class Order:
 
         Returns None if no block is needed, or if this validator set has already made its last block.
         """
-        if self.done is None:
+        if self.ordered is None:
             raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
-        unordered = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.done)
-        self.done.update(unordered)
+        unordered = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.ordered)
+        self.ordered.update(unordered)
         bodies = [(ref.author, vertices[ref.digest].block) for ref in unordered]
         proposed = [(raw, author) for author, body in bodies if body is not None for raw in body.transactions]
         if self._has_ended():
@@ -149,13 +150,13 @@ class Order:
         has_recent_block = slot.round - self.slot_of(core.final).round < QUIET_MAX
         # With `due`, the leader asks for a block even if there are no transactions.
         if not proposed and not vertex.due and has_recent_block and mark is None:
-            # No block names this leader, so a replica that reconstructs `done` treats these vertices as unordered.
+            # No block names this leader, so a replica that reconstructs `ordered` treats these vertices as unordered.
             # That is harmless, since they have no transactions.
             return None
         draft = Draft(
             self._time(leader),
             beneficiary=vertex.header.beneficiary,
-            extra_data=extra_data(vertex.sender, place_of(slot)),
+            extra_data=extra_data(vertex.sender, encode_slot(slot)),
             mix_hash=leader.digest if mark is None else mark.mix_hash,
             nonce=ZERO_NONCE if mark is None else mark.nonce,
             transactions=tuple(raw for raw, _ in proposed),

@@ -4,10 +4,10 @@ Each replica signs one *vertex* per round. Its references to the previous round 
 *slot*, `WAVE` rounds later. A vertex sent too early lacks those references, and a skipped round lacks the replica's
 vote. In both cases Byzantine replicas that are always first could keep every slot undecided.
 
-`core` is the replica's engine. `core.reached` is the highest round with vertices of a quorum, `core.cargo` has the
-vertices with unordered transactions, and `core.proven` is the last block that a quorum has signed (*sealed*).
-`core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first call with this key. MYS-n
-are rules of spec/mysticeti.md.
+`core` is the replica's engine. `core.quorum_round` is the highest round with vertices of a quorum,
+`core.pending_vertices` has the vertices with unordered transactions, and `core.proven` is the last block that a quorum
+has signed (*sealed*). `core.over(name, key, ms)` runs a timer, and returns whether `ms` have passed since its first
+call with this key. MYS-n are rules of spec/mysticeti.md.
 """
 
 from collections import deque
@@ -24,17 +24,17 @@ if TYPE_CHECKING:
 # So many vertices may be sent within `pace_ms`: three rounds for one decision, and one for the others to learn of it.
 BURST = 4
 # MYS-18: the leader timeout grows by `patience_ms` for every so many undecided rounds. Normally three are undecided.
-STALLED = 8
+ROUNDS_PER_TIMEOUT_STEP = 8
 
 
 class Pace:
-    """Pacing state of one replica. `spoke` holds the times (ns) at which it sent its latest vertices."""
+    """Pacing state of one replica. `proposal_times` holds the times (ns) at which it sent its latest vertices."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
-        self.spoke: deque[int] = deque(maxlen=BURST)
+        self.proposal_times: deque[int] = deque(maxlen=BURST)
         # (hash of a final block, the vertices of which no transaction can be executed on that block).
-        self._futile: tuple[bytes, set[Ref]] = (b"", set())
+        self._unexecutable: tuple[bytes, set[Ref]] = (b"", set())
 
     def is_busy(self) -> bool:
         """Return whether a vertex is needed (MYS-16): work waits, or others lag behind our last block."""
@@ -43,9 +43,9 @@ class Pace:
             "seals", core.proven.number, core.parameters.patience_ms
         )
         # `has_work` holds if the mempool has transactions, or if a block is due without any.
-        return core.has_work(core.final) or self._has_cargo() or seals_overdue
+        return core.has_work(core.final) or self._has_executable_vertex() or seals_overdue
 
-    def _has_cargo(self) -> bool:
+    def _has_executable_vertex(self) -> bool:
         """Return whether the graph holds an executable transaction.
 
         A Byzantine replica can repeat old transactions indefinitely, and so keep an idle chain busy. After an empty
@@ -53,15 +53,15 @@ class Pace:
         """
         core = self._core
         if not core.order.last_was_empty:
-            return bool(core.cargo)
-        if self._futile[0] != core.final.hash:
-            self._futile = core.final.hash, set()
-        futile = self._futile[1]
-        for ref, vertex in core.cargo.items():
-            if ref not in futile:
+            return bool(core.pending_vertices)
+        if self._unexecutable[0] != core.final.hash:
+            self._unexecutable = core.final.hash, set()
+        unexecutable = self._unexecutable[1]
+        for ref, vertex in core.pending_vertices.items():
+            if ref not in unexecutable:
                 if self._is_executable(vertex):
                     return True
-                futile.add(ref)
+                unexecutable.add(ref)
         return False
 
     def _is_executable(self, vertex: Vertex) -> bool:
@@ -71,73 +71,75 @@ class Pace:
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
 
-    def next_round(self, last_spoken: int) -> int:
+    def next_round(self, last_proposed: int) -> int:
         """Return the current round, or an earlier one that needs our vertex as a vote or as leader (MYS-17).
 
-        `last_spoken` is the round of our last vertex.
+        `last_proposed` is the round of our last vertex.
         """
         core = self._core
         # `decided` is the last decided slot; its `rank` is its index among the round's leaders.
-        here, decided = core.reached, core.order.last
+        parent_round, decided = core.quorum_round, core.order.last
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
         # The round whose vertices can certify the first undecided slot.
         needed = decided.round + is_round_decided + WAVE
-        if core.me in core.leaders(here):
-            needed = min(needed, here)
-        return min(here + 1, max(last_spoken + 1, needed))
+        if core.me in core.leaders(parent_round):
+            needed = min(needed, parent_round)
+        return min(parent_round + 1, max(last_proposed + 1, needed))
 
     def allows(self, round: int) -> bool:
         """Return whether a vertex for `round` may be sent now. Rounds that have a quorum already need no waiting."""
-        core, here = self._core, self._core.reached
-        if not self._is_paced(round):
+        core, parent_round = self._core, self._core.quorum_round
+        if not self._is_within_rate_limit(round):
             return False
-        if round <= here or not self._is_early(here):
+        if round <= parent_round or not self._awaits_vertices(parent_round):
             return True
-        timed_out = core.over("leaders", here, self._patience_ms(here))
+        timed_out = core.over("leaders", parent_round, self._leader_timeout_ms(parent_round))
         # MYS-19: if the committee tolerates faults, keep waiting even after the timeout, until there is a quorum
         # without the future-dated vertex.
-        return timed_out and not (core.committee.faults and self._is_misdated(here))
+        return timed_out and not (core.committee.faults and self._is_misdated(parent_round))
 
-    def _is_paced(self, round: int) -> bool:
+    def _is_within_rate_limit(self, round: int) -> bool:
         """Return whether `pace_ms` allows another vertex; BURST rounds may follow each other at once.
 
         The timer's key is the round, not a time, since `core.now` stands still after the clock is set back.
         """
         core = self._core
-        if len(self.spoke) < BURST:
+        if len(self.proposal_times) < BURST:
             return True
-        remaining_ns = self.spoke[0] + core.parameters.pace_ms * MILLISECOND - core.now
+        remaining_ns = self.proposal_times[0] + core.parameters.pace_ms * MILLISECOND - core.now
         return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))
 
-    def _is_early(self, here: int) -> bool:
+    def _awaits_vertices(self, parent_round: int) -> bool:
         """Return whether this round's leaders, or votes for the previous ones, are still awaited (MYS-18)."""
         core = self._core
-        authors = core.graph.authors(here)
-        return here > 0 and (
-            any(leader not in authors for leader in core.leaders(here))
-            or core.committer.awaits_votes(here - 1)
-            or self._is_misdated(here)
+        authors = core.graph.authors(parent_round)
+        return parent_round > 0 and (
+            any(leader not in authors for leader in core.leaders(parent_round))
+            or core.committer.awaits_votes(parent_round - 1)
+            or self._is_misdated(parent_round)
         )
 
-    def _is_misdated(self, here: int) -> bool:
+    def _is_misdated(self, parent_round: int) -> bool:
         """Return whether we would have to refer to a round-1 vertex dated in the future (MYS-19).
 
         In round 1 the leader's clock alone dates the block, and later blocks cannot be dated earlier.
         """
-        return here == 1 and any(map(self._is_future_dated, self.timely(here)))
+        return parent_round == 1 and any(map(self._is_future_dated, self.eligible_parents(parent_round)))
 
-    def _patience_ms(self, here: int) -> int:
+    def _leader_timeout_ms(self, parent_round: int) -> int:
         """Return the leader timeout, which grows with the number of undecided rounds (MYS-18)."""
-        return self._core.parameters.patience_ms * (1 + (here - self._core.order.last.round) // STALLED)
+        return self._core.parameters.patience_ms * (
+            1 + (parent_round - self._core.order.last.round) // ROUNDS_PER_TIMEOUT_STEP
+        )
 
-    def timely(self, here: int) -> list[Ref]:
+    def eligible_parents(self, parent_round: int) -> list[Ref]:
         """Return the vertices of a round to which our next vertex should refer: the first of each author.
 
         In round 1, future-dated vertices are left out if the others still form a quorum (MYS-19).
         """
         committee = self._core.committee
-        first_refs = [refs[0] for refs in self._core.graph.authors(here).values()]
-        if here > 1:
+        first_refs = [refs[0] for refs in self._core.graph.authors(parent_round).values()]
+        if parent_round > 1:
             return first_refs
         timely = [ref for ref in first_refs if not self._is_future_dated(ref)]
         return timely if committee.weigh([ref.author for ref in timely]) >= committee.quorum else first_refs

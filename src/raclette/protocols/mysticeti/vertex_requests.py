@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 SECONDS_MAX = 32
 
 
-class Intake:
+class VertexRequests:
     """One replica's outstanding vertex requests."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
@@ -31,7 +31,7 @@ class Intake:
         # The accepted second vertices that count against `SECONDS_MAX`.
         self._equivocations: set[Ref] = set()
 
-    def takes_second(self, ref: Ref) -> bool:
+    def accepts_equivocation(self, ref: Ref) -> bool:
         """Return whether a second vertex of one author and round is taken (MYS-13)."""
         core = self._core
         # `is_needed` holds if a final block, or a vertex of another author, depends on `ref`.
@@ -50,21 +50,24 @@ class Intake:
         missing = (*core.order.missing, *core.arrivals.wanted())
         return tuple(ref for ref in missing if ref.author < core.committee.size)[:PARENTS_MAX]
 
-    def ask_teller(self, top: Ref) -> None:
+    def ask_sender(self, top: Ref) -> None:
         """Ask the peer that sent `top` for its missing ancestors, even if others were asked.
 
         A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
         """
         core = self._core
         # If the sender is not a validator, ask the vertex's author.
-        teller, repeat = core.committee.numbers.get(core.teller, top.author), repeat_interval(core.parameters.repeat_ms)
+        sender, repeat_ns = (
+            core.committee.numbers.get(core.teller, top.author),
+            repeat_interval(core.parameters.repeat_ms),
+        )
         refs = []
-        for ref in core.arrivals.missing_below(top, teller, core.now, repeat) if teller != core.me else ():
-            recent = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat]
-            is_enough = teller in recent or core.committee.weigh(recent) > core.committee.faults
+        for ref in core.arrivals.missing_below(top, sender, core.now, repeat_ns) if sender != core.me else ():
+            recent = [replica for replica, at in self._asked.get(ref, {}).items() if core.now - at < repeat_ns]
+            is_enough = sender in recent or core.committee.weigh(recent) > core.committee.faults
             if ref.author < core.committee.size and not is_enough:
                 refs.append(ref)
-        self._ask(tuple(refs), teller)
+        self._ask(tuple(refs), sender)
 
     def ask_first(self, refs: tuple[Ref, ...]) -> None:
         """Request those of `refs` that were never requested, from the current sender or else the first one's author."""
@@ -83,10 +86,11 @@ class Intake:
         if refs:
             for ref in refs:
                 self._asked.setdefault(ref, {})[replica] = core.now
-            # Also request the ancestors from round `since` on. Normally we have nearly all vertices up to `reached`,
-            # the highest round with a quorum. While the ordering state is being rebuilt (`order.done` is None), we may
-            # lack everything above the horizon, the last round that is too old to matter.
-            since = 1 + (core.reached if core.order.done is not None else core.order.horizon)
+            # Also request the ancestors from round `since` on. Normally we have nearly all vertices up to
+            # `quorum_round`, the highest round with a quorum. While the ordering state is being rebuilt
+            # (`order.ordered` is None), we may lack everything above the horizon, the last round that is too old to
+            # matter.
+            since = 1 + (core.quorum_round if core.order.ordered is not None else core.order.horizon)
             core.tell(Want(refs, since), replica)
 
     def arrived(self, ref: Ref) -> None:

@@ -59,16 +59,16 @@ NODE_LIARS_PERCENT = 4
 # Changes of committee that a healed world must still complete.
 CALM_DAYS = 2
 # Extra snail intervals, since block times are random.
-LUCK = 20
+SPARE_BLOCKS = 20
 # No run reaches the depth at which a real node moves snail blocks to its archive (HYB-5). So one schedule in
 # `ARCHIVED_ONE_IN` uses one of these depths instead.
 ARCHIVED_DEPTHS, ARCHIVED_ONE_IN = (1, 3, 10), 8
 # Message kinds of the snail chain, of the log, those that keep miners up to date, and those of all inner protocols.
-_SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
-_LOG = ("entry", "logged", "unproven")
-_NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
-_INNER = {name: find_adapter(name) for name in inner_protocols()}
-_INSIDE = tuple(dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.kinds))
+_SNAIL_KINDS = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
+_LOG_KINDS = ("entry", "logged", "unproven")
+_UPDATE_KINDS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
+_INNER_ADAPTERS = {name: find_adapter(name) for name in inner_protocols()}
+_INNER_KINDS = tuple(dict.fromkeys(kind for adapter in _INNER_ADAPTERS.values() for kind in adapter.kinds))
 # Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "timeout_ms": (130, 333),
@@ -85,8 +85,8 @@ class Hybrid(Adapter):
     """The hunt's adapter for `hybrid`."""
 
     protocol = "hybrid"
-    kinds = (*_INSIDE, *_LOG, *_SNAIL)
-    phases = (*dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.phases), "entry")
+    kinds = (*_INNER_KINDS, *_LOG_KINDS, *_SNAIL_KINDS)
+    phases = (*dict.fromkeys(kind for adapter in _INNER_ADAPTERS.values() for kind in adapter.phases), "entry")
     adversary = HybridAdversary
     # The log's blocks are not mined, so replicas store them as in a BFT protocol. The engine stores the snail chain.
     seals = False
@@ -107,14 +107,14 @@ class Hybrid(Adapter):
         def make(setup: EngineSetup) -> Engine:
             engine = honest(setup)
             assert isinstance(engine, HybridEngine)
-            engine.snail.chain._recent = depth  # the number of heights that stay in memory
+            engine.snail.chain._heights_in_memory = depth  # the number of heights that stay in memory
             return engine
 
         return make if depth else honest
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         """Draw parameters. A third of the worlds elect at a fixed interval; in the rest, complaints can elect early."""
-        inner, size = random.choice(tuple(_INNER)), random.between(3, 6)
+        inner, size = random.choice(tuple(_INNER_ADAPTERS)), random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
             "inner": inner,
@@ -133,7 +133,7 @@ class Hybrid(Adapter):
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
         """Draw parameters for a simulation of full nodes; with `plain`, only the inner protocol and timeout vary."""
         timeout = random.choice((500, 1_000))
-        drawn: dict[str, Any] = {"inner": random.choice(tuple(_INNER)), "timeout_ms": timeout}
+        drawn: dict[str, Any] = {"inner": random.choice(tuple(_INNER_ADAPTERS)), "timeout_ms": timeout}
         drawn |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
         if not plain:
             stable = random.between(5, 8)
@@ -180,11 +180,11 @@ class Hybrid(Adapter):
                 (parameters["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
             )
             at = random.below(duration)
-            steps.append(KindLoss(at, lasting, (*_INSIDE, "entry"), tuple(range(schedule.places))))
+            steps.append(KindLoss(at, lasting, (*_INNER_KINDS, "entry"), tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
             # Withhold one phase of the inner protocol, possibly at the end of a day.
-            phases = (*_INNER[parameters["inner"]].phases, "entry")
+            phases = (*_INNER_ADAPTERS[parameters["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
             lasting = random.between(1, parameters["committee_size"] + stable) * 1_000 * INTERVAL_S
             steps.append(KindLoss(random.below(duration), lasting, (random.choice(phases),), tuple(sorted(deaf))))
@@ -232,7 +232,9 @@ class Hybrid(Adapter):
         inner = message.inner if isinstance(message, Daily | DailyBlock) else None
         if inner is None:
             return None
-        return next((number for adapter in _INNER.values() if (number := adapter.round_of(inner)) is not None), None)
+        return next(
+            (number for adapter in _INNER_ADAPTERS.values() if (number := adapter.round_of(inner)) is not None), None
+        )
 
     def unsettled(self, world: EngineWorld) -> str:
         """Return why the honest nodes are not done yet; empty if they are, or if an assumption has failed."""
@@ -261,23 +263,25 @@ class Hybrid(Adapter):
         """Allow time for a stalled day to be closed by force and for the next days to begin."""
         parameters = world.parameters
         blocks_per_day: int = parameters["committee_size"] + 2 * (parameters["stable_depth"] + parameters["patience"])
-        return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * blocks_per_day + 2 * LUCK) + 60 * int(parameters["timeout_ms"])
+        return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * blocks_per_day + 2 * SPARE_BLOCKS) + 60 * int(
+            parameters["timeout_ms"]
+        )
 
     def finish(self, world: EngineWorld) -> None:
         """Check that without faults the committee rotates and the log grows."""
-        wanted = max(map(self._day_of, world.alive)) + CALM_DAYS
+        target_day = max(map(self._day_of, world.alive)) + CALM_DAYS
         world.submit(b"calm")
 
         def done() -> bool:
             if not self._claim.holds:
                 return True
-            changed = all(self._day_of(replica) >= wanted for replica in world.alive)
+            changed = all(self._day_of(replica) >= target_day for replica in world.alive)
             return changed and not self.unsettled(world)
 
         if not world.run_until(done, self.patience_ms(world)):
             states = ", ".join(self.state_of(replica) for replica in world.alive)
             raise Violation(
-                "liveness", f"without faults no committee takes over from day {wanted - CALM_DAYS}: {states}"
+                "liveness", f"without faults no committee takes over from day {target_day - CALM_DAYS}: {states}"
             )
 
     def _day_of(self, replica: Replica) -> int:
@@ -303,25 +307,25 @@ class Hybrid(Adapter):
         }
 
 
-def _shortened(step: Step, parted: int) -> Step:
-    """Limit a step to `parted` ms if it withholds snail blocks or log announcements; mere delays are exempt."""
+def _shortened(step: Step, limit_ms: int) -> Step:
+    """Limit a step to `limit_ms` if it withholds snail blocks or log announcements; mere delays are exempt."""
     if isinstance(step, LinkFaults) and not step.loss and step.high <= max(LONG_HOPS):
         return step
     # A step with `lasting` 0 has no end, so it is shortened too.
-    if not isinstance(step, Cut | LinkFaults | Crash | KindLoss) or 0 < step.lasting <= parted:
+    if not isinstance(step, Cut | LinkFaults | Crash | KindLoss) or 0 < step.lasting <= limit_ms:
         return step
-    if isinstance(step, KindLoss) and _NEWS.isdisjoint(step.kinds):
+    if isinstance(step, KindLoss) and _UPDATE_KINDS.isdisjoint(step.kinds):
         return step
-    return replace(step, lasting=parted)
+    return replace(step, lasting=limit_ms)
 
 
 def _shares(schedule: EngineSchedule, percent: int) -> list[int]:
     """Return hash shares that give the liars `percent` together. A *twin* is a liar that runs twice with one key."""
     liars = set(schedule.liars)
     honest = schedule.nodes - len(liars)
-    running = sum(2 if liar in schedule.twins else 1 for liar in schedule.liars)
+    liar_instances = sum(2 if liar in schedule.twins else 1 for liar in schedule.liars)
     return [
-        max(1, percent * 100 * honest // ((100 - percent) * running)) if node in liars else 100
+        max(1, percent * 100 * honest // ((100 - percent) * liar_instances)) if node in liars else 100
         for node in range(schedule.nodes)
     ]
 

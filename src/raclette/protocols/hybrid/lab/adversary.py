@@ -134,11 +134,11 @@ class HybridAdversary(Adversary[Core]):
 
     @property
     def _run(self) -> DayRun:
-        """The running day; only valid while `_inner` returns an adversary."""
+        """The running day; only valid while `_inner_adversary` returns an adversary."""
         run: DayRun = self.replica.engine.run
         return run
 
-    def _inner(self, message: Message | None = None) -> Adversary[Any] | None:
+    def _inner_adversary(self, message: Message | None = None) -> Adversary[Any] | None:
         """Return the inner engine's adversary; None without a seat, or if `message` is not for that engine."""
         replica, run = self.replica, self.replica.engine.run
         if run is None:
@@ -146,20 +146,20 @@ class HybridAdversary(Adversary[Core]):
         day = run.day.number
         if message is not None and (getattr(message, "inner", None) is None or getattr(message, "day", 0) != day):
             return None
-        inside = BareReplica(run.engine, run.engine.core.chain, replica.node_id, replica.world)
+        inner_replica = BareReplica(run.engine, run.engine.core.chain, replica.node_id, replica.world)
         key = (day, run.day.snail_hash)  # a reorganisation can elect another committee for the same day
         if key not in self._inner_of_day:
-            self._inner_of_day = {key: find_adversary(self.core.inner)(inside, self.random, self.capacity)}
+            self._inner_of_day = {key: find_adversary(self.core.inner)(inner_replica, self.random, self.capacity)}
         inner = self._inner_of_day[key]
-        inner.replica = inside  # a restart replaces the engine
+        inner.replica = inner_replica  # a restart replaces the engine
         return inner if inner.has_vote else None
 
     def _wrapped(self, inner: Message) -> Message:
         return wrap(self._run.day, self._run.engine.encode(inner), inner)
 
-    def _inside(self, message: Any, lie: Callable[[Adversary[Any], Message], Message | None]) -> Message | None:
+    def _falsify_inner(self, message: Any, lie: Callable[[Adversary[Any], Message], Message | None]) -> Message | None:
         """Apply `lie` to the inner adversary and the inner message, and wrap the result."""
-        inner = self._inner(message)
+        inner = self._inner_adversary(message)
         falsified = None if inner is None else lie(inner, message.inner)
         return None if falsified is None else self._wrapped(falsified)
 
@@ -172,7 +172,7 @@ class HybridAdversary(Adversary[Core]):
             proof = decode_proof(message.certificate)
             self.remember(self.entries, proof.entry, None)
             self.remember(self.proofs, proof.entry, proof)
-        elif (inner := self._inner(message)) is not None:
+        elif (inner := self._inner_adversary(message)) is not None:
             inner.overhear(message.inner)
 
     def intercept(self, message: Message) -> bool:
@@ -183,7 +183,7 @@ class HybridAdversary(Adversary[Core]):
         """Return the inner position combined with the day, or an entry's day and number."""
         if isinstance(message, Signed):
             return Position(message.kind, message.entry.day, message.entry.number)
-        inner = self._inner(message)
+        inner = self._inner_adversary(message)
         if inner is None:
             return Position(message.kind, view=0, height=0)
         kind, view, height = inner.position_of(message.inner)
@@ -192,24 +192,25 @@ class HybridAdversary(Adversary[Core]):
     # --- as a member --------------------------------------------------------------------------------------------------
 
     def with_block(self, proposal: Any, block: Block) -> Message:
-        return self._inside(proposal, lambda inner, unwrapped: inner.with_block(unwrapped, block)) or proposal
+        return self._falsify_inner(proposal, lambda inner, unwrapped: inner.with_block(unwrapped, block)) or proposal
 
     def lies(self, name: str, message: Any) -> Sequence[Message]:
         match name, message:
             case _, Signed():
-                return self._entries(name, message)
+                return self._false_entries(name, message)
             case _, Logged():
-                return self._logged(name, message)
+                return self._false_proofs(name, message)
             case _, SnailBlock():
-                return self._snail_blocks(name, message)
+                return self._false_snail_blocks(name, message)
             case "other-day", Daily() | DailyBlock() if message.inner is not None:
                 return [replace(message, day=max(1, message.day + self.random.choice((-1, 1, 1_000))))]
-        inner = self._inner(message)
+        inner = self._inner_adversary(message)
         if inner is None:
             return [message]
         if name == "keeps-its-day":
-            # `due` tells a proposer that the next committee is ready. Without it, its blocks never end the day.
-            self._run.frame.due = lambda: None  # type: ignore[method-assign]
+            # `stable_successor` tells a proposer that the next committee is ready. Without it, its blocks never end the
+            # day.
+            self._run.frame.stable_successor = lambda: None  # type: ignore[method-assign]
             return [message]
         if name in ("false-mark", "false-day"):
             return super().lies(name, message)  # the base class calls `false_header`
@@ -232,49 +233,49 @@ class HybridAdversary(Adversary[Core]):
             known = [entry.block_hash for entry in self.entries] if name == "block_hash" else ()
             value = step(getattr(message.entry, name), random, known)  # a nearby value, or a known hash
             mutant = message.entry._replace(**{name: value})
-            return self._entry(mutant) if mutant != message.entry and mutant.day and mutant.number else None
+            return self._sign_entry(mutant) if mutant != message.entry and mutant.day and mutant.number else None
         if self.is_proposal(message) and self.is_own(message) and random.chance(1, 3):
             return self.lies(random.choice(("false-mark", "false-day")), message)[0]
-        return self._inside(message, lambda inner, unwrapped: inner.mutate(unwrapped))
+        return self._falsify_inner(message, lambda inner, unwrapped: inner.mutate(unwrapped))
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
         if isinstance(message, Signed):
-            return self._entry(message.entry._replace(block_hash=rival_hash(rivals, message.entry.block_hash)))
-        if self.is_proposal(message) and self._inner(message) is not None:
+            return self._sign_entry(message.entry._replace(block_hash=rival_hash(rivals, message.entry.block_hash)))
+        if self.is_proposal(message) and self._inner_adversary(message) is not None:
             # Build the rival on the log's chain, not by the inner adversary: the block that ends a day may be empty.
             return super().rival(message, rivals)
-        return self._inside(message, lambda inner, unwrapped: inner.rival(unwrapped, rivals))
+        return self._falsify_inner(message, lambda inner, unwrapped: inner.rival(unwrapped, rivals))
 
     def with_other_proof(self, message: Message) -> Message | None:
-        return self._inside(message, lambda inner, unwrapped: inner.with_other_proof(unwrapped))
+        return self._falsify_inner(message, lambda inner, unwrapped: inner.with_other_proof(unwrapped))
 
-    def _entries(self, name: str, message: Signed) -> Sequence[Message]:
+    def _false_entries(self, name: str, message: Signed) -> Sequence[Message]:
         """Return the replacements for a signed entry. `ends` marks the last entry of a day."""
         entry = message.entry
         others = [known for known in self.entries if known.number == entry.number and known != entry]
         other = self.random.choice(others) if others else entry._replace(block_hash=self.random.bytes(32))
         match name:
             case "other-entry":
-                return [self._entry(other)]
+                return [self._sign_entry(other)]
             case "both-entries":
-                return [message, self._entry(other)]
+                return [message, self._sign_entry(other)]
             case "false-end":
-                return [self._entry(entry._replace(ends=not entry.ends))]
+                return [self._sign_entry(entry._replace(ends=not entry.ends))]
             case "entry-of-another-day":
                 day = max(1, entry.day + self.random.choice((-1, 1)))
                 other_day = self.replica.engine.snail.chain.schedule().find(day)
                 election = other_day.snail_hash if other_day is not None else entry.election
-                return [self._entry(entry._replace(day=day, election=election))]
+                return [self._sign_entry(entry._replace(day=day, election=election))]
             case "entry-of-another-election":
-                return [self._entry(entry._replace(election=self.random.bytes(32))), message]
+                return [self._sign_entry(entry._replace(election=self.random.bytes(32))), message]
             case "entry-far-ahead":
-                return [message, self._entry(entry._replace(number=entry.number + self.random.between(1, 1_000)))]
+                return [message, self._sign_entry(entry._replace(number=entry.number + self.random.between(1, 1_000)))]
         return []  # "silent-entry"
 
-    def _entry(self, entry: Entry) -> Signed:
+    def _sign_entry(self, entry: Entry) -> Signed:
         return Signed(entry, self.core.sign(entry_digest(self._chain_id, entry)))
 
-    def _logged(self, name: str, message: Logged) -> Sequence[Message]:
+    def _false_proofs(self, name: str, message: Logged) -> Sequence[Message]:
         """Return the log block with a false proof; for "thin-proof", one with this node's signature alone."""
         proof = decode_proof(message.certificate)
         if name == "repeated-signer":
@@ -287,11 +288,11 @@ class HybridAdversary(Adversary[Core]):
 
     def _own_proof(self, entry: Entry) -> Proof:
         """Make a proof signed by this node alone."""
-        return Proof(entry, ((self.replica.node_id, self._entry(entry).claim.signature),))
+        return Proof(entry, ((self.replica.node_id, self._sign_entry(entry).claim.signature),))
 
     # --- as a miner -----------------------------------------------------------------------------------------------
 
-    def _snail_blocks(self, name: str, message: SnailBlock) -> Sequence[Message]:
+    def _false_snail_blocks(self, name: str, message: SnailBlock) -> Sequence[Message]:
         """Return the replacements for a snail block that this node mined. Its `transactions` hold its records."""
         block = message.block
         if decode_records(self._chain_id, block.transactions).claim.node_id != self.replica.node_id:
@@ -301,9 +302,9 @@ class HybridAdversary(Adversary[Core]):
         if name == "false-body":
             # An extra record, to which the header does not commit.
             return [SnailBlock(Block(block.header, (*block.transactions, b"\x09")), message.proof)]
-        return [self._falsified(name, block)]
+        return [self._with_false_records(name, block)]
 
-    def _falsified(self, name: str, block: Block) -> SnailBlock:
+    def _with_false_records(self, name: str, block: Block) -> SnailBlock:
         """Return the block with false records, sealed again."""
         body = decode_records(self._chain_id, block.transactions)
         proof, complaints, fruits = body.proof, list(body.complaints), list(body.fruits)
@@ -322,9 +323,9 @@ class HybridAdversary(Adversary[Core]):
             case "records-a-false-end" if newest is not None:
                 proof = self._own_proof(newest.entry._replace(ends=True))
             case "records-a-complaint" | "records-itself-twice":
-                complaints += [self._complaint(day.snail_hash)] * (2 if name == "records-itself-twice" else 1)
+                complaints += [self._sign_complaint(day.snail_hash)] * (2 if name == "records-itself-twice" else 1)
             case "records-a-stale-fruit" | "records-a-fruit-again":
-                fruits += self._stale() if name == "records-a-stale-fruit" else self._again()
+                fruits += self._stale_fruits() if name == "records-a-stale-fruit" else self._included_fruits()
         records = encode_records(body.claim, proof, complaints, fruits)
         header = self.replica.world.seal.seal(replace(block.header, transactions_root=body_root(records)))
         # The message lists the signatures (claims) in its records, which the receiver verifies.
@@ -332,16 +333,16 @@ class HybridAdversary(Adversary[Core]):
         claims += tuple(complaint.claim for complaint in complaints)
         return SnailBlock(Block(header, records), claims)
 
-    def _successor(self) -> Sequence[Message]:
+    def _invalid_child(self) -> Sequence[Message]:
         """Forge a sealed child of the head with invalid records."""
         snail = self.replica.engine.snail
         parent, rule = snail.chain.head, snail._engine._rule  # `rule.after` gives a child's difficulty
         draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], rule.after(parent, snail.chain.header), b"liar")
         block = snail.chain.build(parent, draft)
-        forged = self._falsified(self.random.choice(_NEVER_VALID), block)
+        forged = self._with_false_records(self.random.choice(_NEVER_VALID), block)
         return [forged] if forged.block.transactions != block.transactions else []
 
-    def _stale(self) -> list[Fruit]:
+    def _stale_fruits(self) -> list[Fruit]:
         """Forge a sealed fruit that points to a block too old for its inclusion (HYB-42), if there is one."""
         engine = self.replica.engine
         snail, window = engine.snail.chain, engine.core.parameters.freshness
@@ -352,7 +353,7 @@ class HybridAdversary(Adversary[Core]):
         header = replace(snail.head, transactions_root=body_root(records))
         return [Fruit.of(self.replica.world.seal.seal(header), records)]
 
-    def _again(self) -> list[Fruit]:
+    def _included_fruits(self) -> list[Fruit]:
         """Return a fruit that the branch already includes, if any."""
         snail = self.replica.engine.snail.chain
         header = snail.canonical(max(1, snail.head.number - self.random.below(8)))
@@ -360,7 +361,7 @@ class HybridAdversary(Adversary[Core]):
         fruits = decode_records(self._chain_id, block.transactions).fruits if block is not None else ()
         return [self.random.choice(fruits)] if fruits else []
 
-    def _complaint(self, election: bytes) -> Complaint:
+    def _sign_complaint(self, election: bytes) -> Complaint:
         return Complaint(election, self.core.sign(complaint_digest(self._chain_id, election)))
 
     # --- additional messages ------------------------------------------------------------------------------------------
@@ -369,20 +370,23 @@ class HybridAdversary(Adversary[Core]):
         snail = self.replica.engine.snail.chain
         match name:
             case "complain":
-                return [self._complaint(snail.schedule().day.snail_hash)]
+                return [self._sign_complaint(snail.schedule().day.snail_hash)]
             case "complain-about-nobody":
-                return [self._complaint(snail.head.hash)]
+                return [self._sign_complaint(snail.head.hash)]
             case "stale-fruit" | "fruit-again":
-                return [FreshFruit(fruit) for fruit in (self._stale() if name == "stale-fruit" else self._again())]
+                return [
+                    FreshFruit(fruit)
+                    for fruit in (self._stale_fruits() if name == "stale-fruit" else self._included_fruits())
+                ]
             case "false-successor":
-                return self._successor()
+                return self._invalid_child()
             case "unasked-blocks":
                 block = snail.block(snail.head.hash)
                 return [SnailBlocks((block,), more=False, proof=())] if block is not None and block.number else []
             case "stop-by-a-stranger" | "echo-entry" if isinstance(message, Signed):
                 ends = name == "stop-by-a-stranger" or message.entry.ends
-                return [self._entry(message.entry._replace(ends=ends))]
-        inner = self._inner(message)
+                return [self._sign_entry(message.entry._replace(ends=ends))]
+        inner = self._inner_adversary(message)
         try:
             return [] if inner is None else [self._wrapped(lie) for lie in inner.retorts(name, message.inner)]
         except Misuse:
@@ -393,7 +397,7 @@ class HybridAdversary(Adversary[Core]):
 
         Inner forgeries are never offered as `refused`: a node that does not run that day leaves them undecoded.
         """
-        inner = None if refused else self._inner()
+        inner = None if refused else self._inner_adversary()
         if inner is not None and self.random.chance(1, 2):
             return inner.forgeries(refused=self.random.chance(1, 4))
         return super().forgeries(refused=refused)
@@ -401,15 +405,15 @@ class HybridAdversary(Adversary[Core]):
     def forge(self, name: str) -> Message | None:
         engine, random = self.replica.engine, self.random
         if name not in (*self.REFUSED, *self.ACCEPTED):
-            forged = None if (inner := self._inner()) is None else inner.forge(name)
+            forged = None if (inner := self._inner_adversary()) is None else inner.forge(name)
             return None if forged is None else self._wrapped(forged)
         schedule = engine.snail.chain.schedule()
         if name == "complaint-without-cause":
-            return self._complaint(schedule.day.snail_hash)
+            return self._sign_complaint(schedule.day.snail_hash)
         day = schedule.find(schedule.day.number - random.below(2)) or schedule.day
         known = (engine.log.tip.hash, *(entry.block_hash for entry in self.entries), random.bytes(32))
         number = engine.log.final.number + random.between(0, 3)
-        own = self._entry(day.entry(number, random.choice(known), ends=random.chance(1, 2)))
+        own = self._sign_entry(day.entry(number, random.choice(known), ends=random.chance(1, 2)))
         if name == "entry-out-of-thin-air":
             return own
         others = [node_id for node_id in engine.validators() if node_id != self.core.me]
@@ -417,11 +421,11 @@ class HybridAdversary(Adversary[Core]):
 
     def junk(self) -> Message:
         """Return a validly signed but useless message. `FAR` exceeds every honest day and height."""
-        inner, random = self._inner(), self.random
+        inner, random = self._inner_adversary(), self.random
         if inner is not None and random.chance(1, 2) and (made := inner.junk()) is not None:
             return self._wrapped(made)
         day, number = 1 + random.below(random.choice((3, FAR))), 1 + random.below(FAR)
-        return self._entry(Entry(day, number, block_hash=random.bytes(32), ends=False, election=random.bytes(32)))
+        return self._sign_entry(Entry(day, number, block_hash=random.bytes(32), ends=False, election=random.bytes(32)))
 
 
 ADVERSARY = HybridAdversary

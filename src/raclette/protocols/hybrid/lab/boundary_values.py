@@ -66,66 +66,71 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 
 def ask(case: Case) -> None:
     """Test all rules on one case. Raises Violation."""
-    random, given = Random(case.seed, _STREAM), case.read
+    random, settings = Random(case.seed, _STREAM), case.read
     engine, _ = case.engine(random.below(case.nodes + 1))  # the highest number gives a non-member
     status = engine.status()
     expect("validators", list(engine.validators()), case.ids)
     expect("seats and threshold", (status["seats"], status["threshold"]), (case.nodes, -(-case.nodes // 3)))
-    expect("rewards", [engine.reward(number) for number in (0, 1, 1 << 40)], [0, given.reward, given.reward])
-    _ask_headers(engine, given, random)
-    _ask_age(engine, given)
-    _ask_deep_branch(random)
+    expect("rewards", [engine.reward(number) for number in (0, 1, 1 << 40)], [0, settings.reward, settings.reward])
+    _check_headers(engine, settings, random)
+    _check_age(engine, settings)
+    _check_deep_branch(random)
     if random.chance(1, 4):
-        _ask_recorded_proof(case, random)
-    if max(given.committee_size, given.election_interval, given.stable_depth, given.patience) <= STEPS_MAX:
-        _ask_days(case, given, random)
+        _check_recorded_proof(case, random)
+    if max(settings.committee_size, settings.election_interval, settings.stable_depth, settings.patience) <= STEPS_MAX:
+        _check_days(case, settings, random)
 
 
-def _ask_headers(engine: Any, given: Any, random: Random) -> None:
+def _check_headers(engine: Any, settings: Any, random: Random) -> None:
     """Check the timestamps of log headers, and their days, which are in the field `nonce` (HYB-29)."""
-    limit, parent_time, day = given.future_limit_s, EPOCH_S, random.between(1, 3)
+    limit, parent_time, day = settings.future_limit_s, EPOCH_S, random.between(1, 3)
     parent = Header(bytes(32), number=5, timestamp=parent_time, nonce=day.to_bytes(8, "big"))
     now = parent_time + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
 
-    def answer(time: int, child_day: int) -> str:
+    def verdict_on(time: int, child_day: int) -> str:
         """Return the engine's verdict on a child header: TAKEN (valid), REFUSED (invalid) or EARLY (future-dated)."""
         header = Header(parent.hash, number=6, timestamp=time, nonce=child_day.to_bytes(8, "big"))
         return verdict(engine, header, parent, lambda block_hash: None, now * SECOND)
 
     for time in {parent_time - 1, parent_time, parent_time + 1, now + limit, now + limit + 1}:
-        wanted = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + limit else EARLY
-        expect(f"a block {time - parent_time} s after its parent, {time - now} s from now", answer(time, day), wanted)
+        expected = REFUSED if time < parent_time else TAKEN if time == parent_time or time <= now + limit else EARLY
+        expect(
+            f"a block {time - parent_time} s after its parent, {time - now} s from now", verdict_on(time, day), expected
+        )
     for child_day in (day - 1, day, day + 1):
         expect(
             f"a block of day {child_day} after one of day {day}",
-            answer(parent_time, child_day),
+            verdict_on(parent_time, child_day),
             REFUSED if child_day < day else TAKEN,
         )
 
 
-def _ask_age(engine: Any, given: Any) -> None:
+def _check_age(engine: Any, settings: Any) -> None:
     """Check that a snail chain stops counting as current after 3 * `patience` empty intervals (HYB-18)."""
-    longest_s = 3 * given.patience * given.block_interval_s
+    longest_s = 3 * settings.patience * settings.block_interval_s
     for late_ns in (0, 1):
         engine.handle(Pending((EPOCH_S + longest_s) * SECOND + late_ns))  # this event only serves to advance the clock
         expect(f"does a chain without blocks tell after {longest_s} s", engine.status()["current"], not late_ns)
 
 
-class Scribe:
+class SnailBuilder:
     """Builder of a snail chain with given records."""
 
-    def __init__(self, case: Case, given: Any) -> None:
-        genesis = snail_genesis(GENESIS, given.initial_difficulty)
-        rules, fruit_rules = Rules(given, GENESIS.hash), FruitRules(expected=0, freshness=given.freshness, seal=SEAL)
+    def __init__(self, case: Case, settings: Any) -> None:
+        genesis = snail_genesis(GENESIS, settings.initial_difficulty)
+        rules, fruit_rules = (
+            Rules(settings, GENESIS.hash),
+            FruitRules(expected=0, freshness=settings.freshness, seal=SEAL),
+        )
         self.records: tuple[bytes, ...] = ()
-        self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._fill)
-        self._counter, self._difficulty = 0, given.initial_difficulty
+        self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._make_records)
+        self._counter, self._difficulty = 0, settings.initial_difficulty
 
-    def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
+    def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         """Supply the records of the block that the chain is building."""
         return self.records
 
-    def write(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
+    def try_append(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
         """Append a block with these records; return False if the chain refuses it."""
         self._counter += 1
         self.records = encode_records(MinerRecord(miner, self.chain.head.hash, self._counter), proof, complaints, ())
@@ -139,10 +144,10 @@ class Scribe:
         return True
 
 
-def _ask_days(case: Case, given: Any, random: Random) -> None:
+def _check_days(case: Case, settings: Any, random: Random) -> None:
     """Compare the chain's schedule with the model after each block."""
-    scribe, reference, parameters = Scribe(case, given), Reference(), {**given.model_dump(), "fruits": 0}
-    chain, log_height = scribe.chain, 0
+    builder, reference, parameters = SnailBuilder(case, settings), Reference(), {**settings.model_dump(), "fruits": 0}
+    chain, log_height = builder.chain, 0
     head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
     for _ in range(BLOCKS):
         proof, complaints, newest = None, list[Complaint](), head.days[-1]
@@ -153,27 +158,27 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
             entry = Entry(day.number, log_height, block_hash=bytes(32), ends=ends_day, election=day.snail_hash)
             enough, too_few = _signers(day, random)
             if too_few:
-                refused = not scribe.write(case.ids[0], Proof(entry, too_few), ())
+                refused = not builder.try_append(case.ids[0], Proof(entry, too_few), ())
                 expect(f"an entry of one seat less than a third of {len(day.seats)} is refused", refused, True)
             proof = Proof(entry, enough)
         elif random.chance(1, 4) and (author := random.choice(newest.seats)) not in head.complaints:
             # Signatures are zeros here: a node verifies them before they reach the snail chain.
             complaints.append(Complaint(newest.snail_hash, Claim(author, bytes(32), bytes(SIGNATURE_BYTES))))
         miner = random.choice(case.ids)
-        expect("a snail block with what it may record is taken", scribe.write(miner, proof, complaints), True)
+        expect("a snail block with what it may record is taken", builder.try_append(miner, proof, complaints), True)
         if proof is not None and not proof.entry.ends:
-            expect("an entry is recorded once", scribe.write(miner, proof, ()), False)
+            expect("an entry is recorded once", builder.try_append(miner, proof, ()), False)
         head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
         _compare(chain.schedule(), head)
 
 
-def _ask_recorded_proof(case: Case, random: Random) -> None:
+def _check_recorded_proof(case: Case, random: Random) -> None:
     """Check that the snail chain's record of a closed day finalises a block without another proof (HYB-25)."""
     drawn = draw_parameters(random, case.nodes) | {"election_interval": 1, "difficulty_rule": "fixed", "fruits": 0}
     case, reference = replace(case, parameters=drawn), Reference()
-    scribe, parameters = Scribe(case, case.read), case.read.model_dump()
+    builder, parameters = SnailBuilder(case, case.read), case.read.model_dump()
     engine, chain = case.engine(case.nodes)  # a non-member, and its log
-    head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
+    head = reference.branch(builder.chain.head.hash, builder.chain.block, CHAIN_ID, parameters)
     day = head.days[0]
     block = chain.build(GENESIS, Draft(EPOCH_S, mix_hash=day.snail_hash, nonce=nonce_of(day.number)))
     chain.check(block)
@@ -181,14 +186,14 @@ def _ask_recorded_proof(case: Case, random: Random) -> None:
     proof = Proof(Entry(day.number, 1, block.hash, ends=False, election=day.snail_hash), _signers(day, random)[0])
     # Record the proof in snail block 1, and mine on until the day is closed by force and that closing is stable.
     while head.stable.end_of(day.number) is None:
-        scribe.write(case.ids[0], None if head.number else proof, ())
-        head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
-        news = SnailBlock(cast(Block, scribe.chain.block(head.hash)), proof=())
-        feed(engine, chain, Received(head.header.timestamp * SECOND, case.ids[0], news))
+        builder.try_append(case.ids[0], None if head.number else proof, ())
+        head = reference.branch(builder.chain.head.hash, builder.chain.block, CHAIN_ID, parameters)
+        announcement = SnailBlock(cast(Block, builder.chain.block(head.hash)), proof=())
+        feed(engine, chain, Received(head.header.timestamp * SECOND, case.ids[0], announcement))
     expect(f"the final block of a closed day at snail block {head.number}", chain.finalized.number, 1)
 
 
-def _ask_deep_branch(random: Random) -> None:
+def _check_deep_branch(random: Random) -> None:
     """Check that a deeply forking branch is accepted in full if it is heavier, and else not at all (HYB-9)."""
     blocks = [Block(GENESIS)]
     for number in range(1, random.between(2, 10)):
@@ -202,11 +207,11 @@ def _ask_deep_branch(random: Random) -> None:
         if branch.tip.number == length or branches.add(peer, blocks[branch.tip.number + 1], branch) is None:
             break
         taken += branch.take(head_work) or ()
-    wanted = range(1, length + 1) if length > head_work else ()
+    expected = range(1, length + 1) if length > head_work else ()
     expect(
         f"the blocks taken of a branch with work {length} against {head_work}",
         [block.number for block in taken],
-        [*wanted],
+        [*expected],
     )
 
 

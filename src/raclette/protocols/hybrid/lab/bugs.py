@@ -35,11 +35,11 @@ from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Proof
 from raclette.protocols.hybrid.snail import Snail
 from raclette.protocols.hybrid.snail_chain import SnailChain
-from raclette.protocols.hybrid.snail_freshness import Growth
+from raclette.protocols.hybrid.snail_freshness import GrowthCheck
 
 # A depth, in snail blocks, beyond every limit.
 DEEP = 1 << 40
-EARLY_KEPT = 256  # future-dated headers that `_Balance` remembers
+EARLY_KEPT = 256  # future-dated headers that `_ScoredGrowthCheck` remembers
 # The checkers that may notice a wrong change of committee; "almanac" checks the schedule of days. `SAFETY` and
 # `PROGRESS` list the general checkers of agreement and liveness, and "rules" stands for the tests in `boundary_values`.
 ROTATION = ("days", "stable-seats", "seats", "almanac", "cut", *SAFETY)
@@ -48,7 +48,7 @@ _add = Branches.add
 _depth_of = SnailChain.depth_of
 _init = Day.__init__
 _ancestors = fruits.ancestors
-_note = Growth.note
+_note = GrowthCheck.note
 _proof_for = Log.proof_for
 _written_out = Parameters.written_out
 
@@ -82,10 +82,10 @@ def _never_cut(self: Log, day: Day) -> bool:
     return False
 
 
-def _cut_for_a_day(self: Log, day: Day) -> bool:
+def _cut_until_next_election(self: Log, day: Day) -> bool:
     """Treat a day as cut only until the day after next is elected (breaks HYB-15)."""
     schedule = self.snail.schedule()
-    return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
+    return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut_height(schedule.day)
 
 
 def _never_overdue(self: DayFrame) -> bool:
@@ -100,10 +100,10 @@ def _default_patience(cls: type[Parameters], chosen: Mapping[str, Any]) -> dict[
 
 def _closed_early(self: Rules, day: Day) -> int:
     """Close a day by force after half of the grace period (breaks HYB-14)."""
-    return self.cut(day) + self.patience // 2
+    return self.cut_height(day) + self.patience // 2
 
 
-def _own_finals(self: Log, schedule: Schedule) -> Proof | None:
+def _only_final_proofs(self: Log, schedule: Schedule) -> Proof | None:
     """Record a proof only if its block is final at this node (breaks HYB-6)."""
     proof = _proof_for(self, schedule)
     return proof if proof is not None and proof.entry.number <= self.final.number else None
@@ -119,12 +119,12 @@ def _always_grown(self: Snail) -> bool:
     return True
 
 
-class _Balance(Growth):
-    """Faulty `Growth`, the test of whether a restarted node has seen a newly mined block and so may sign (HYB-18).
+class _ScoredGrowthCheck(GrowthCheck):
+    """Faulty `GrowthCheck`, the test of whether a restarted node has seen a newly mined block and so may sign (HYB-18).
 
-    It keeps a score, and permits signing while that is positive. A new block (`_found`) adds 1 when it joins the head's
-    branch. A future-dated header off that branch subtracts 1, unless it is among the last `EARLY_KEPT` of them. So a
-    peer that replays more such headers than that in a cycle holds the score at 0.
+    It keeps a score, and permits signing while that is positive. A new block (`_new_block_hash`) adds 1 when it joins
+    the head's branch. A future-dated header off that branch subtracts 1, unless it is among the last `EARLY_KEPT` of
+    them. So a peer that replays more such headers than that in a cycle holds the score at 0.
     """
 
     def __init__(self, on_branch: Lookup, parameters: Parameters, *, is_new: bool) -> None:
@@ -134,22 +134,22 @@ class _Balance(Growth):
         self._early: deque[bytes] = deque(maxlen=EARLY_KEPT)
 
     def note(self, header: Header, clock: int) -> None:
-        self.is_proved()  # counts the previous block before `_found` is overwritten
+        self.is_proved()  # counts the previous block before `_new_block_hash` is overwritten
         if header.timestamp <= clock // SECOND + self._parameters.future_limit_s:
-            self._found = header.hash
+            self._new_block_hash = header.hash
         elif header.hash not in self._early and self._on_branch(header.parent_hash) is None:
             self._early.append(header.hash)
             self._score = max(0, self._score - 1)
 
     def is_proved(self) -> bool:
-        if self._on_branch(self._found) is not None:
-            self._found, self._score = b"", min(self._parameters.patience, self._score + 1)
+        if self._on_branch(self._new_block_hash) is not None:
+            self._new_block_hash, self._score = b"", min(self._parameters.patience, self._score + 1)
         return self._score > 0
 
 
-def _never_early(self: Growth, header: Header, clock: int) -> None:
+def _ignore_future_dated(self: GrowthCheck, header: Header, clock: int) -> None:
     """Ignore future-dated blocks, although the whole chain may be ahead of the clock (breaks HYB-18)."""
-    if header.timestamp <= clock // SECOND + self._age_max:
+    if header.timestamp <= clock // SECOND + self._age_max_s:
         _note(self, header, clock)
 
 
@@ -168,13 +168,13 @@ def _one_seat_short(self: Day, number: int, elected: int, snail_hash: bytes, sea
     self.threshold = max(1, self.threshold - 1)
 
 
-def _third_of_heads(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
+def _third_of_members(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
     """Require a third of the members instead of the seats (breaks HYB-20)."""
     _init(self, number, elected, snail_hash, seats)
     self.threshold = (len(self.members) + 2) // 3
 
 
-def _heads(self: Day, nodes: Iterable[bytes]) -> int:
+def _count_members(self: Day, nodes: Iterable[bytes]) -> int:
     """Count one vote per member, ignoring seats (breaks HYB-20)."""
     return sum(node_id in self.weights for node_id in nodes)
 
@@ -209,7 +209,7 @@ def _nothing_included(
 def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
     """Discard a branch that is too long to be kept in memory, instead of fetching it again (breaks HYB-9)."""
     extended = _add(self, peer, block, branch)
-    if extended is not None and extended.noted:
+    if extended is not None and extended.dropped_span_ends:
         self.forget(peer)
         return None
     return extended
@@ -231,7 +231,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Pass & Shi 2017 (hybrid consensus), section 4: when a stop is signed",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(
-            Swap(DayFrame, "due", _due_at_once),
+            Swap(DayFrame, "stable_successor", _due_at_once),
             Swap(days, "check_handover", _any_handover),
             Swap(log, "check_handover", _any_handover),
         ),
@@ -242,7 +242,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "blocks that a committee orders on top of its day's end are added to the log",
         source="Pass & Shi 2017 (hybrid consensus): the log of a day ends at its stop",
         invariants=(*ROTATION, *PROGRESS),
-        swaps=(Swap(Log, "_path", _whole_path),),
+        swaps=(Swap(Log, "_new_log_headers", _whole_path),),
     ),
     mutant(
         "S2b",
@@ -258,7 +258,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a day that was cut counts again as soon as the next day but one is elected",
         source="Pass & Shi 2017 (hybrid consensus), section 4: only what is lambda blocks deep may decide anything",
         invariants=ROTATION,
-        swaps=(Swap(Log, "is_cut", _cut_for_a_day),),
+        swaps=(Swap(Log, "is_cut", _cut_until_next_election),),
     ),
     mutant(
         "R45",
@@ -266,7 +266,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a day is closed by force half of `patience` blocks after its cut",
         source="raclette docs hybrid: HYB-14",
         invariants=(*ROTATION, "rules"),
-        swaps=(Swap(Rules, "close", _closed_early),),
+        swaps=(Swap(Rules, "closing_height", _closed_early),),
     ),
     mutant(
         "R24",
@@ -285,7 +285,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "miners record only locally final entries, so a proof that arrives at the cut is never recorded",
         source="Pass & Shi 2017 (hybrid consensus), section 4: every honest miner posts the daily log's hash",
         invariants=(*ROTATION, *PROGRESS),
-        swaps=(Swap(Log, "proof_for", _own_finals),),
+        swaps=(Swap(Log, "proof_for", _only_final_proofs),),
     ),
     mutant(
         "S3b",
@@ -293,7 +293,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a member with a third of the seats finalises a block although no other node has a proof",
         source="etcd-io/etcd #14143: a node crashes alone with an entry that it had marked as committed",
         invariants=(*ROTATION, *PROGRESS),
-        swaps=(Swap(Log, "_outlives_us", _counts_itself),),
+        swaps=(Swap(Log, "_may_finalize_own_proof", _counts_itself),),
     ),
     mutant(
         "S3c",
@@ -301,7 +301,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "the proof of a block is accepted only from peers, although the snail chain has it",
         source="Pass & Shi 2017 (hybrid consensus), section 4: the log is what the snail chain confirms",
         invariants=("rules", *PROGRESS),
-        swaps=(Swap(Log, "_take_recorded", _reads_no_record),),
+        swaps=(Swap(Log, "_finalize_recorded", _reads_no_record),),
     ),
     mutant(
         "R25",
@@ -325,7 +325,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "future-dated snail headers count against signing, so a peer that has stockpiled some stops all members",
         source="raclette docs hybrid: HYB-18",
         invariants=PROGRESS,
-        swaps=(Swap(snail, "Growth", _Balance),),
+        swaps=(Swap(snail, "GrowthCheck", _ScoredGrowthCheck),),
     ),
     mutant(
         "R27",
@@ -333,7 +333,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a restarted member does not sign while the snail chain is ahead of its corrected clock",
         source="raclette docs hybrid: HYB-18",
         invariants=PROGRESS,
-        swaps=(Swap(Growth, "note", _never_early),),
+        swaps=(Swap(GrowthCheck, "note", _ignore_future_dated),),
     ),
     mutant(
         "P1",
@@ -357,7 +357,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "the threshold counts members instead of seats",
         source="weighted BFT implementations",
         invariants=("certificates", *SAFETY, "liveness"),
-        swaps=(Swap(Day, "__init__", _third_of_heads), Swap(Day, "weigh", _heads)),
+        swaps=(Swap(Day, "__init__", _third_of_members), Swap(Day, "weigh", _count_members)),
     ),
     mutant(
         "N10",

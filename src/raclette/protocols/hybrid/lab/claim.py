@@ -55,14 +55,14 @@ class AssumptionMonitor(Checker):
         self._stable: dict[int, Branch] = {}
         # Log blocks that an honest replica has published and that are not final everywhere yet: hash -> (block's
         # number, publisher's snail height at that time).
-        self._news: dict[bytes, tuple[int, int]] = {}
+        self._published: dict[bytes, tuple[int, int]] = {}
         # place -> the network's snail height at the replica's last start. It need not have received earlier messages.
-        self._back: dict[int, int] = {}
+        self._height_at_start: dict[int, int] = {}
         # place -> number of the highest log block that reached the replica with its proof, accepted or not. That one
         # suffices, since a day is never closed below a recorded block.
-        self._heard: dict[int, int] = {}
-        self._finals: dict[int, int] = {}  # place -> its greatest final log height
-        self._late = ""  # describes a delivery that took too long; empty if none did
+        self._highest_received: dict[int, int] = {}
+        self._final_heights: dict[int, int] = {}  # place -> its greatest final log height
+        self._late_delivery = ""  # describes a delivery that took too long; empty if none did
 
     @property
     def holds(self) -> bool:
@@ -75,43 +75,45 @@ class AssumptionMonitor(Checker):
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Received) and isinstance(event.message, Logged):  # a log block with its proof
-            self._hear(replica, event.message.header.number)
+            self._note_received(replica, event.message.header.number)
         elif isinstance(event, BlockReceived) and event.certificate:
-            self._hear(replica, event.block.number)
+            self._note_received(replica, event.block.number)
         elif isinstance(event, Started):
-            self._back[replica.place] = max((self.head_of(one).number for one in replica.world.alive), default=0)
+            self._height_at_start[replica.place] = max(
+                (self.head_of(one).number for one in replica.world.alive), default=0
+            )
         for effect in effects:
             if replica.honest and isinstance(effect, Publish) and isinstance(effect.message, Logged):
                 header = effect.message.header
-                self._hear(replica, header.number)
-                self._news.setdefault(header.hash, (header.number, self.head_of(replica).number))
-        self._look(replica)
+                self._note_received(replica, header.number)
+                self._published.setdefault(header.hash, (header.number, self.head_of(replica).number))
+        self._check_assumptions(replica)
 
-    def _hear(self, replica: Replica, number: int) -> None:
-        self._heard[replica.place] = max(number, self._heard.get(replica.place, 0))
+    def _note_received(self, replica: Replica, number: int) -> None:
+        self._highest_received[replica.place] = max(number, self._highest_received.get(replica.place, 0))
 
-    def _break(self, reason: str, detail: str) -> None:
+    def _note_broken(self, reason: str, detail: str) -> None:
         if not self.broken:
             self.reason, self.broken = reason, detail
 
     def said(self, replica: Replica, message: Message) -> None:
         """Handle a message that the replica sends."""
-        self._look(replica)
+        self._check_assumptions(replica)
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        self._look(replica)
+        self._check_assumptions(replica)
 
-    def _look(self, replica: Replica) -> None:
+    def _check_assumptions(self, replica: Replica) -> None:
         """Update the assumptions before other checkers judge the replica's last event."""
         if not replica.honest or self.broken or not replica.up:
             return
         head = self.head_of(replica)
-        self._finals[replica.place] = max(replica.height, self._finals.get(replica.place, 0))
+        self._final_heights[replica.place] = max(replica.height, self._final_heights.get(replica.place, 0))
         if self._heads.get(replica.place) == head.hash:
             return
         self._heads[replica.place] = head.hash
         self._check_stable(replica, head)
-        self._check_pace(replica, head)
+        self._check_deliveries(replica, head)
         self._check_days(replica, head.stable)
 
     def _check_stable(self, replica: Replica, head: Branch) -> None:
@@ -119,7 +121,7 @@ class AssumptionMonitor(Checker):
         before = self._stable.get(replica.place)
         # The model has one object for each snail block, so `is` compares blocks.
         if before is not None and before.number <= head.number and head.at(before.number) is not before:
-            self._break("unstable", f"{replica.name} left a stable snail block {before.number}")
+            self._note_broken("unstable", f"{replica.name} left a stable snail block {before.number}")
         stable = head.stable
         if not stable.number:
             return
@@ -128,31 +130,31 @@ class AssumptionMonitor(Checker):
             theirs = self.head_of(other).stable
             if theirs.number >= stable.number and theirs.at(stable.number) is not stable:
                 detail = f"{replica.name} and {other.name} disagree about the stable snail block {stable.number}"
-                self._break("unstable", detail)
+                self._note_broken("unstable", detail)
 
-    def _check_pace(self, replica: Replica, head: Branch) -> None:
+    def _check_deliveries(self, replica: Replica, head: Branch) -> None:
         """Check that published blocks reached this replica in time, and that no replica lags far behind."""
-        if self._late:
+        if self._late_delivery:
             return
         patience: int = replica.world.parameters["patience"]
         honest = replica.world.replicas
         final_height = replica.height
-        highest_received = self._heard.get(replica.place, 0)
-        for block_hash, (number, published_at) in list(self._news.items()):
-            if all(self._finals.get(other.place, 0) >= number for other in honest):
-                del self._news[block_hash]
-            elif number <= highest_received or published_at <= self._back.get(replica.place, 0):
+        highest_received = self._highest_received.get(replica.place, 0)
+        for block_hash, (number, published_at) in list(self._published.items()):
+            if all(self._final_heights.get(other.place, 0) >= number for other in honest):
+                del self._published[block_hash]
+            elif number <= highest_received or published_at <= self._height_at_start.get(replica.place, 0):
                 # The replica has received this block or a higher one, or has started since it was published.
                 continue
             elif number > final_height and head.number >= published_at + patience:
-                self._late = f"{replica.name} has not heard of block {number}"
+                self._late_delivery = f"{replica.name} has not heard of block {number}"
         for other in replica.world.alive:
             # A replica whose clock is far behind lags because it refuses new blocks as future-dated. The protocol must
             # stay safe then (HYB-18), so that lag breaks no assumption.
-            is_stopped = other.skew < -replica.world.parameters["future_limit_s"] * SECOND
-            other_height = max(self.head_of(other).number, self._back.get(other.place, 0))
-            if head.number - other_height > patience and not is_stopped:
-                self._late = f"{other.name} has not heard of the last {patience} snail blocks"
+            is_clock_behind = other.skew < -replica.world.parameters["future_limit_s"] * SECOND
+            other_height = max(self.head_of(other).number, self._height_at_start.get(other.place, 0))
+            if head.number - other_height > patience and not is_clock_behind:
+                self._late_delivery = f"{other.name} has not heard of the last {patience} snail blocks"
 
     def _check_days(self, replica: Replica, stable: Branch) -> None:
         """Check the seats of the days that have not ended, and the circumstances of a closing by force."""
@@ -161,13 +163,13 @@ class AssumptionMonitor(Checker):
         honest = {one.node_id for one in world.instances} - {world.ids[number] for number in world.liars}
         for day in stable.days[len(stable.ends) :]:
             if day.has_third(set(day.seats) - honest):
-                self._break("seats", f"too many seats of day {day.number} lie")
+                self._note_broken("seats", f"too many seats of day {day.number} lie")
         self.rotations = max(self.rotations, len(stable.ends))
         if stable.ends and stable.ends[-1].forced:
             self.forced = max(self.forced, len(stable.ends))
             self._check_miners(replica, stable, honest)
-        if self.forced and self._late:
-            self._break("late", f"a day was closed by force while {self._late}")
+        if self.forced and self._late_delivery:
+            self._note_broken("late", f"a day was closed by force while {self._late_delivery}")
 
     def _check_miners(self, replica: Replica, stable: Branch, honest: Set[bytes]) -> None:
         """Check that an honest node mined one of the snail blocks between the last cut and its closing.
@@ -180,4 +182,6 @@ class AssumptionMonitor(Checker):
         last = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
         # A snail block's `claim` is the record that names its miner.
         if honest.isdisjoint(branch.body.claim.node_id for branch in last if branch.body is not None):
-            self._break("run", f"a day was closed by force after liars had mined {patience} snail blocks in a row")
+            self._note_broken(
+                "run", f"a day was closed by force after liars had mined {patience} snail blocks in a row"
+            )

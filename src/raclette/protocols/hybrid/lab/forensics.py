@@ -68,11 +68,11 @@ class HybridForensics:
         self._marks: dict[bytes, tuple[int, bytes]] = {}
         # Log height -> the entries that are final there at honest nodes -> their signers.
         self._final: dict[int, dict[Entry, set[bytes]]] = {}
-        self._read: set[bytes] = set()  # certificates, and hashes of snail blocks, that are already recorded
+        self._recorded: set[bytes] = set()  # certificates, and hashes of snail blocks, that are already recorded
         # The messages since the last call of `looked`.
         self._waiting: list[ConsensusMessage] = []
         # `snail.broken` at the time when the log forked; None before. A later failure cannot explain the fork.
-        self._excuse: str | None = None
+        self._broken_assumption: str | None = None
 
     # --- recording ----------------------------------------------------------------------------------------------------
 
@@ -80,7 +80,7 @@ class HybridForensics:
         """Inspect an honest node's snail chain and current committee."""
         if not isinstance(engine, HybridEngine):
             return
-        self.snail.look(index, engine)
+        self.snail.sample(index, engine)
         run = engine.run
         if run is not None and run.day.snail_hash not in self._inner and self._inner_forensics is not None:
             self._inner[run.day.snail_hash] = self._inner_forensics.make_inner_judge(run.engine)
@@ -93,8 +93,8 @@ class HybridForensics:
     def looked(self, *, forked: bool) -> None:
         """Record the queued messages if all honest nodes still agree on the stable prefix."""
         queued, self._waiting = self._waiting, []
-        if forked and self._excuse is None:
-            self._excuse = self.snail.broken
+        if forked and self._broken_assumption is None:
+            self._broken_assumption = self.snail.broken
         if not self.snail.broken:
             for content in queued:
                 self._record_message(content)
@@ -106,19 +106,19 @@ class HybridForensics:
             if inner is not None and message.inner is not None:
                 inner.hear(content._replace(message=message.inner))
             if isinstance(message, DailyBlock):
-                self._mark(message.header)
+                self._record_header(message.header)
         elif isinstance(message, Signed):
-            self._note(message.entry, message.signer)
+            self._record_entry(message.entry, message.signer)
         elif isinstance(message, Logged):  # a log block with its proof
-            self._mark(message.header)
-            if message.certificate not in self._read:
-                self._read.add(message.certificate)
-                self._proof(decode_proof(message.certificate))
+            self._record_header(message.header)
+            if message.certificate not in self._recorded:
+                self._recorded.add(message.certificate)
+                self._record_proof(decode_proof(message.certificate))
         elif isinstance(message, SnailBlock):
-            self._records(message.block.hash, message.block.transactions)
+            self._record_snail_block(message.block.hash, message.block.transactions)
         elif isinstance(message, SnailBlocks):
             for block in message.blocks:
-                self._records(block.hash, block.transactions)
+                self._record_snail_block(block.hash, block.transactions)
 
     def certified(self, header: Header, certificate: bytes) -> None:
         """Record a final block's entry for each of its signers."""
@@ -126,28 +126,28 @@ class HybridForensics:
             proof = decode_proof(certificate)
         except DecodeError:
             return  # another checker reports invalid certificates
-        self._mark(header)
+        self._record_header(header)
         self._final.setdefault(header.number, {}).setdefault(proof.entry, set()).update(proof.nodes)
         if not self.snail.broken:
-            self._proof(proof)
+            self._record_proof(proof)
 
-    def _proof(self, proof: Proof) -> None:
+    def _record_proof(self, proof: Proof) -> None:
         for node_id in proof.nodes:
-            self._note(proof.entry, node_id)
+            self._record_entry(proof.entry, node_id)
 
-    def _records(self, block_hash: bytes, records: tuple[bytes, ...]) -> None:
+    def _record_snail_block(self, block_hash: bytes, records: tuple[bytes, ...]) -> None:
         """Record the entry in a snail block."""
-        if block_hash in self._read:
+        if block_hash in self._recorded:
             return
-        self._read.add(block_hash)
+        self._recorded.add(block_hash)
         proof = decode_records(self._chain_id, records).proof
         if proof is not None:
-            self._proof(proof)
+            self._record_proof(proof)
 
-    def _note(self, entry: Entry, node_id: bytes) -> None:
+    def _record_entry(self, entry: Entry, node_id: bytes) -> None:
         self._entries.setdefault((entry.election, entry.number, node_id), {})[entry] = None
 
-    def _mark(self, header: Header) -> None:
+    def _record_header(self, header: Header) -> None:
         self._marks[header.hash] = (day_number(header), header.mix_hash)
 
     # --- verdicts -----------------------------------------------------------------------------------------------------
@@ -166,19 +166,19 @@ class HybridForensics:
     def culprits(self) -> dict[bytes, str]:
         """Return each convicted member's node id with its offence, by the three kinds of evidence listed above."""
         guilty: dict[bytes, str] = {}
-        for crimes in self._crimes().values():
+        for crimes in self._offences_by_election().values():
             for node_id, crime in crimes.items():
                 guilty.setdefault(node_id, crime)
         return {node_id: guilty[node_id] for node_id in sorted(guilty)}
 
-    def _crimes(self) -> dict[bytes, dict[bytes, str]]:
+    def _offences_by_election(self) -> dict[bytes, dict[bytes, str]]:
         """Return the offences by election and node id."""
         offences: dict[bytes, dict[bytes, str]] = {}
         for (election, number, node_id), entries in self._entries.items():
             day = next(iter(entries)).day
             if len(entries) > 1:
                 crime = f"two entries for block {number} of day {day}"
-            elif any(self._is_false(entry) for entry in entries):
+            elif any(self._contradicts_header(entry) for entry in entries):
                 crime = f"an entry that belies block {number} of day {day}"
             else:
                 continue
@@ -190,7 +190,7 @@ class HybridForensics:
                 offences.setdefault(election, {}).setdefault(node_id, f"{crime}, of {name}")
         return offences
 
-    def _is_false(self, entry: Entry) -> bool:
+    def _contradicts_header(self, entry: Entry) -> bool:
         """Return whether the entry contradicts its block, if that is known (rule 2)."""
         mark = self._marks.get(entry.block_hash)
         if mark is None:
@@ -202,7 +202,7 @@ class HybridForensics:
     def lacking(self, fork: Fork) -> str:
         """Return which evidence the fork should have left but did not; empty if none is missing or can be expected."""
         finals = self._final.get(fork.height, {})
-        if self._convicts_enough(finals) or self._excuse:
+        if self._convicts_enough(finals) or self._broken_assumption:
             return ""
         if self._count_days(finals) > 1:
             # `late` has the blocks that an honest node finalised although their day was cut, which is a bug.
@@ -211,7 +211,7 @@ class HybridForensics:
         if not all(fork.honest & signers for signers in finals.values()):
             # One proof has only Byzantine signers, who need not have signed anything contradictory.
             return ""
-        seats = min((len(day.seats) for day in self._known(finals)), default=0)
+        seats = min((len(day.seats) for day in self._committees_of(finals)), default=0)
         return f"against the owners of {faults_of(seats) + 1} seats of its day"
 
     def remark(self, fork: Fork) -> str:
@@ -219,8 +219,8 @@ class HybridForensics:
         finals = self._final.get(fork.height, {})
         if self._convicts_enough(finals):
             return ""
-        if self._excuse:
-            return f"all members may be honest, since an assumption of the protocol failed: {self._excuse}"
+        if self._broken_assumption:
+            return f"all members may be honest, since an assumption of the protocol failed: {self._broken_assumption}"
         if self._count_days(finals) > 1:
             return (
                 "all members may be honest, since an assumption of the protocol failed: a published block was not "
@@ -232,13 +232,13 @@ class HybridForensics:
 
     def _convicts_enough(self, finals: dict[Entry, set[bytes]]) -> bool:
         """Return whether more than f seats of one of these days are convicted."""
-        crimes = self._crimes()
+        crimes = self._offences_by_election()
         return any(
             weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats))
-            for day in self._known(finals)
+            for day in self._committees_of(finals)
         )
 
-    def _known(self, finals: dict[Entry, set[bytes]]) -> list[Committee]:
+    def _committees_of(self, finals: dict[Entry, set[bytes]]) -> list[Committee]:
         """Return the committees of these entries, as far as their elections were stable at an honest node."""
         days = self.snail.days
         return [days[election] for election in dict.fromkeys(entry.election for entry in finals) if election in days]

@@ -46,7 +46,7 @@ class _Claimed(Checker):
     def __init__(self, claim: AssumptionMonitor) -> None:
         super().__init__()
         self.claim = claim
-        self._shown: set[bytes] = set()  # hashes of the blocks already passed to the invariant
+        self._passed_on: set[bytes] = set()  # hashes of the blocks already passed to the invariant
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if self.claim.holds:
@@ -54,19 +54,19 @@ class _Claimed(Checker):
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if self.claim.holds:
-            for ancestor in _new_ancestors(replica, block, self._shown):
+            for ancestor in _new_ancestors(replica, block, self._passed_on):
                 super().finalized(replica, ancestor, b"")
             super().finalized(replica, block, certificate)
 
 
-def _new_ancestors(replica: Replica, block: Block, shown: set[bytes]) -> list[Block]:
-    """Return the block's ancestors that are not in `shown`, oldest first; add them and the block to it."""
+def _new_ancestors(replica: Replica, block: Block, visited: set[bytes]) -> list[Block]:
+    """Return the block's ancestors that are not in `visited`, oldest first; add them and the block to it."""
     ancestors: list[Block] = []
     ancestor = replica.chain.block(block.parent_hash)
-    while ancestor is not None and ancestor.number and ancestor.hash not in shown:
+    while ancestor is not None and ancestor.number and ancestor.hash not in visited:
         ancestors.append(ancestor)
         ancestor = replica.chain.block(ancestor.parent_hash)
-    shown.update(added.hash for added in (block, *ancestors))
+    visited.update(added.hash for added in (block, *ancestors))
     return ancestors[::-1]
 
 
@@ -241,20 +241,24 @@ class Signing(Checker):
         self.claim = claim
         # place -> the `core` object of the engine that is obliged to sign. An engine is obliged from its first start. A
         # restart creates a new `core`, so the stored one no longer matches until the exemption ends.
-        self._ready: dict[int, object] = {}
+        self._obliged_cores: dict[int, object] = {}
         self._heads: dict[int, Branch] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not effects or not replica.honest or not self.claim.holds:
             return
         place, core = replica.place, replica.engine.core
-        if self._ready.setdefault(place, core if replica.boots == 1 else None) is core:
+        if self._obliged_cores.setdefault(place, core if replica.boots == 1 else None) is core:
             self._check(replica, effects)
         before, head = self._heads.get(place), self.claim.head_of(replica)
         self._heads[place] = head
-        oldest = event.now // SECOND - replica.world.parameters["future_limit_s"]
-        if head is not before and head.header == _found_in(event) and head.header.timestamp >= oldest:
-            self._ready[place] = core
+        oldest_timestamp_s = event.now // SECOND - replica.world.parameters["future_limit_s"]
+        if (
+            head is not before
+            and head.header == _new_snail_header(event)
+            and head.header.timestamp >= oldest_timestamp_s
+        ):
+            self._obliged_cores[place] = core
 
     def _check(self, replica: Replica, effects: tuple[Effect, ...]) -> None:
         """Require a broadcast signature for each ordered block, which shows as a write under the prefix `RECORD`."""
@@ -267,7 +271,7 @@ class Signing(Checker):
                     raise Violation("liveness", detail, replica.number)
 
 
-def _found_in(event: Event) -> Header | None:
+def _new_snail_header(event: Event) -> Header | None:
     """Return the header of the snail block that the node has mined, or received by gossip, in this event."""
     if isinstance(event, Received) and isinstance(event.message, SnailBlock):
         return event.message.block.header
@@ -349,7 +353,7 @@ class Memory(Checker):
         # signatures; signers at one height; complaints and fruits to record; own blocks being mined; sync requests.
         bounds = {
             "held": (len(log._held), HELD_MAX),
-            "ready": (len(log._ready), AHEAD_MAX),
+            "ready": (len(log._queued_proofs), AHEAD_MAX),
             "signed": (len(log._signed), AHEAD_MAX),
             "signers": (max(map(len, log._signed.values()), default=0), size),
             "complaints": (len(snail.complaints), size),

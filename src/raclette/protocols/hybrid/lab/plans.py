@@ -34,12 +34,12 @@ _BLOCK_MS = 1_000 * INTERVAL_S
 # Range of message delays (ms) that slow the committee, but are short compared with that interval.
 LONG_HOPS = (20, 200)
 # For `_changing_work`. With this half-life the difficulty changes by a third within a few blocks. The appended period
-# without faults lasts `CALM_S`, and numbers its payments from `CALM_NUMBERS`.
-QUICK_HALF_LIFE_S, CALM_S, CALM_NUMBERS = 10, 60, 10_000
+# without faults lasts `CALM_S`, and numbers its payments from `FIRST_CALM_PAYMENT`.
+QUICK_HALF_LIFE_S, CALM_S, FIRST_CALM_PAYMENT = 10, 60, 10_000
 # Members in `_kept_day`: enough that its one liar seldom wins a third of the next committee.
 KEPT_NODES = 7
 # For `_late_proof`: its `patience`, and the number of snail intervals before the cut from which proofs are lost.
-LATE_PATIENCE, LATE = 8, 6
+LATE_PATIENCE, LOSS_LEAD_BLOCKS = 8, 6
 # Members in `_lone_block`: so few that each one's signature alone is a proof.
 LONE_NODES = 3
 # For `_stopped_clocks`: the number of members, how many of them stop, and the hash power of a member that keeps
@@ -48,30 +48,30 @@ STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
 # Snail blocks between cut and closing: the fewer there are, the more often none records the last entry.
 PATIENCE = 3
 # Extra snail blocks, since block times are random.
-LUCK = 20
+SPARE_BLOCKS = 20
 # Seats in `_overdue_run`: so many that the liar's consecutive blocks, plus its usual share, win less than a third.
 RUN_SEATS = 64
-_PROOFS = ("entry", "logged")  # the kinds of messages that carry entries and proofs
-# One schedule in `_PLANS_PART` gets a fixed plan, and one in `_DRAWN_PART` of the others a randomised one.
-_PLANS_PART, _DRAWN_PART = 4, 3
+_PROOF_KINDS = ("entry", "logged")  # the kinds of messages that carry entries and proofs
+# One schedule in `_FIXED_ONE_IN` gets a fixed plan, and one in `_DRAWN_ONE_IN` of the others a randomised one.
+_FIXED_ONE_IN, _DRAWN_ONE_IN = 4, 3
 _STREAM_DRAWN = 180  # selects a separate sequence of random numbers for the latter
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Replace the random `schedule` with a planned one in half of the draws. Some others get `_changing_work`."""
     plans = (_kept_day, _late_proof, _lone_block, _stopped_clocks)
-    if random.chance(1, _PLANS_PART):
+    if random.chance(1, _FIXED_ONE_IN):
         return random.choice(plans)(schedule)
     plan_random = Random(schedule.seed, _STREAM_DRAWN)
-    if plan_random.chance(1, _DRAWN_PART):
+    if plan_random.chance(1, _DRAWN_ONE_IN):
         drawn = (_vanishing_members, _lasting_strategy, _corrected_clocks, _overdue_run, _parted_committee)
         return plan_random.choice(drawn)(schedule, plan_random)
     has_varying_work = schedule.parameters["fruits"] and schedule.parameters["difficulty_rule"] != "fixed"
-    is_quick = schedule.nodes < KEPT_NODES
-    return _changing_work(schedule) if has_varying_work and is_quick and random.chance(1, 2) else schedule
+    is_small = schedule.nodes < KEPT_NODES
+    return _changing_work(schedule) if has_varying_work and is_small and random.chance(1, 2) else schedule
 
 
-def _plan(
+def _build_schedule(
     schedule: EngineSchedule,
     nodes: int,
     steps: Callable[[dict[str, Any]], tuple[int, list[Step]]],
@@ -84,49 +84,49 @@ def _plan(
     `steps` gets the parameters, and may change them in place. It returns the run's length in snail blocks, and its
     faults. `liars` are places. Payments begin after `paying_from` snail intervals.
     """
-    given = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
-    given |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
-    given |= {"idle_interval_ms": 0, "committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
-    blocks, all_steps = steps(given)
+    values = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
+    values |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
+    values |= {"idle_interval_ms": 0, "committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
+    blocks, all_steps = steps(values)
     duration = _BLOCK_MS * blocks
     # Pause the payments around the first clock shift, when `_stopped_clocks` kills most members. A block that was final
     # only at those members would be lost.
-    quiet = min((step.at for step in all_steps if isinstance(step, Skew)), default=duration)
+    first_skew_ms = min((step.at for step in all_steps if isinstance(step, Skew)), default=duration)
     times = [
         at
         for at in range(_BLOCK_MS * paying_from, duration, every_ms)
-        if not quiet - 2 * _BLOCK_MS < at < quiet + _BLOCK_MS
+        if not first_skew_ms - 2 * _BLOCK_MS < at < first_skew_ms + _BLOCK_MS
     ]
     all_steps += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]
     resized = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)
-    return replace(resized, parameters=given, duration=duration, steps=tuple(all_steps))
+    return replace(resized, parameters=values, duration=duration, steps=tuple(all_steps))
 
 
-def _closing(given: dict[str, Any]) -> int:
+def _blocks_until_closed(values: dict[str, Any]) -> int:
     """Return the snail blocks until the forced closing of the first day is stable."""
-    size, stable = given["committee_size"], given["stable_depth"]
-    return int(size + 2 * stable + 2 * given["patience"])
+    size, stable = values["committee_size"], values["stable_depth"]
+    return int(size + 2 * stable + 2 * values["patience"])
 
 
 def _changing_work(schedule: EngineSchedule) -> EngineSchedule:
     """Append a calm minute of fast-changing difficulty, so that an election mixes easy and hard fruits (HYB-44)."""
-    given = {**schedule.parameters, "half_life_s": QUICK_HALF_LIFE_S}
+    values = {**schedule.parameters, "half_life_s": QUICK_HALF_LIFE_S}
     begin, places = schedule.duration, tuple(range(schedule.places))
     numbers = range(CALM_S // 2)
-    steps = [Submit(begin + 2_000 * number, CALM_NUMBERS + number, places) for number in numbers]
-    return replace(schedule, parameters=given, duration=begin + 1_000 * CALM_S, steps=(*schedule.steps, *steps))
+    steps = [Submit(begin + 2_000 * number, FIRST_CALM_PAYMENT + number, places) for number in numbers]
+    return replace(schedule, parameters=values, duration=begin + 1_000 * CALM_S, steps=(*schedule.steps, *steps))
 
 
 def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
     """Let the first leader keep ordering payments instead of ending its day, on slow links."""
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given["timeout_ms"] = 1_000
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        values["timeout_ms"] = 1_000
         lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
         slow_links = LinkFaults(at=0, lasting=0, loss=0, duplicates=0, low=min(LONG_HOPS), high=max(LONG_HOPS))
-        return KEPT_NODES + _closing(given), [slow_links, lie]
+        return KEPT_NODES + _blocks_until_closed(values), [slow_links, lie]
 
-    return _plan(schedule, KEPT_NODES, steps, 0)  # place 0, the first leader, is the liar
+    return _build_schedule(schedule, KEPT_NODES, steps, 0)  # place 0, the first leader, is the liar
 
 
 def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
@@ -135,35 +135,41 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
     The others learn of the last blocks too late to finalise them, and can only record them (HYB-6).
     """
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given["timeout_ms"] = _BLOCK_MS * LATE // 2  # the leader is replaced, and the day ends, shortly before the cut
-        given["patience"] = LATE_PATIENCE
-        given["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
-        cut = KEPT_NODES + given["stable_depth"] + LATE_PATIENCE
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        values["timeout_ms"] = (
+            _BLOCK_MS * LOSS_LEAD_BLOCKS // 2
+        )  # the leader is replaced, and the day ends, shortly before the cut
+        values["patience"] = LATE_PATIENCE
+        values["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
+        cut = KEPT_NODES + values["stable_depth"] + LATE_PATIENCE
         others = tuple(place for place in range(KEPT_NODES) if place != 1)
-        lost_proofs = KindLoss(_BLOCK_MS * (cut - LATE), _BLOCK_MS * (LATE + 2), _PROOFS, others)
+        lost_proofs = KindLoss(
+            _BLOCK_MS * (cut - LOSS_LEAD_BLOCKS), _BLOCK_MS * (LOSS_LEAD_BLOCKS + 2), _PROOF_KINDS, others
+        )
         lie = Lie(at=0, lasting=0, place=0, lie="keeps-its-day", fooled=tuple(range(KEPT_NODES)))
-        return KEPT_NODES + _closing(given), [lost_proofs, lie]
+        return KEPT_NODES + _blocks_until_closed(values), [lost_proofs, lie]
 
-    return _plan(schedule, KEPT_NODES, steps, 0, every_ms=500)
+    return _build_schedule(schedule, KEPT_NODES, steps, 0, every_ms=500)
 
 
 def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
     """Let only one member learn that a block is ordered, and kill it from then until its day is closed."""
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        downtime, others = _blocks_until_closed(values) + SPARE_BLOCKS, tuple(range(1, LONE_NODES))
         # `deciding` are the kinds of messages by which a member of the BFT protocol learns that a block is ordered.
-        lost_decisions = KindLoss(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
-        lost_proofs = KindLoss(_BLOCK_MS, _BLOCK_MS, _PROOFS, others)
+        lost_decisions = KindLoss(
+            _BLOCK_MS, _BLOCK_MS * _blocks_until_closed(values), find_adapter(values["inner"]).deciding, others
+        )
+        lost_proofs = KindLoss(_BLOCK_MS, _BLOCK_MS, _PROOF_KINDS, others)
         # Place 0 crashes just after it next finalises a block, and keeps all its writes.
-        return away + LUCK, [
+        return downtime + SPARE_BLOCKS, [
             lost_decisions,
             lost_proofs,
-            Crash(at=_BLOCK_MS, lasting=_BLOCK_MS * away, place=0, kept=ALL_WRITES, when=FINAL),
+            Crash(at=_BLOCK_MS, lasting=_BLOCK_MS * downtime, place=0, kept=ALL_WRITES, when=FINAL),
         ]
 
-    return _plan(schedule, LONE_NODES, steps)
+    return _build_schedule(schedule, LONE_NODES, steps)
 
 
 def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
@@ -172,18 +178,21 @@ def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
     These members reconnect with each other slightly before they reach the rest, which has most of the hash power.
     """
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given["shares"] = [1] * STOPPED + [STAYING_SHARE] * (STOPPED_NODES - STOPPED)
-        # In snail intervals: they stop at 3, and return at `back` with clocks that are `away` behind.
-        away, back = _closing(given) + LUCK, 3 + _closing(given) + LUCK
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        values["shares"] = [1] * STOPPED + [STAYING_SHARE] * (STOPPED_NODES - STOPPED)
+        # In snail intervals: they stop at 3, and return at `return_at` with clocks that are `downtime` behind.
+        downtime, return_at = (
+            _blocks_until_closed(values) + SPARE_BLOCKS,
+            3 + _blocks_until_closed(values) + SPARE_BLOCKS,
+        )
         groups = tuple(int(place < STOPPED) for place in range(STOPPED_NODES))
-        faults: list[Step] = [Cut(_BLOCK_MS * back - 1, 2 * _BLOCK_MS, groups)]
+        faults: list[Step] = [Cut(_BLOCK_MS * return_at - 1, 2 * _BLOCK_MS, groups)]
         for place in range(STOPPED):
-            faults.append(Skew(3 * _BLOCK_MS + 1, lasting=0, place=place, ms=-_BLOCK_MS * away))
-            faults.append(Crash(3 * _BLOCK_MS, _BLOCK_MS * away, place, kept=ALL_WRITES))
-        return back + LUCK // 2, faults
+            faults.append(Skew(3 * _BLOCK_MS + 1, lasting=0, place=place, ms=-_BLOCK_MS * downtime))
+            faults.append(Crash(3 * _BLOCK_MS, _BLOCK_MS * downtime, place, kept=ALL_WRITES))
+        return return_at + SPARE_BLOCKS // 2, faults
 
-    return _plan(schedule, STOPPED_NODES, steps)
+    return _build_schedule(schedule, STOPPED_NODES, steps)
 
 
 def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedule:
@@ -198,19 +207,19 @@ def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedu
     # Usually all of them stay down to the end; sometimes one returns, or all do.
     absent = tuple(sorted(gone[random.choice((0, 0, 0, 1, len(gone))) :]))
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         staying = nodes - 1 - len(gone)
-        given["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
-        given |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
+        values["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
+        values |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
         at, lasting = random.between(500, 3_000), random.between(300, 1_500)
         faults: list[Step] = [
             Plan(at, lasting=0, place=liar, plan="late-proofs"),
-            KindLoss(at, lasting + 100, _PROOFS, tuple(honest)),
+            KindLoss(at, lasting + 100, _PROOF_KINDS, tuple(honest)),
         ]
         crashes = [Crash(at + lasting, lasting=0, place=place, kept=ALL_WRITES) for place in gone]
-        return _closing(given), [*faults, *crashes]
+        return _blocks_until_closed(values), [*faults, *crashes]
 
-    plan = _plan(schedule, nodes, steps, liar, every_ms=250)
+    plan = _build_schedule(schedule, nodes, steps, liar, every_ms=250)
     return replace(plan, absent_end=absent, observers=random.below(2))
 
 
@@ -219,45 +228,45 @@ def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedul
     nodes = random.between(4, 5)
     liar, strategy = random.below(nodes), random.choice(("stockpile", "stockpile", "false-dates", "many-names"))
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given |= {name: schedule.parameters[name] for name in ("inner", "patience", "fruits", "difficulty_rule")}
-        given |= {
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        values |= {name: schedule.parameters[name] for name in ("inner", "patience", "fruits", "difficulty_rule")}
+        values |= {
             "committee_size": 10,
             "shares": [10 * (nodes - 1) if place == liar else 100 for place in range(nodes)],
         }
         return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), lasting=0, place=liar, plan=strategy)]
 
-    return replace(_plan(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
+    return replace(_build_schedule(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
 
 
 def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Put all clocks ahead for some blocks, then restart all nodes with correct clocks."""
     nodes = random.between(3, 5)
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given |= {name: schedule.parameters[name] for name in ("inner", "patience", "difficulty_rule")}
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
+        values |= {name: schedule.parameters[name] for name in ("inner", "patience", "difficulty_rule")}
         at, lasting = random.between(1_000, 5_000), random.between(3_000, 20_000)
         ahead = 1_000 * random.choice((30, 480, 480, 3_600))
         faults: list[Step] = [Skew(at, lasting, place, ahead) for place in range(nodes)]
         faults += [Crash(at + lasting - 1, random.between(2, 2_000), place, kept=ALL_WRITES) for place in range(nodes)]
         return (at + lasting) // _BLOCK_MS + 5, faults
 
-    return _plan(schedule, nodes, steps, every_ms=500)
+    return _build_schedule(schedule, nodes, steps, every_ms=500)
 
 
 def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Let the first leader refuse to end its day and mine many snail blocks in a row, under the default depths."""
     nodes = random.between(4, 5)
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         # With "new_depths", the adapter fills in both values when the schedule runs. A saved schedule thus tests the
         # defaults of the code that replays it.
-        del given["stable_depth"], given["patience"]
-        given |= {"new_depths": True, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
-        given |= {"election_interval": 8, "shares": [1, *[100] * (nodes - 1)]}
-        return RUN_SEATS + 2 * STABLE_DEPTH + LUCK, [Plan(at=0, lasting=0, place=0, plan="overdue-run")]
+        del values["stable_depth"], values["patience"]
+        values |= {"new_depths": True, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
+        values |= {"election_interval": 8, "shares": [1, *[100] * (nodes - 1)]}
+        return RUN_SEATS + 2 * STABLE_DEPTH + SPARE_BLOCKS, [Plan(at=0, lasting=0, place=0, plan="overdue-run")]
 
-    return _plan(schedule, nodes, steps, 0, every_ms=700, paying_from=RUN_SEATS)
+    return _build_schedule(schedule, nodes, steps, 0, every_ms=700, paying_from=RUN_SEATS)
 
 
 def _parted_committee(schedule: EngineSchedule, random: Random) -> EngineSchedule:
@@ -267,16 +276,16 @@ def _parted_committee(schedule: EngineSchedule, random: Random) -> EngineSchedul
     """
     nodes = random.between(4, 5)
 
-    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+    def steps(values: dict[str, Any]) -> tuple[int, list[Step]]:
         patience = random.between(6, 10)
-        given |= {"inner": schedule.parameters["inner"], "patience": patience}
-        given["stable_depth"] = patience + random.between(0, 2)
-        given["shares"] = [*[random.choice((1, 3, 10))] * (nodes - 1), 100]
-        at = _BLOCK_MS * (nodes + given["stable_depth"] + random.between(-4, patience))
+        values |= {"inner": schedule.parameters["inner"], "patience": patience}
+        values["stable_depth"] = patience + random.between(0, 2)
+        values["shares"] = [*[random.choice((1, 3, 10))] * (nodes - 1), 100]
+        at = _BLOCK_MS * (nodes + values["stable_depth"] + random.between(-4, patience))
         groups = tuple(int(place == nodes - 1) for place in range(nodes))
-        return _closing(given), [Cut(at, _BLOCK_MS * random.between(patience // 2, patience - 1), groups)]
+        return _blocks_until_closed(values), [Cut(at, _BLOCK_MS * random.between(patience // 2, patience - 1), groups)]
 
-    return _plan(schedule, nodes, steps, every_ms=500)
+    return _build_schedule(schedule, nodes, steps, every_ms=500)
 
 
 __all__ = ["INTERVAL_S", "LONG_HOPS", "planned"]

@@ -14,9 +14,10 @@ def remembers(engine: HybridEngine, message: Message) -> bool:
     """Return whether a restarted engine is bound by the last message that it signed before the crash."""
     if isinstance(message, Signed):
         entry = message.entry
-        # Until the block is final, the member must keep it, and have its hash among those that it signed (`_own`).
+        # Until the block is final, the member must keep it, and have its hash among those that it signed
+        # (`_own_signed_hashes`).
         return entry.number <= engine.log.final.number or (
-            entry.block_hash in engine.log._own and engine.core.chain.block(entry.block_hash) is not None
+            entry.block_hash in engine.log._own_signed_hashes and engine.core.chain.block(entry.block_hash) is not None
         )
     # `run` is the day whose inner engine is running. `inner` is that protocol's module like this one, if it has any.
     run, inner = engine.run, engine.core.inner.lab("promises")

@@ -71,11 +71,13 @@ class Branch:
     `complaints` the members that have complained about the newest.
     """
 
-    def __init__(self, given: Mapping[str, Any], header: Header, body: Body | None, parent: "Branch | None") -> None:
-        """Extend `parent` by a block, or begin with the snail chain's genesis. `given` has all parameters."""
+    def __init__(
+        self, parameters: Mapping[str, Any], header: Header, body: Body | None, parent: "Branch | None"
+    ) -> None:
+        """Extend `parent` by a block, or begin with the snail chain's genesis. `parameters` includes defaults."""
         self.header, self.body, self.parent = header, body, parent
         self.number, self.hash = header.number, header.hash
-        self._given = given
+        self._parameters = parameters
         self.days: tuple[Committee, ...]
         self.ends: tuple[End, ...] = ()
         self.records: dict[int, Entry] = {}
@@ -83,7 +85,7 @@ class Branch:
         # The height from which the newest day's length counts (HYB-16).
         self._since = 0
         if parent is None or body is None:
-            validators = tuple(bytes.fromhex(text[2:]) for text in given["validators"])
+            validators = tuple(bytes.fromhex(text[2:]) for text in parameters["validators"])
             self.days = (Committee(number=1, elected=0, snail_hash=header.hash, seats=validators),)  # HYB-11
             self._log_genesis: bytes = header.transactions_root  # HYB-2: the hash of the log's genesis
             return
@@ -105,10 +107,10 @@ class Branch:
         record = self.records.get(day)
         forced = record is None or not record.ends
         if forced:
-            if self.number < self.cut_height(day) + self._given["patience"]:
+            if self.number < self.cut_height(day) + self._parameters["patience"]:
                 return
             # The newest day's length counts from when this closing is stable.
-            self._since = self.number + self._given["stable_depth"]
+            self._since = self.number + self._parameters["stable_depth"]
         # A day without a recorded entry ends where the day before it ended.
         last = record or (self.ends[-1] if self.ends else End(0, self._log_genesis, forced=True))
         self.ends = (*self.ends, End(last.number, last.block_hash, forced))
@@ -116,7 +118,11 @@ class Branch:
 
     def _elect(self) -> None:
         """Elect the next day if one is due (HYB-10, HYB-12, HYB-16, HYB-19)."""
-        size, interval, newest = self._given["committee_size"], self._given["election_interval"], self.days[-1]
+        size, interval, newest = (
+            self._parameters["committee_size"],
+            self._parameters["election_interval"],
+            self.days[-1],
+        )
         if interval:
             is_due, seats_min = self.number % interval == 0 and self.number >= self._since, size
         else:
@@ -129,7 +135,7 @@ class Branch:
 
     def _seats(self, size: int) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
-        parameters = self._given
+        parameters = self._parameters
         length = WINDOWS * parameters["freshness"] if parameters["fruits"] else size
         recent = [(branch, branch.body) for branch in islice(self.downwards(), length) if branch.body is not None]
         if not parameters["fruits"]:
@@ -168,7 +174,7 @@ class Branch:
     @property
     def stable(self) -> "Branch":
         """The ancestor that is `stable_depth` - 1 deep, on which all honest nodes are assumed to agree."""
-        return self.at(self.number - self._given["stable_depth"] + 1)
+        return self.at(self.number - self._parameters["stable_depth"] + 1)
 
     def day(self, number: int) -> Committee | None:
         """Return the day with this number, if it is elected."""
@@ -185,7 +191,7 @@ class Branch:
     def cut_height(self, day: int) -> int:
         """Return the height at which a day is cut (HYB-15). The next day must be elected."""
         # The list begins with day 1, so `days[day]` is the next day.
-        height: int = self.days[day].elected + self._given["stable_depth"] + self._given["patience"]
+        height: int = self.days[day].elected + self._parameters["stable_depth"] + self._parameters["patience"]
         return height
 
     def is_cut(self, day: int) -> bool:
@@ -244,7 +250,7 @@ class Reference:
         branch = self._branches[tip]
         for block in reversed(path):
             body = decode_records(chain_id, block.transactions)
-            branch = self._branches[block.hash] = Branch(branch._given, block.header, body, branch)
+            branch = self._branches[block.hash] = Branch(branch._parameters, block.header, body, branch)
         return branch
 
     def elected_by(self, snail_hash: bytes) -> Committee | None:

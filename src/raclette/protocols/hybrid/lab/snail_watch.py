@@ -24,7 +24,7 @@ from raclette.protocols.hybrid.lab.reference import Branch, Committee, Reference
 from raclette.protocols.hybrid.parameters import Parameters
 
 
-class Look(NamedTuple):
+class Sample(NamedTuple):
     """Sample of one node: its snail branch, the greatest height that was stable there, and its log's final height."""
 
     head: Branch
@@ -47,19 +47,19 @@ class SnailWatch:
         self._reference = Reference()
         # Snail height -> (hash of the first block seen to be stable there, index of the node that had it).
         self._stable: dict[int, tuple[bytes, int]] = {}
-        self._looks: dict[int, Look] = {}  # each node's latest sample, by its index
+        self._samples: dict[int, Sample] = {}  # each node's latest sample, by its index
 
-    def look(self, index: int, engine: HybridEngine) -> None:
+    def sample(self, index: int, engine: HybridEngine) -> None:
         """Sample honest node `index`; this is cheap if neither its snail chain nor its log has moved."""
         head, log = self._reference.head_of(engine, self._parameters), engine.core.chain
-        last = self._looks.get(index) or Look(head.at(0), deep=0, final=log.finalized.number)
+        last = self._samples.get(index) or Sample(head.at(0), deep=0, final=log.finalized.number)
         deep = last.deep
-        if head is not last.head or index not in self._looks:
+        if head is not last.head or index not in self._samples:
             self._note_days(head.stable)
             deep = self._check_stable(index, head, deep)
         elif log.finalized.number == last.final:
             return
-        self._looks[index] = Look(head, deep, log.finalized.number)
+        self._samples[index] = Sample(head, deep, log.finalized.number)
         # The day's cut or end must have permitted each newly final block (`counts`), at this sample or the last.
         for number in range(last.final + 1, log.finalized.number + 1):
             header = log.canonical(number)

@@ -29,7 +29,7 @@ from raclette.protocols.probabilities import by_reorganisation
 from raclette.sim.harness.world import NON_VALIDATOR, Replica
 
 # Receiver's index -> what it gets in place of the message. A receiver that is not listed gets the original.
-Told = Mapping[int, Sequence[PlannedMessage]]
+Replacements = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
 # Sizes of a stock of sealed headers; the larger ones exceed what a node remembers.
 STOCKS = (10, 300, 300, 1_100)
@@ -65,26 +65,26 @@ class Stockpile:
         self._peer = random.choice((NON_VALIDATOR, replica.node_id))
         self._size = random.choice(STOCKS)
         self._dates = [replica.world.now // SECOND + ahead for ahead in random.sample((YEAR_S, 600, 0, -YEAR_S), 2)]
-        self._pause = random.choice((50, 200)) * MILLISECOND
+        self._interval_ns = random.choice((50, 200)) * MILLISECOND
         self._forged: list[Message] = []
         self._relayed: list[Message] = []
-        self._turn = 0
-        replica.world.at(self._pause, self._send)
+        self._send_count = 0
+        replica.world.at(self._interval_ns, self._send)
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Told:
+    def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if isinstance(message, SnailBlock | FreshFruit):
             self._relayed.append(message)
         return {}
 
     def _send(self) -> None:
         replica, world = self._replica, self._replica.world
-        world.at(self._pause, self._send)
+        world.at(self._interval_ns, self._send)
         if not replica.up:
             return
         if len(self._forged) < self._size:
             self._forged.append(self._forge())
-        messages = [self._forged[self._turn % self._size]]
-        self._turn += 1
+        messages = [self._forged[self._send_count % self._size]]
+        self._send_count += 1
         if self._relayed and self._random.chance(1, 4):
             messages.append(self._random.choice(self._relayed))
         for receiver in world.alive:
@@ -109,7 +109,7 @@ class FalseDates:
         limit = replica.engine.core.parameters.future_limit_s
         self._shifts = random.sample((-60, -5, -1, limit, limit + 3, YEAR_S), random.between(1, 3))
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Told:
+    def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if not isinstance(message, SnailBlock) or not _is_own(self._replica, message):
             return {}
         block = message.block
@@ -123,18 +123,20 @@ class ManyNames:
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
-        self._names = [random.bytes(32) for _ in range(random.choice((2, 128)))]
+        self._node_ids = [random.bytes(32) for _ in range(random.choice((2, 128)))]
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Told:
-        # The chain calls `_fill` for the records of each block to mine; they name `core.me` as the miner.
-        self._replica.engine.snail.chain._fill = self._fill  # each time, since a restart replaces the engine
+    def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
+        # The chain calls `_make_records` for the records of each block to mine; they name `core.me` as the miner.
+        self._replica.engine.snail.chain._make_records = (
+            self._make_records
+        )  # each time, since a restart replaces the engine
         return {}
 
-    def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
+    def _make_records(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         """Return the records of the engine's next candidate, made under another name."""
         engine = self._replica.engine
-        engine.core.me = self._random.choice(self._names)
-        records: tuple[bytes, ...] = engine.snail._fill(schedule, parent)
+        engine.core.me = self._random.choice(self._node_ids)
+        records: tuple[bytes, ...] = engine.snail._make_records(schedule, parent)
         engine.core.me = self._replica.node_id
         return records
 
@@ -149,7 +151,7 @@ class LateProofs:
         self._random = random
         self._delay_ms = random.choice((0, 0, 2_000, 20_000))
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Told:
+    def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         if not isinstance(message, Signed | Logged):
             return {}
         is_shown = self._delay_ms and self._random.chance(1, 8)
@@ -162,14 +164,14 @@ def longest_run(stable_depth: int) -> int:
     That is the greatest n for which the attacker finds n blocks before the others do, with a chance above a limit. The
     limit is `PROMISED`, or the chance of a reorganisation of `stable_depth` blocks if that is greater.
     """
-    promised = max(PROMISED, by_reorganisation(ATTACKER, stable_depth))
+    chance_limit = max(PROMISED, by_reorganisation(ATTACKER, stable_depth))
 
     def chance(blocks: int) -> Fraction:
         # Negative binomial distribution: the others find fewer than `blocks` meanwhile.
         ways = (comb(blocks - 1 + others, others) * (1 - ATTACKER) ** others for others in range(blocks))
         return ATTACKER**blocks * sum(ways)
 
-    return next(blocks for blocks in count(1) if chance(blocks + 1) <= promised)
+    return next(blocks for blocks in count(1) if chance(blocks + 1) <= chance_limit)
 
 
 class OverdueRun:
@@ -188,27 +190,30 @@ class OverdueRun:
         self._before_cut = random.choice((0, 1, parameters.patience))  # in snail blocks
         self._powers: list[int] = []  # every instance's hash power before the run
         # The height at which the run ends; 0 until it begins.
-        self._last = 0
+        self._end_height = 0
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Told:
+    def say(self, message: Message, receivers: Sequence[int]) -> Replacements:
         engine, world = self._replica.engine, self._replica.world
         # Make the engine find no proof to record, and no next committee to hand over to.
         engine.snail._proof_for = lambda schedule: None
         if engine.run is not None:
-            engine.run.frame.due = lambda: None
+            engine.run.frame.stable_successor = lambda: None
         head = self._reference.head_of(engine, world.parameters)
         day = len(head.ends) + 1  # the oldest day that has not ended; it is cut only once its successor is elected
         is_due = day < len(head.days) and head.number + 1 >= head.cut_height(day) - self._before_cut
         # A voter without hash power shows that another liar's run is in progress.
-        if is_due and not self._last and all(voter.power for voter in world.voters):
-            self._last, self._powers = head.number + self._length, [instance.power for instance in world.instances]
+        if is_due and not self._end_height and all(voter.power for voter in world.voters):
+            self._end_height, self._powers = (
+                head.number + self._length,
+                [instance.power for instance in world.instances],
+            )
             self._set_powers([sum(self._powers) * (instance is self._replica) for instance in world.instances])
             world.at(_POLL, self._end_run)
         return {}
 
     def _end_run(self) -> None:
         replica = self._replica
-        if replica.up and replica.engine.snail.chain.head.number < self._last:
+        if replica.up and replica.engine.snail.chain.head.number < self._end_height:
             replica.world.at(_POLL, self._end_run)
         else:
             self._set_powers(self._powers)

@@ -21,7 +21,7 @@ from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 from raclette.protocols.mysticeti.order import Order
 from raclette.protocols.mysticeti.pace import Pace
-from raclette.protocols.mysticeti.vertex_requests import Intake
+from raclette.protocols.mysticeti.vertex_requests import VertexRequests
 
 # The original functions, saved before any patch so that their replacements can call them.
 _init = Committee.__init__
@@ -39,15 +39,15 @@ def _restore_without_own(self: Speaker, key: bytes, value: bytes) -> None:
         _restore(self, key, value)
 
 
-def _spoke_as_recorded(self: MysticetiEngine) -> int:
+def _last_stored_round(self: MysticetiEngine) -> int:
     """Return the last round on disk, ignoring own vertices that peers present."""
     last = self.said(Vertex)  # the last vertex that this replica signed
     return last.round if last is not None else 0
 
 
-def _recollect_nothing(self: Order) -> None:
+def _forget_ordered(self: Order) -> None:
     """Forget what was ordered, so that a restart orders the whole graph again."""
-    self.missing, self.done = (), set()  # no vertices to fetch, and none ordered
+    self.missing, self.ordered = (), set()  # no vertices to fetch, and none ordered
 
 
 def _skip_early(self: Committer, anchor: Ref, slot: Slot) -> Verdict:
@@ -69,7 +69,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
             Swap(Speaker, "_restore", _restore_without_own),
-            Swap(MysticetiEngine, "spoke_last", _spoke_as_recorded),
+            Swap(MysticetiEngine, "last_proposed_round", _last_stored_round),
         ),
     ),
     mutant(
@@ -78,7 +78,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a restarted replica orders vertices again that were already ordered",
         source="MystenLabs/sui #5850",
         invariants=(*SAFETY, *PROGRESS),
-        swaps=(Swap(Order, "recollect", _recollect_nothing),),
+        swaps=(Swap(Order, "rebuild_ordered", _forget_ordered),),
     ),
     mutant(
         "G3",  # breaks MYS-13
@@ -94,7 +94,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "no indirect decision: a leader's vertex certified below a later one is skipped unless a quorum certifies it",
         source="Babel et al. 2024, section 3: the indirect decision rule",
         invariants=SAFETY,
-        swaps=(Swap(Committer, "_seen_from", _skip_early),),
+        swaps=(Swap(Committer, "_verdict_from_anchor", _skip_early),),
     ),
     mutant(
         "G5",  # breaks MYS-24
@@ -102,7 +102,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "an undecided slot does not block later slots",
         source="Babel et al. 2024, section 3: slots are taken in order",
         invariants=SAFETY,
-        swaps=(Swap(Committer, "_by_anchor", _pass_over),),
+        swaps=(Swap(Committer, "_decide_indirectly", _pass_over),),
     ),
     mutant(
         "G6",  # breaks MYS-1
@@ -126,6 +126,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "a missing vertex is requested only from the first replica that refers to it",
         source="MystenLabs/sui #16256",
         invariants=(*PROGRESS, "pace"),
-        swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),
+        swaps=(Swap(VertexRequests, "ask_sender", lambda self, top: None),),
     ),
 )

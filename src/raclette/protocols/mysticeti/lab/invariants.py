@@ -44,7 +44,7 @@ class Slots(Checker):
         # The height and slot of the last checked block, and the transactions of all blocks up to it.
         self._height = 0
         self._last = Slot(0, 0)
-        self._brought: set[bytes] = set()
+        self._final_transactions: set[bytes] = set()
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         """Check the slots between the previous final block's and this one's, which have made no block.
@@ -57,11 +57,11 @@ class Slots(Checker):
         rule = Rule(replica.world, replica.engine.graph.vertices, replica.engine.parameters)
         for passed, verdict in rule.verdicts(self._last.round).items():
             chosen = verdict.chosen if verdict is not None and self._last < passed < slot else None
-            if chosen is not None and not self._brought.issuperset(rule.cargo(chosen)):
+            if chosen is not None and not self._final_transactions.issuperset(rule.transactions_below(chosen)):
                 detail = f"{replica.name} passes over the vertex of replica {chosen.author} in round {chosen.round}"
                 raise Violation("view-base", detail, replica.number)
         self._height, self._last = block.number, slot
-        self._brought.update(block.transactions)
+        self._final_transactions.update(block.transactions)
 
 
 class Rule:
@@ -85,7 +85,7 @@ class Rule:
                 verdicts[Slot(round, rank)] = self._decide(rounds, round, author, verdicts)
         return verdicts
 
-    def cargo(self, chosen: Ref) -> Iterator[bytes]:
+    def transactions_below(self, chosen: Ref) -> Iterator[bytes]:
         """Yield the transactions in a vertex's history, within `depth` rounds."""
         for ref in self._history(chosen, max(1, chosen.round - self._parameters.depth + 1)):
             block = self._vertices[ref.digest].block
@@ -99,7 +99,7 @@ class Rule:
         non_supporters = [
             ref.author
             for ref in rounds.get(round + 1, ())
-            if (round, author) not in {(one.round, one.author) for one in self._below(ref)}
+            if (round, author) not in {(one.round, one.author) for one in self._parents(ref)}
         ]
         if is_quorum(self._world, non_supporters):
             return Verdict(None)
@@ -122,24 +122,24 @@ class Rule:
         return Verdict(next((one for one, refs in certifiers.items() if not history.isdisjoint(refs)), None))
 
     def _certifies(self, witness: Ref, proposal: Ref) -> bool:
-        between = [ref for ref in self._below(witness) if ref.round == proposal.round + 1 and self._holds(ref)]
-        return is_quorum(self._world, [ref.author for ref in between if proposal in self._below(ref)])
+        between = [ref for ref in self._parents(witness) if ref.round == proposal.round + 1 and self._has_vertex(ref)]
+        return is_quorum(self._world, [ref.author for ref in between if proposal in self._parents(ref)])
 
     def _history(self, top: Ref, lowest: int) -> set[Ref]:
         """Return `top` and its ancestors from round `lowest` on, as far as the replica holds them."""
         reached, unvisited = {top}, [top]
         while unvisited:
-            for ref in self._below(unvisited.pop()):
-                if ref.round >= lowest and ref not in reached and self._holds(ref):
+            for ref in self._parents(unvisited.pop()):
+                if ref.round >= lowest and ref not in reached and self._has_vertex(ref):
                     reached.add(ref)
                     unvisited.append(ref)
         return reached
 
-    def _holds(self, ref: Ref) -> bool:
+    def _has_vertex(self, ref: Ref) -> bool:
         vertex = self._vertices.get(ref.digest)
         return vertex is not None and (vertex.round, self._numbers[vertex.sender]) == (ref.round, ref.author)
 
-    def _below(self, ref: Ref) -> tuple[Ref, ...]:
+    def _parents(self, ref: Ref) -> tuple[Ref, ...]:
         return self._vertices[ref.digest].parents
 
     def _leaders(self, round: int) -> list[int]:

@@ -52,7 +52,7 @@ _WINDOW = RECENCY * _DEPTH
 # Blocks for which fruits are hoarded: less than a window, so that enough blocks remain to include them all.
 _HOARD = _WINDOW - 2 * _DEPTH
 _GAMMA = 1.0  # the share of honest miners that build on the attacker's block in a tie
-_ON_NODES = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
+_FULL_NODE_PARAMETERS = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
 # Steps of the bisection in `crossing`.
 _STEPS = 9
@@ -61,7 +61,7 @@ _STEPS = 9
 _TOLERANCE = 0.015
 
 
-class Drawn(NamedTuple):
+class CommitteeStats(NamedTuple):
     """Statistics of many committees: the attacker's `share` of all seats, and its standard `error`.
 
     It has a third of the seats in `bad` of the `committees`; `bad_interval` is the 95 % interval of that rate.
@@ -89,7 +89,7 @@ def by_fruits(rho: float) -> float:
     return rho + rho * (1 - rho) / SEGMENT_WINDOWS
 
 
-def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int) -> Drawn:
+def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int) -> CommitteeStats:
     """Draw consecutive committees from a chain under the worst attack."""
     import numpy as np
 
@@ -103,7 +103,7 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
     batches = [float(part.mean()) / seats for part in np.array_split(attacker_seats, BATCHES)]
     # Withheld blocks carry over, so neighbouring committees depend on each other; hence the interval uses batches.
     bad = attacker_seats >= too_many(seats)
-    return Drawn(*mean_and_error(batches), int(bad.sum()), committees, ends(batched_share([bad.tolist()])))
+    return CommitteeStats(*mean_and_error(batches), int(bad.sum()), committees, ends(batched_share([bad.tolist()])))
 
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
@@ -121,15 +121,15 @@ def run(settings: Settings, progress: Progress) -> Result:
     steps = len(rhos) + 3  # for the progress display: the two bisections and the full nodes are a step each
     for number, rho in enumerate(rhos):
         progress(number / steps, f"rho = {rho:g}")
-        rows += _point(settings, number, rho, sizes)
-    rows += _breaks(settings, lambda done: progress((len(rhos) + 2 * done) / steps, "where it breaks"))
+        rows += _rows_for_share(settings, number, rho, sizes)
+    rows += _threshold_rows(settings, lambda done: progress((len(rhos) + 2 * done) / steps, "where it breaks"))
     if settings.whole("runs"):
         progress(1 - 1 / steps, "whole nodes")
-        rows += _whole_nodes(settings)
+        rows += _full_node_rows(settings)
     return Result(tuple(rows), (_figure(settings, rows),))
 
 
-def _point(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) -> list[Row]:
+def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) -> list[Row]:
     """Return the rows of one rho, which has the index `number` in the settings."""
     seed, committees = settings.seed, settings.whole("committees")
     rows, first_stream = list[Row](), number * len(sizes)
@@ -137,7 +137,7 @@ def _point(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) 
         drawn = draw_blocks(seed, first_stream + step, rho, seats, committees)
         if seats == max(sizes):
             rows.append(_share_of_blocks(settings, rho, seats, drawn))
-        rows.append(_chance(settings, "blocks: P(a third)", rho, seats, drawn.bad / committees, drawn))
+        rows.append(_chance_row(settings, "blocks: P(a third)", rho, seats, drawn.bad / committees, drawn))
     segments = settings.whole("segments")
     best = best_segment(seed, number, rho, segments)
     rows.append(
@@ -156,13 +156,13 @@ def _point(settings: Settings, number: int, rho: float, sizes: tuple[int, ...]) 
     )
     rows += [
         # `at_least` is the binomial chance of that many seats or more.
-        _chance(settings, "fruits: P(a third)", rho, seats, float(at_least(best, seats, too_many(seats))))
+        _chance_row(settings, "fruits: P(a third)", rho, seats, float(at_least(best, seats, too_many(seats))))
         for seats in sizes
     ]
     return rows
 
 
-def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Drawn) -> Row:
+def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: CommitteeStats) -> Row:
     return compare(
         "blocks: share of the seats",
         {"rho": rho},
@@ -178,8 +178,8 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Drawn) -
     )
 
 
-def _chance(
-    settings: Settings, quantity: str, rho: float, seats: int, chance: float, drawn: Drawn | None = None
+def _chance_row(
+    settings: Settings, quantity: str, rho: float, seats: int, chance: float, drawn: CommitteeStats | None = None
 ) -> Row:
     """Return a row that reports the chance of a failed committee, and passes with any value."""
     return compare(
@@ -207,7 +207,7 @@ def crossing(chance: Callable[[int, float], float]) -> float:
     return (low + high) / 2
 
 
-def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
+def _threshold_rows(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     """Find the shares at which half of the large committees fail."""
     seats, committees, seed = settings.whole("large"), settings.whole("committees"), settings.seed
     first_stream = len(settings.numbers("rho")) * len(settings.wholes("seats"))
@@ -241,7 +241,7 @@ def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     ]
 
 
-def _whole_nodes(settings: Settings) -> list[Row]:
+def _full_node_rows(settings: Settings) -> list[Row]:
     """Run a committee of four seats with one equivocating member, then with two."""
     runs = settings.whole("runs")
     forks_with_one, forks_with_two = (
@@ -268,7 +268,7 @@ def _forks(seed: int, liars: int) -> bool:
         protocol="hybrid",
         nodes=7,
         seed=seed,
-        parameters=_ON_NODES,
+        parameters=_FULL_NODE_PARAMETERS,
         workload=Workload(count=40, interval=SECOND // 5),
         # They equivocate at every occasion, and never send the conflicting message to all peers.
         liars={node: LiarSpec.of("equivocate", lie_percent=100, open_percent=0) for node in range(liars)},
@@ -325,6 +325,6 @@ EXPERIMENT = Experiment(
     run=run,
     # How the runs differ from a new network, and the experiment after which this one is listed.
     departures="the committee sizes of each row, of which a genesis allows 128; whole nodes have "
-    + ", ".join(f"{key} = {value}" for key, value in _ON_NODES.items()),
+    + ", ".join(f"{key} = {value}" for key, value in _FULL_NODE_PARAMETERS.items()),
     follows="responsiveness",
 )

@@ -43,7 +43,7 @@ _SLACK = 2
 _ENDLESS = 2**31 - 1
 _STREAM = 9_000  # offset of this experiment's *streams*: independent sequences of random numbers
 # Spare capacity of the arrays for more blocks than expected, in standard deviations of their number.
-_ROOM = 10
+_SPARE_SIGMAS = 10
 
 
 class Chain(NamedTuple):
@@ -69,7 +69,7 @@ class Attack(NamedTuple):
     hoard: int = 0
 
 
-class Earned(NamedTuple):
+class AttackerShares(NamedTuple):
     """The attacker's shares of blocks and fruits with standard errors, and its highest share in a segment."""
 
     blocks: tuple[float, float]
@@ -82,7 +82,9 @@ def segment_bound(alpha: float, delta: float) -> float:
     return min(1 - (1 - delta) * (1 - alpha), (1 + 3 * delta) * alpha)
 
 
-def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, attack: Attack, segments: int) -> Earned:
+def simulate(
+    seed: int, stream: int, alpha: float, gamma: float, chain: Chain, attack: Attack, segments: int
+) -> AttackerShares:
     """Simulate a chain of `segments` segments."""
     import numpy as np
 
@@ -90,7 +92,7 @@ def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, a
     from raclette.lab.experiments.jit.fruits import TALLY, Chances, Plan, Rules, World, grow
 
     finds = chain.segment * segments  # proofs of work; each is a fruit, and some are blocks too
-    blocks = ceil(finds / chain.fruits + _ROOM * sqrt(finds / chain.fruits)) + _ROOM
+    blocks = ceil(finds / chain.fruits + _SPARE_SIGMAS * sqrt(finds / chain.fruits)) + _SPARE_SIGMAS
     # The arrays in which `grow` simulates: counters, honest fruits, the attacker's fruits, the two competing branches,
     # and the resulting chain. Its module names their columns.
     shapes = [(finds + 1, 3), (finds + 1, 2), (blocks, 2), (blocks + 1, 3)]
@@ -111,7 +113,7 @@ def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, a
     return measure(world.chain[1 : end + 1].astype(np.int64), chain.segment)
 
 
-def measure(blocks: "np.ndarray", segment: int) -> Earned:
+def measure(blocks: "np.ndarray", segment: int) -> AttackerShares:
     """Compute the shares from one row per block: (is the attacker's, honest fruits, attacker's fruits).
 
     A segment starts at any block and ends with the block that completes it.
@@ -120,7 +122,7 @@ def measure(blocks: "np.ndarray", segment: int) -> Earned:
 
     batches = np.array_split(blocks, BATCHES)
     share = ratio_and_error([int(part[:, 0].sum()) for part in batches], [len(part) for part in batches])
-    own, totals = [int(part[:, 2].sum()) for part in batches], [int(part[:, 1:].sum()) for part in batches]
+    attacker_fruits, totals = [int(part[:, 2].sum()) for part in batches], [int(part[:, 1:].sum()) for part in batches]
     # Prefix sums over the blocks give each segment's end, and the fruits in it.
     attacker_sums = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 2])))
     total_sums = np.concatenate((np.zeros(1, np.int64), np.cumsum(blocks[:, 1] + blocks[:, 2])))
@@ -128,7 +130,7 @@ def measure(blocks: "np.ndarray", segment: int) -> Earned:
     is_complete = ends < len(total_sums)
     starts, ends = np.nonzero(is_complete)[0], ends[is_complete]
     worst = ((attacker_sums[ends] - attacker_sums[starts]) / (total_sums[ends] - total_sums[starts])).max()
-    return Earned(share, ratio_and_error(own, totals), float(worst))
+    return AttackerShares(share, ratio_and_error(attacker_fruits, totals), float(worst))
 
 
 class _Grid:
@@ -145,13 +147,13 @@ class _Grid:
         # Simulations done and planned, for the progress display. The last three are the broken chains.
         self._runs, self._expected = 0, len(self.alphas) * (2 * len(self.gammas) + 2) + 3
 
-    def earned(self, alpha: float, gamma: float, attack: Attack, chain: Chain | None = None) -> Earned:
+    def run_next(self, alpha: float, gamma: float, attack: Attack, chain: Chain | None = None) -> AttackerShares:
         """Run the next simulation."""
         self._progress(self._runs / self._expected, f"alpha = {alpha:g}, gamma = {gamma:g}")
         self._runs += 1
         return simulate(self.seed, self._runs, alpha, gamma, chain or self.chain, attack, self.segments)
 
-    def blocks(self, at: dict[str, float], earned: Earned) -> None:
+    def add_block_row(self, at: dict[str, float], earned: AttackerShares) -> None:
         """Compare the share of blocks with Eyal and Sirer's formula."""
         share, error = earned.blocks
         theory = revenue(at["alpha"], at["gamma"])
@@ -172,21 +174,21 @@ class _Grid:
             )
         )
 
-    def fruits(self, attack: str, at: dict[str, float], earned: Earned, *, whole: bool = True) -> None:
+    def add_fruit_rows(self, attack: str, at: dict[str, float], earned: AttackerShares, *, whole: bool = True) -> None:
         """Add the rows that bound the share of fruits in the worst segment and, if `whole`, in the whole chain."""
         alpha = at["alpha"]
         if whole:
-            self._bounded(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
+            self._add_bound_row(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
         limit = segment_bound(alpha, self.delta)
         # The worst segment is a maximum and not a mean, so it has no standard error.
-        self._bounded(f"worst segment, {attack}", at, earned.worst, error=0.0, at_most=limit)
+        self._add_bound_row(f"worst segment, {attack}", at, earned.worst, error=0.0, at_most=limit)
 
-    def unfair(self, broken: str, at: dict[str, float], earned: Earned) -> None:
+    def add_control_row(self, broken: str, at: dict[str, float], earned: AttackerShares) -> None:
         """Require that a chain with a broken rule exceeds the bound."""
         limit = segment_bound(at["alpha"], self.delta)
-        self._bounded(f"must be unfair: {broken}", at, earned.worst, error=0.0, at_least=limit)
+        self._add_bound_row(f"must be unfair: {broken}", at, earned.worst, error=0.0, at_least=limit)
 
-    def _bounded(
+    def _add_bound_row(
         self,
         quantity: str,
         at: dict[str, float],
@@ -221,15 +223,15 @@ def run(settings: Settings, progress: Progress) -> Result:
     for alpha in grid.alphas:
         for gamma in grid.gammas:
             at = {"alpha": alpha, "gamma": gamma}
-            earned = grid.earned(alpha, gamma, Attack(withholds_blocks=True, censors=True))
-            grid.blocks(at, earned)
-            grid.fruits("blocks withheld", at, earned)
-            earned = grid.earned(alpha, gamma, Attack(withholds_blocks=True, censors=True, hoard=grid.hoard))
-            grid.fruits("all withheld", at, earned, whole=False)
+            earned = grid.run_next(alpha, gamma, Attack(withholds_blocks=True, censors=True))
+            grid.add_block_row(at, earned)
+            grid.add_fruit_rows("blocks withheld", at, earned)
+            earned = grid.run_next(alpha, gamma, Attack(withholds_blocks=True, censors=True, hoard=grid.hoard))
+            grid.add_fruit_rows("all withheld", at, earned, whole=False)
         at = {"alpha": alpha}
         # These two attacks withhold no blocks, so there are no ties and gamma does not matter.
-        grid.fruits("fruits withheld", at, grid.earned(alpha, gamma=0.0, attack=Attack(hoard=grid.hoard)))
-        grid.fruits("fruits censored", at, grid.earned(alpha, gamma=0.0, attack=Attack(censors=True)))
+        grid.add_fruit_rows("fruits withheld", at, grid.run_next(alpha, gamma=0.0, attack=Attack(hoard=grid.hoard)))
+        grid.add_fruit_rows("fruits censored", at, grid.run_next(alpha, gamma=0.0, attack=Attack(censors=True)))
     _broken_chains(grid, settings.number("broken_alpha"))
     chain = grid.chain
     note = f"A segment is {chain.segment} fruits: {chain.segment // chain.fruits} blocks, of which the window is "
@@ -247,7 +249,7 @@ def _broken_chains(grid: _Grid, alpha: float) -> None:
         ("fruits expire as soon as their block is deep", withheld, chain._replace(window=chain.depth + 1)),
         ("fruits hang from the head", withheld, chain._replace(depth=0)),
     ):
-        grid.unfair(broken, at, grid.earned(alpha, gamma, attack, rules))
+        grid.add_control_row(broken, at, grid.run_next(alpha, gamma, attack, rules))
 
 
 def _figure(grid: _Grid) -> Figure:

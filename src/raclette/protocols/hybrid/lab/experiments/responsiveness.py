@@ -43,7 +43,7 @@ STABLE_DEPTH = 2  # snail blocks on top of an election before its committee take
 # Snail blocks of a run: the first committee and two elected ones.
 _SNAIL_BLOCKS = 3 * (SEATS + STABLE_DEPTH)
 # Least time between two transactions, in message delays, so that each is final before the next comes.
-_APART = 12
+_SPACING_DELAYS = 12
 # Members write each step to disk before they send it. This is the time of one write, as by default in the simulator.
 FSYNC_MS = 0.2
 _WRITES = 6  # a transaction may exceed its prediction by the time of this many writes
@@ -51,8 +51,8 @@ _WRITES = 6  # a transaction may exceed its prediction by the time of this many 
 _EXACT_MIN = 0.9
 # In Nakamoto's chain, a block counts as final with this many blocks on top.
 DEPTH = 6
-# The second-order term of `_chance`. It is fitted to the quantiles of 500 million waits in an ideal Poisson process
-# with this `DEPTH`, in runs of 50 to 3,000; a test repeats that with other draws.
+# The second-order term of `_tolerated_deviation`. It is fitted to the quantiles of 500 million waits in an ideal
+# Poisson process with this `DEPTH`, in runs of 50 to 3,000; a test repeats that with other draws.
 _SKEW = 4.6
 
 
@@ -77,10 +77,10 @@ def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: by
     sent_at = {member: proposed + (member != leader) for member in weights}
     for needed in (quorum, quorum):
         sent_at = {member: _collected_at(sent_at, weights, needed, member) for member in weights}
-    return min(_proved(sent_at, weights, threshold, member) for member in weights)
+    return min(_proved_at(sent_at, weights, threshold, member) for member in weights)
 
 
-def _proved(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
+def _proved_at(sent_at: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
     """Return when `member` has a proof without its own signature, or any proof if others lack the seats (HYB-22)."""
     others = {other: seats for other, seats in weights.items() if other != member}
     return _collected_at(sent_at, others if sum(others.values()) >= threshold else weights, threshold, member)
@@ -109,7 +109,7 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
     if hybrid:
         parameters |= {"committee_size": SEATS, "stable_depth": STABLE_DEPTH}
     span = interval_s * SECOND * (_SNAIL_BLOCKS if hybrid else count)
-    spacing = max(span // count, _APART * delay_ms * MILLISECOND)
+    spacing = max(span // count, _SPACING_DELAYS * delay_ms * MILLISECOND)
     config = SimConfig(
         protocol=protocol,
         nodes=NODES,
@@ -187,7 +187,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         means.append(rows[-1])
     if len(intervals_s) > 1:
         rows.append(_nakamoto_slope(settings, means))
-    return Result(tuple(rows), (_by_delay(settings, rows), _by_interval(settings, rows)))
+    return Result(tuple(rows), (_figure_by_delay(settings, rows), _figure_by_interval(settings, rows)))
 
 
 def _is_predicted(wait: Wait, delay: int) -> bool:
@@ -268,7 +268,7 @@ def _relative_error(count: int) -> float:
     return sqrt((DEPTH + 2) / (DEPTH + 1) / count)
 
 
-def _chance(count: int, *, is_above: bool) -> float:
+def _tolerated_deviation(count: int, *, is_above: bool) -> float:
     """Return the tolerated relative deviation of the mean of `count` waits, upwards or downwards.
 
     A greater deviation is as rare as one of `SIGMAS` standard deviations in a normal distribution.
@@ -283,7 +283,7 @@ def _chance(count: int, *, is_above: bool) -> float:
 def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[float]) -> Row:
     mean = sum(waits) / len(waits)
     theory = float((DEPTH + 1) * interval)
-    below, above = (theory * _chance(len(waits), is_above=side) for side in (False, True))
+    below, above = (theory * _tolerated_deviation(len(waits), is_above=side) for side in (False, True))
     # The formula has no network: the transaction and each block take up to one delay to reach the next miner.
     above += (DEPTH + 1) * delay / 1000
     return compare(
@@ -308,7 +308,7 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     # The slope is a sum of independent terms, one for each point, with these expected values.
     terms = [(DEPTH + 1) * x * (x - middle) / sum((other - middle) ** 2 for other in xs) for x in xs]
     error = hypot(*terms) * _relative_error(count)
-    skewed = hypot(*(term * _chance(count, is_above=(term > 0) == is_steeper) for term in terms))
+    skewed = hypot(*(term * _tolerated_deviation(count, is_above=(term > 0) == is_steeper) for term in terms))
     return compare(
         "slope of nakamoto's time to finality over the interval",
         {},
@@ -324,7 +324,7 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
     )
 
 
-def _by_delay(settings: Settings, rows: list[Row]) -> Figure:
+def _figure_by_delay(settings: Settings, rows: list[Row]) -> Figure:
     delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
     layers: list[Layer] = [Line("5 delays", (0, max(delays_ms)), (0, 5 * max(delays_ms)), dashed=True)]
     for series, interval in enumerate(intervals_s, start=1):
@@ -349,7 +349,7 @@ def _by_delay(settings: Settings, rows: list[Row]) -> Figure:
     )
 
 
-def _by_interval(settings: Settings, rows: list[Row]) -> Figure:
+def _figure_by_interval(settings: Settings, rows: list[Row]) -> Figure:
     delays_ms, intervals_s = settings.wholes("delay_ms"), settings.wholes("interval_s")
     means = having(rows, "seconds to finality of nakamoto, mean")
     layers: list[Layer] = [
