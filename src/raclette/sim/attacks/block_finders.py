@@ -18,9 +18,9 @@ class BlockFinders:
         # Indexed by slot, a block's position in the order of finding. Genesis has slot 0, and no parent or owner.
         self._parents = array("q", [-1])
         self._owners = array("q", [-1])
-        self._work: list[int] = [0]
+        self._difficulties: list[int] = [0]
         # By slot: (owner, amount in block rewards), for blocks that pay anything but one reward to their finder.
-        self._paid: dict[int, Sequence[tuple[int, Number]]] = {}
+        self._payouts: dict[int, Sequence[tuple[int, Number]]] = {}
         self._slots: dict[bytes, int] = {genesis.hash: 0}
 
     @property
@@ -31,11 +31,11 @@ class BlockFinders:
     def found(self, header: Header, owner: int, paid: Sequence[tuple[int, Number]] | None = None) -> None:
         """Record a block, its finder, and what it pays if that is not one reward to its finder."""
         if paid is not None and paid != [(owner, 1)]:
-            self._paid[len(self._parents)] = paid
+            self._payouts[len(self._parents)] = paid
         self._slots[header.hash] = len(self._parents)
         self._parents.append(self._slots[header.parent_hash])
         self._owners.append(owner)
-        self._work.append(header.difficulty)
+        self._difficulties.append(header.difficulty)
 
     def found_by(self, owner: int) -> int:
         """Count the blocks of `owner`, including stale ones."""
@@ -43,21 +43,21 @@ class BlockFinders:
 
     def owners_of_branch(self, tip: bytes) -> list[int]:
         """Return the finders of the blocks from `tip` down to height 1."""
-        return [self._owners[slot] for slot in self._branch(tip)]
+        return [self._owners[slot] for slot in self._slots_of_branch(tip)]
 
     def rewards_of_branch(self, tip: bytes) -> dict[int, Number]:
         """Return the block rewards that a branch pays to each finder."""
         rewards: dict[int, Number] = {}
-        for slot in self._branch(tip):
-            for owner, amount in self._paid.get(slot, ((self._owners[slot], 1),)):
+        for slot in self._slots_of_branch(tip):
+            for owner, amount in self._payouts.get(slot, ((self._owners[slot], 1),)):
                 rewards[owner] = rewards.get(owner, 0) + amount
         return rewards
 
     def work_of_branch(self, tip: bytes) -> int:
         """Return the expected hashes of a branch, without genesis."""
-        return sum(self._work[slot] for slot in self._branch(tip))
+        return sum(self._difficulties[slot] for slot in self._slots_of_branch(tip))
 
-    def _branch(self, tip: bytes) -> list[int]:
+    def _slots_of_branch(self, tip: bytes) -> list[int]:
         """Return the slots from `tip` down to height 1."""
         slot, branch = self._slots[tip], []
         while slot > 0:

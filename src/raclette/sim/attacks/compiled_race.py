@@ -40,7 +40,8 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
     if blocks > BLOCKS_MAX:
         raise ConfigError(f"blocks: {blocks:,}; accepted are up to {BLOCKS_MAX:,}")
     block_limit = max(0, blocks) + (OVERTIME_MAX if double_spend else 0)
-    # Lengths beyond the horizon change no move. If the table reaches that far, the loop clips them to its width.
+    # The horizon is the branch length beyond which the strategy's moves no longer change. If the table reaches that
+    # far, the loop treats any longer branch as having the table's width.
     horizon = horizon_of(strategy) or WIDTH_MAX + 1
     width = min(horizon, WIDTH_MAX)
     arrays = kernel.Race(
@@ -54,11 +55,13 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
         moves=np.zeros((1 + (width + 1) * (2 * width + 1) * kernel.CASES, kernel.MOVE), np.int32),
         logarithms=tables(),
     )
+    # `at` holds the loop's scalar variables, at the indexes that `kernel` names. `counts` is a view into it.
     variables, counts = arrays.at, arrays.at[kernel.COUNTS : kernel.HEADS]
-    counts[:] = _counts(strategy)
-    key, clips = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
-    while (row := kernel.run(arrays, key, INTERVAL_S * SECOND, blocks, block_limit, width, clips)) >= 0:
-        arrays.moves[row] = _ask(strategy, arrays)
+    counts[:] = _double_spend_counts(strategy)
+    key, clips_lengths = np.uint64(stream_key(seed, STREAM_ATTACK)), int(horizon == width)
+    # The loop returns the row of a move that the table lacks, or a negative number when the race is over.
+    while (row := kernel.run(arrays, key, INTERVAL_S * SECOND, blocks, block_limit, width, clips_lengths)) >= 0:
+        arrays.moves[row] = _move_row(strategy, arrays)
     # The larger honest group decides which chain is the main one.
     head = int(variables[kernel.HEADS + (1 if powers[1] >= powers[2] else 2)])
     finders = np.zeros(arrays.heights[head], np.int8)
@@ -66,8 +69,8 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
     attempts, successes, failures = counts.tolist()
     if double_spend:
         double_spend.attempts, double_spend.successes, double_spend.failures = attempts, successes, failures
-    mined, height, is_pools = int(variables[kernel.FOUND]), len(finders), finders == 0
-    pool_blocks, pool_main = mined - int(np.count_nonzero(arrays.finders)), int(np.count_nonzero(is_pools))
+    mined, height, is_pool_block = int(variables[kernel.FOUND]), len(finders), finders == 0
+    pool_blocks, pool_main = mined - int(np.count_nonzero(arrays.finders)), int(np.count_nonzero(is_pool_block))
     report = AttackReport(
         strategy=strategy.name,
         alpha=alpha,
@@ -89,19 +92,20 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
         failures=failures,
         censored=int(attempts > successes + failures),
     )
-    return report, is_pools
+    return report, is_pool_block
 
 
-def _counts(strategy: Any) -> tuple[int, int, int]:
+def _double_spend_counts(strategy: Any) -> tuple[int, int, int]:
     """Return the strategy's double-spend counters; zeros if it has none."""
-    is_counting = isinstance(strategy, PrivateChain)
-    return (strategy.attempts, strategy.successes, strategy.failures) if is_counting else (0, 0, 0)
+    is_double_spend = isinstance(strategy, PrivateChain)
+    return (strategy.attempts, strategy.successes, strategy.failures) if is_double_spend else (0, 0, 0)
 
 
-def _ask(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
+def _move_row(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
     """Return the strategy's move after the last block, as a row of the table.
 
-    The row has the move's kind, the blocks shown beyond the public branch's length, and the increments of `_counts`.
+    The row has the move's kind, the number of blocks shown beyond the public branch's length, and the increments of
+    the double-spend counters.
     """
     variables = arrays.at.tolist()
     counts_before = variables[kernel.COUNTS : kernel.HEADS]
@@ -109,14 +113,20 @@ def _ask(strategy: Strategy, arrays: kernel.Race) -> tuple[int, ...]:
         # The compiled loop has the current counters, so ask a copy that is set to them.
         strategy = copy(strategy)
         strategy.attempts, strategy.successes, strategy.failures = counts_before
+    # The heights of the pool's tip, of the public tip, and of the pool's last published block.
     heights = (
         int(arrays.heights[variables[kernel.TIP]]),
         int(arrays.heights[variables[kernel.THEIRS]]),
         variables[kernel.PUBLIC],
     )
     fork = Fork(*(height - variables[kernel.FORK] for height in heights))
+    # The last block's finder is 0 for the pool (`found`), and otherwise an honest group (`heard`).
     move = strategy.heard(fork) if arrays.finders[variables[kernel.FOUND]] else strategy.found(fork)
     show = len(range(fork.ours)[: move.show])  # limited by slicing, as in `Pool`
     kind = kernel.SHOW_ALL if show == fork.ours else kernel.SHOW
     kind = kernel.ADOPT if move.adopt else kind if show else kernel.WAIT
-    return kind, show - fork.theirs, *(new - old for new, old in zip(_counts(strategy), counts_before, strict=True))
+    return (
+        kind,
+        show - fork.theirs,
+        *(new - old for new, old in zip(_double_spend_counts(strategy), counts_before, strict=True)),
+    )

@@ -17,14 +17,15 @@ from typing import Any, NamedTuple
 from raclette.protocols.mining import Rule, RuleError, decisions
 
 RANKS = 8
-# The number of hashes from which the ranks' boundaries are estimated, and of those that are compared in all pairs.
-_SAMPLE, _TOURNAMENT = 1024, 64
+# The ranks' boundaries are estimated from a sample of hashes. The first of them also play a round robin of ties.
+_SAMPLE_SIZE, _TOURNAMENT_SIZE = 1024, 64
 
 
 class Luck(NamedTuple):
-    """Whether the attacker wins a tie at the honest branch's length, and the rank of the block that meets a rival next.
+    """The attacker's prospects in the present tie and in the next one.
 
-    That block is the attacker's first above the honest branch, or the honest tip if it is one ahead.
+    `wins` says whether the attacker wins a tie at the honest branch's length. `rank` is the rank of the next block to
+    get a rival: the attacker's first block above the honest branch, or the honest tip if that is one block ahead.
     """
 
     wins: bool = False
@@ -46,9 +47,9 @@ class HashTies:
     def __init__(self, rule: Rule) -> None:
         """Try the rule on a sample of hashes. Raises RuleError if anything else decides its ties."""
         self._rule = rule
-        self._strength = cmp_to_key(self._compare)
-        sample = [sha256(b"%d" % number).digest() for number in range(_SAMPLE)]
-        scores = dict.fromkeys(sample[:_TOURNAMENT], 0)
+        self._strength_key = cmp_to_key(self._compare)
+        sample = [sha256(b"%d" % number).digest() for number in range(_SAMPLE_SIZE)]
+        scores = dict.fromkeys(sample[:_TOURNAMENT_SIZE], 0)
         for number, (one, other) in enumerate(combinations(scores, 2)):
             wins = self._wins(one, other)
             # The winner must depend neither on the order of arrival nor on the branches' length.
@@ -56,12 +57,15 @@ class HashTies:
                 raise unsupported(rule)
             scores[one if wins else other] += 1
         # In a round robin, all scores differ exactly if the results form a total order.
-        is_total_order = len(set(scores.values())) == _TOURNAMENT
-        if not is_total_order and not all(_TOURNAMENT // 5 < score < 4 * _TOURNAMENT // 5 for score in scores.values()):
+        is_total_order = len(set(scores.values())) == _TOURNAMENT_SIZE
+        # Without a total order, ties must look like coin flips: each hash wins between 20 % and 80 % of its ties.
+        if not is_total_order and not all(
+            _TOURNAMENT_SIZE // 5 < score < 4 * _TOURNAMENT_SIZE // 5 for score in scores.values()
+        ):
             raise unsupported(rule)
         self.ranks = RANKS if is_total_order else 1
-        step = _SAMPLE // self.ranks
-        self._rank_boundaries = sorted(map(self._strength, sample))[step::step]
+        step = _SAMPLE_SIZE // self.ranks
+        self._rank_boundaries = sorted(map(self._strength_key, sample))[step::step]
 
     def chance(self, rank: int | None) -> float:
         """Return the probability that a block of this rank beats a new rival."""
@@ -73,7 +77,7 @@ class HashTies:
         if not has_rank(len(ours), theirs):
             return Luck(wins)
         contested = ours[theirs] if len(ours) > theirs else their_tip
-        return Luck(wins, bisect_left(self._rank_boundaries, self._strength(contested)))
+        return Luck(wins, bisect_left(self._rank_boundaries, self._strength_key(contested)))
 
     def _compare(self, one: bytes, other: bytes) -> int:
         return 1 if self._wins(one, other) else -1
@@ -95,7 +99,7 @@ class HashTies:
 
 
 def unsupported(rule: Rule) -> RuleError:
-    """Return the refusal of a rule that reads hashes in another way."""
+    """Return the error for a rule whose use of hashes `HashTies` cannot model."""
     return RuleError(
         f"{type(rule).__name__} reads Block.hash in a way that the search cannot model. Accepted is the longest "
         "chain without references, with ties that the hashes of both last blocks decide alone; the fixed strategies "

@@ -45,7 +45,7 @@ from raclette.sim.attacks.view import View
 from raclette.sim.fast import choose_kernel
 from raclette.sim.measured_code import measured_code
 
-# Shares of hash power are integers of this many parts, so that every draw is the same everywhere.
+# Shares of hash power are integers in units of 1 / PARTS, so that random draws are equal on every platform.
 PARTS = 1_000_000_000
 # The default block interval is Bitcoin's. The initial difficulty, in expected hashes per block, leaves room to fall.
 INTERVAL_S = 600
@@ -227,7 +227,8 @@ class InstantWorld:
                 self._deliver(honest, published)
             return
         block = Block(header)
-        pool_reply = self._handle(self.groups[_POOL], BlockReceived(self.now, None, block, b""))
+        pool_reply = self._handle(self.groups[_POOL], BlockReceived(self.now, peer=None, block=block, certificate=b""))
+        # Group 1, the share gamma of the honest power, receives the pool's blocks first.
         self._deliver(self.groups[1], [*pool_reply, block])
         self._deliver(self.groups[2], [block, *pool_reply])
 
@@ -254,7 +255,7 @@ class InstantWorld:
         raise InvariantBroken("a draw beyond the total")
 
     def _candidate(self, group: _Group) -> Header:
-        """Build the group's candidate. A search is memoryless, so this can wait until it succeeds."""
+        """Build the header that the group mines. Mining is memoryless, so it is built only once the group has won."""
         for effect in group.engine.handle(TimerFired(self.now, MINE)):
             if isinstance(effect, Seal):
                 return effect.header
@@ -263,7 +264,7 @@ class InstantWorld:
     def _deliver(self, group: _Group, blocks: list[Block]) -> None:
         if group.power:
             for block in blocks:
-                self._handle(group, BlockReceived(self.now, None, block, b""))
+                self._handle(group, BlockReceived(self.now, peer=None, block=block, certificate=b""))
 
     def _handle(self, group: _Group, event: Event) -> list[Block]:
         """Pass an event to the group's engine; return the blocks that it published."""

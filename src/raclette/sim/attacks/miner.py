@@ -52,7 +52,8 @@ def true_clock(now: int, earliest: int) -> int:
 class SideMiner:
     """An `engine.Engine` around a nakamoto engine. By default it mines on the public head and withholds nothing.
 
-    Of the inner engine's `OptionalMembers` it has only `payments`, so its node accepts gossiped forks of any depth.
+    The wrapper passes on only `payments` from the inner engine's `OptionalMembers`. Its node therefore accepts
+    gossiped forks of any depth.
     """
 
     name = "nakamoto"
@@ -139,7 +140,7 @@ class SideMiner:
 
     def show(self, now: int, block: Block, effects: list[Effect]) -> None:
         """Publish a block, and adopt it if it is better than the head."""
-        self.follow(BlockReceived(now, None, block, b""), effects)
+        self.follow(BlockReceived(now, peer=None, block=block, certificate=b""), effects)
         effects.append(Publish(BlockAnnouncement(block.header, block)))
 
     def takes(self, block: Block) -> bool:
@@ -221,6 +222,7 @@ class PoolMiner(SideMiner):
         self._polls = polls
         self._tasks = pool.join(member, setup.chain.head)
         self._now = 0
+        # If block hashes decide ties, the policy must be able to ask how the pool's blocks would fare in one.
         if isinstance(engine, RuleEngine) and isinstance(pool.strategy, SavedPolicy) and pool.strategy.reads_hashes:
             pool.strategy.luck = partial(pool.luck, HashTies(engine.rule))
 

@@ -24,7 +24,7 @@ MARGIN = 16
 
 
 class _Entry(Linked):
-    """A block. `work` is that of its branch above the pool's first root."""
+    """A block. `work` is the summed difficulty from the tree's original root up to this block."""
 
     __slots__ = ("block", "hash", "number", "parent", "public", "work")
 
@@ -101,6 +101,7 @@ class Pool:
         """The lengths of both branches."""
         branch = self._above_fork()
         ours, theirs = len(branch), self._their_tip().number - self._mine_on().number + len(branch)
+        # Under a mining rule, honest nodes may refuse our branch although it is longer.
         is_refused = self.would_win is not None and ours > theirs > 0 and not self.would_win(self.tip)
         return (RefusedFork if is_refused else Fork)(ours, theirs, _count_public(branch))
 
@@ -148,7 +149,7 @@ class Pool:
     # Strategy
 
     def _play(self, move: Move) -> None:
-        """Carry out a move. One that adopts their branch publishes blocks first only if it sets `wins`."""
+        """Carry out a move. A move that adopts their branch publishes nothing, unless its `wins` is not None."""
         if not move.adopt or move.wins is not None:
             branch, theirs = self._above_fork(), self._theirs
             shown = branch[_count_public(branch) : move.show]
@@ -225,7 +226,7 @@ class Pool:
         self._branch_of = None
 
     def _prune(self) -> None:
-        """Move the root up to `MARGIN` blocks below the fork once it lags far, and keep only its descendants."""
+        """If the root lies far below the fork, move it to `MARGIN` blocks below, and keep only its descendants."""
         fork_height = self._their_tip().number
         branch = self._above_fork()
         fork_height = branch[0].number - 1 if branch else fork_height

@@ -61,7 +61,7 @@ class _File(BaseModel):
     policy: tuple[State, ...] = Field(min_length=1)
 
     @model_validator(mode="after")
-    def _is_closed(self) -> Self:
+    def _check_successors(self) -> Self:
         if any(other >= len(self.policy) for state in self.policy for other in state.next):
             raise ValueError(f"a `next` state is beyond the {len(self.policy)} states of the policy")
         return self

@@ -35,7 +35,7 @@ class Fork(NamedTuple):
 
 
 class RefusedFork(Fork):
-    """A fork that `is_refused`. That is no field, since strategies unpack a fork into its three lengths."""
+    """A fork that `is_refused`. It is a subclass, not a field, since strategies unpack a fork into three lengths."""
 
     __slots__ = ()
 
@@ -240,7 +240,7 @@ class Policy:
 
 
 class Solved:
-    """Base of computed policies. One sets `is_stateless` if its moves depend on the fork alone, and can be cached."""
+    """Base of computed policies. If `is_stateless`, the moves depend only on the fork and can be cached."""
 
     is_stateless = False
 

@@ -12,7 +12,8 @@ from raclette.engine.contract import Draft
 from raclette.primitives.errors import UnknownParent
 from raclette.sim.stateless import Stateless
 
-# Heights kept below both the head and the fork of a race: more than the depth to which the fork choice tracks blocks.
+# Headers are kept for this many heights below the head, or below the race's fork if that is lower. This is deeper than
+# the fork choice tracks blocks.
 KEPT = 4_096
 
 
@@ -22,7 +23,7 @@ class View(Stateless):
     def __init__(self, genesis: Header, chain_id: int, fork: Callable[[], int] | None = None) -> None:
         """Start at genesis; `fork` returns the lowest height at which the current race can fork."""
         self._lowest_fork_height = fork
-        self._prune_at = 2 * KEPT  # the number of headers above which old ones are dropped
+        self._prune_threshold = 2 * KEPT  # the number of headers above which old ones are dropped
         self.chain_id = chain_id
         self.genesis = self.head = self.finalized = genesis
         # The header that `build` made last.
@@ -54,14 +55,14 @@ class View(Stateless):
         if block.parent_hash not in headers:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         headers.setdefault(block.hash, block.header)
-        if len(headers) > self._prune_at:
+        if len(headers) > self._prune_threshold:
             lowest = (
                 min(self.head.number, self._lowest_fork_height() if self._lowest_fork_height else self.head.number)
                 - KEPT
             )
             for old in [header.hash for header in headers.values() if header.number < lowest]:
                 del headers[old]
-            self._prune_at = 2 * max(KEPT, len(headers))
+            self._prune_threshold = 2 * max(KEPT, len(headers))
 
     def adopt(self, block_hash: bytes) -> int:
         """Make the block the head; return the depth of the reorganisation."""

@@ -74,13 +74,13 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         Supply(audit),
         OneVerdict(view_of),
         *([OneMachine(view_of, subject.config.faults)] if subject.config.restores else []),
-        *_of_storage(subject),
+        *_storage_checkers(subject),
         *([TermsKept(subject)] if subject.config.changes else []),
         *([OneVote(subject)] if ELECTIONS in traits_of(subject.config.ledger).capabilities else []),
         *([Market(subject)] if "market" in subject.genesis.ledger_parameters else []),
         *([FairOrder(subject)] if front_run.NAME in liar_names else []),
         *([Outcomes(subject)] if subject.config.workload.calls else []),
-        *_of_usage(subject),
+        *_usage_checkers(subject),
         # A banned node can neither follow nor vote, so bans are reported before their consequences.
         NoHonestBan(subject),
         TrueSignaturesOfLiars(view_of) if liar_names else TrueSignatures(view_of),
@@ -96,14 +96,14 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         SyncRequests(view_of),
         PeriodicTimers(subject),
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
-        # Clients that stop may have reached only nodes outside the core.
+        # With a core, progress is not required: the clients may have reached only nodes outside the core.
         *([] if subject.config.core else [Progress(view_of)]),
-        *_of_protocol(subject, judge),
+        *_protocol_checkers(subject, judge),
         EngineInvariants(subject),
     ]
 
 
-def _of_usage(subject: Subject) -> list[RunChecker]:
+def _usage_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for the run's extra clients (`config.usage`), and for limits that its settings lower."""
     usage, settings = subject.config.usage, subject.config.settings
     return [
@@ -114,22 +114,22 @@ def _of_usage(subject: Subject) -> list[RunChecker]:
     ]
 
 
-def _of_storage(subject: Subject) -> list[RunChecker]:
+def _storage_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for runs in which nodes prune or join.
 
-    A single node has no peer to join from, so there only the nodes that the checkers create test joining.
+    A single node has no peer to join from. In such a run, joining is tested only on nodes that the checkers create.
     """
     config = subject.config
-    is_alone = config.nodes == 1 and config.rejoins
+    is_single_node = config.nodes == 1 and config.rejoins
     prunes = any(setting.name == "keep_blocks" for setting in config.settings)
     return [
         *([Storage(subject)] if prunes or config.joins else []),
-        *([Snapshots(subject)] if is_alone or any(join.snapshot for join in config.joins) else []),
-        *([Trust(subject)] if is_alone or any(join.trust for join in config.joins) else []),
+        *([Snapshots(subject)] if is_single_node or any(join.snapshot for join in config.joins) else []),
+        *([Trust(subject)] if is_single_node or any(join.trust for join in config.joins) else []),
     ]
 
 
-def _of_protocol(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
+def _protocol_checkers(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
     """Return the checkers that depend on what the protocol's `lab` package declares."""
     protocol = subject.config.protocol
     checks, view_limit, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)

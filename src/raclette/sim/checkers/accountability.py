@@ -1,4 +1,4 @@
-"""Checker `accountability`: a fork leaves evidence against more than f (by weight), and none against honest nodes.
+"""Checker `accountability`: a fork convicts more than the tolerated voting weight f, and no honest node.
 
 A fork without culprits indicates a bug. Evidence is all that honest nodes received (see `forensics`), as if each kept a
 log; real nodes keep only what their protocol needs and do not exchange votes to look for equivocation.
@@ -33,17 +33,17 @@ class Accountability(Base):
         self.judge = judge
         self._judges = Judges(subject.genesis, judge)
         self.verdict = ""
-        self._attending = self.judge if isinstance(self.judge, Attending) else None
+        self._attending_judge = self.judge if isinstance(self.judge, Attending) else None
         self._forgetful = subject.forgetful
         self._replayer = subject.replayer
         self._agreement = Agreement(subject.view_of)
         # Heights of the final blocks whose announcement revealed a fork.
-        self._forks: set[int] = set()
+        self._fork_heights: set[int] = set()
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Record a message that an honest node receives."""
         if host.honest:
-            self._attend(host)
+            self._show_engine(host)
             content = parcel.content
             # An envelope names the message's term. A message without one belongs to the first term.
             if isinstance(content, ConsensusMessage) and isinstance(message := content.message, Enveloped):
@@ -52,29 +52,29 @@ class Accountability(Base):
                 self.judge.hear(content)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        before = len(self._agreement.violations)
+        violations_before = len(self._agreement.violations)
         self._agreement.observe(world, host, notice)
-        if isinstance(notice, NewFinal) and len(self._agreement.violations) > before:
-            self._forks.add(notice.header.number)
-            self._attend_all(world, forked=True)
+        if isinstance(notice, NewFinal) and len(self._agreement.violations) > violations_before:
+            self._fork_heights.add(notice.header.number)
+            self._show_all_engines(world, forked=True)
 
     def look(self, world: World) -> None:
-        self._attend_all(world, forked=False)
+        self._show_all_engines(world, forked=False)
 
-    def _attend_all(self, world: World, *, forked: bool) -> None:
+    def _show_all_engines(self, world: World, *, forked: bool) -> None:
         """Show all running honest engines to an attending judge; `forked` if a fork has just appeared."""
-        if self._attending is None:
+        if self._attending_judge is None:
             return
         for host in world.hosts:
             if host.honest and host.alive:
-                self._attend(host)
-        self._attending.looked(forked=forked)
+                self._show_engine(host)
+        self._attending_judge.looked(forked=forked)
 
     def finish(self, world: World) -> None:
         self.look(world)
         honest = [host for host in world.hosts if host.honest and host.alive]
-        for host in honest if self._forks else ():
-            # The first contradiction may lie below: blocks are announced final several at a time.
+        for host in honest if self._fork_heights else ():
+            # Read all heights: one notice can finalise several blocks, so the fork may begin below the announced one.
             self._read_certificates(host)
         guilty = self._judges.culprits()
         hosts = {host.node_id: host for host in world.hosts}
@@ -82,18 +82,19 @@ class Accountability(Base):
             host = hosts[node_id]
             if self._is_blameless(host):
                 self.report(world, host.index, f"an honest node is convicted: {offence}")
-        if self._forks:
+        if self._fork_heights:
             self._judge_fork(world, honest, {f"n{hosts[node_id].index:02d}": guilty[node_id] for node_id in guilty})
 
     def _judge_fork(self, world: World, honest: list[Host], guilty: dict[str, str]) -> None:
         """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
         fork = self._lowest_fork(honest, frozenset(host.node_id for host in world.hosts if self._is_blameless(host)))
         offences = ", ".join(f"{name} ({offence})" for name, offence in guilty.items()) or "no node"
-        remark = self._attending.remark(fork) if self._attending is not None else ""
+        remark = self._attending_judge.remark(fork) if self._attending_judge is not None else ""
         self.verdict = f"the fork at height {fork.height} is proved against {offences}"
         if remark:
             self.verdict += f"; {remark}"
         terms = max((self.view_of(host) for host in honest), key=lambda view: view.finalized.number).terms()
+        # `lacking` describes the missing proof, and is empty if the convicted nodes have enough weight.
         lacking = self._judges.of(terms.at(fork.height) if terms else None).lacking(fork)
         if lacking:
             named = ", ".join(guilty) or "no node"
@@ -105,19 +106,19 @@ class Accountability(Base):
         """Return whether the node is honest and never signs without its stored votes."""
         return host.honest and host.index not in self._forgetful
 
-    def _attend(self, host: Host) -> None:
+    def _show_engine(self, host: Host) -> None:
         # The state of a wiped node says nothing about the protocol's assumptions.
-        if self._attending is not None and self._is_blameless(host) and isinstance(host.node, Node):
-            self._attending.attend(host.index, host.node.engine)
+        if self._attending_judge is not None and self._is_blameless(host) and isinstance(host.node, Node):
+            self._attending_judge.attend(host.index, host.node.engine)
 
     def _lowest_fork(self, hosts: list[Host], blameless: frozenset[bytes]) -> Fork:
-        """Return the lowest fork. It may lie below those in `_forks`, since one notice can finalise several blocks."""
+        """Return the lowest fork. It may lie below `_fork_heights`, since a notice can finalise several blocks."""
         views = [self.view_of(host) for host in hosts]
-        for height in range(1, min(self._forks)):
+        for height in range(1, min(self._fork_heights)):
             headers = [view.canonical(height) for view in views if view.finalized.number >= height]
             if len({header.hash for header in headers if header is not None}) > 1:
                 return self._fork_at(height, views[0], blameless)
-        return self._fork_at(min(self._forks), views[0], blameless)
+        return self._fork_at(min(self._fork_heights), views[0], blameless)
 
     def _fork_at(self, height: int, view: NodeView, blameless: frozenset[bytes]) -> Fork:
         return Fork(height, lambda: self._replayer.members(view, height - 1), blameless)

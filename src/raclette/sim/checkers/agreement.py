@@ -15,7 +15,7 @@ class Agreement(Base):
     def __init__(self, view_of: ViewOf) -> None:
         super().__init__(view_of)
         # Height -> (hash of the first block finalised there, index of the node that did so).
-        self._final: dict[int, tuple[bytes, int]] = {}
+        self._first_finalised: dict[int, tuple[bytes, int]] = {}
         # (node index, its crash count) -> the height up to which it is checked. After a crash, checking starts over.
         self._checked_heights: dict[tuple[int, int], int] = {}
 
@@ -28,9 +28,11 @@ class Agreement(Base):
         # A notice also finalises the block's ancestors.
         header: Header | None = notice.header
         while header is not None and header.number > checked_height:
-            first = self._final.setdefault(header.number, (header.hash, host.index))
-            if first[0] != header.hash:
-                here, there = header.hash.hex()[:12], first[0].hex()[:12]
-                self.report(world, host.index, f"height {header.number}: {here} final here, {there} at n{first[1]:02d}")
+            first_hash, first_node = self._first_finalised.setdefault(header.number, (header.hash, host.index))
+            if first_hash != header.hash:
+                here, there = header.hash.hex()[:12], first_hash.hex()[:12]
+                self.report(
+                    world, host.index, f"height {header.number}: {here} final here, {there} at n{first_node:02d}"
+                )
             header = view.header(header.parent_hash)
         self._checked_heights[process] = max(checked_height, notice.header.number)

@@ -29,17 +29,17 @@ class OnAnswers(Base):
             return
         submit = node.submit
 
-        def watched(now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
-            judge = self.expect(host, node, transaction)
+        def checked_submit(now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
+            check_answer = self.expect(host, node, transaction)
             try:
                 effects = submit(now, transaction)
             except Refused as refusal:
-                self._report_answer(world, host, transaction, judge(refusal.reason))
+                self._report_answer(world, host, transaction, check_answer(refusal.reason))
                 raise
-            self._report_answer(world, host, transaction, judge(""))
+            self._report_answer(world, host, transaction, check_answer(""))
             return effects
 
-        node.submit = watched  # type: ignore[method-assign]
+        node.submit = checked_submit  # type: ignore[method-assign]
 
     def _report_answer(self, world: World, host: Host, transaction: Transaction, problem: str) -> None:
         if problem:

@@ -23,17 +23,17 @@ class WaitBounds:
     """Check of both rules for one node. A parent with fewer than `many` transactions is small."""
 
     def __init__(self, gather: int, many: int) -> None:
-        self.longest, self._many = 2 * gather, many
+        self.longest, self._large_block_size = 2 * gather, many
         # Parent's hash -> the time (ns) of the first decision about a block on it.
-        self._first_asked: dict[bytes, int] = {}
+        self._first_decision_at: dict[bytes, int] = {}
 
     def judge(self, now: int, parent: Header, size: int, *, waits: bool) -> str:
         """Describe how the decision `waits` breaks a rule on a parent with `size` transactions; "" if it does not."""
-        waited = now - self._first_asked.setdefault(parent.hash, now)
-        if waits and size < self._many:
+        waited_ns = now - self._first_decision_at.setdefault(parent.hash, now)
+        if waits and size < self._large_block_size:
             return f"the block on {parent.number} waits, although that has only {size} transactions"
-        if waits and waited >= self.longest:
-            return f"the block on {parent.number} still waits after {waited / MILLISECOND:g} ms"
+        if waits and waited_ns >= self.longest:
+            return f"the block on {parent.number} still waits after {waited_ns / MILLISECOND:g} ms"
         return ""
 
 

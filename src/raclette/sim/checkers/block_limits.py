@@ -19,13 +19,13 @@ from raclette.sim.world import World
 _TRIED_MAX = 1_000
 
 
-def _wrong_verdicts(node: Node, header: Header, parent: Header) -> Iterator[str]:
+def _check_limit_validation(node: Node, header: Header, parent: Header) -> Iterator[str]:
     """Validate made-up bodies under a valid header, and describe each result that is not the expected refusal.
 
     A body exactly at a limit must pass that limit, and fail only because it does not match the header's root.
     """
     count, size = node.config.limits.transactions_max, node.config.limits.bytes_max
-    for body, expected in (
+    for body, expected_reason in (
         ((b"\x01",) * count, "transactions-root"),
         ((b"\x01",) * (count + 1), "transactions-count"),
         ((bytes(size),), "transactions-root"),
@@ -38,8 +38,8 @@ def _wrong_verdicts(node: Node, header: Header, parent: Header) -> Iterator[str]
             node.chain._executor.check_form(Block(header, body), parent)
         except InvalidBlock as refusal:
             reason = refusal.reason
-        if reason != expected:
-            yield f"a body of {len(body)} times {len(body[0])} bytes is {reason}; expected {expected}"
+        if reason != expected_reason:
+            yield f"a body of {len(body)} times {len(body[0])} bytes is {reason}; expected {expected_reason}"
 
 
 class BlockLimits(Base):
@@ -62,7 +62,7 @@ class BlockLimits(Base):
             and (parent := self._archive.header(notice.added[0].parent_hash))
         ):
             self._has_tested_bodies = True
-            for problem in _wrong_verdicts(host.node, notice.added[0], parent):
+            for problem in _check_limit_validation(host.node, notice.added[0], parent):
                 self.report(world, host.index, problem)
         for block in filter(None, (self._archive.blocks.get(header.hash) for header in notice.added)):
             for resource, used, limit in (

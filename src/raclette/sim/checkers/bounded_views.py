@@ -1,9 +1,10 @@
 """Checker `bounded-views`: after the last fault, a pending transaction is decided within a bounded number of views.
 
-Time alone cannot tell a stuck protocol from one that backs off. The bound is D + CALM_NS / cap + f + 3 views:
+Time alone cannot tell a stuck protocol from one that backs off. Let cap be the longest view timeout, and D the number
+of times that the timeout can double before it reaches cap. The bound is D + CALM_NS / cap + f + 3 views, because:
 
-- at most D views end too early, D being how often the timeout can double before its cap (nothing is promised if the cap
-  is too short for the network), and CALM_NS / cap more pass while links and nodes come back;
+- at most D views time out too early (nothing is promised if even cap is too short for the network);
+- CALM_NS / cap views pass while links and nodes come back;
 - at most f of f+1 consecutive views have Byzantine primaries;
 - one view was under way, and one more may be lost because replicas enter it at different times.
 
@@ -33,6 +34,7 @@ def views_max(genesis: Genesis) -> int:
     if bound is None:
         return 0
     parameters: Any = parse_parameters(find_protocol(genesis.protocol).parameters, genesis.protocol_parameters)
+    # The second argument is the validators' total voting weight.
     return bound(parameters, sum(parameters.weights) if parameters.weights else len(parameters.node_ids), CALM_NS)
 
 
@@ -63,12 +65,14 @@ class BoundedViews(Base):
         # Height and view are read together: the notice of a final block waits for the disk, and the view does not.
         if (height := max((node.finalized.number for node in nodes), default=0)) > self._height:
             self._height, self._start_view = height, -1
-        states = [node.consensus() for node in nodes]
-        states = [state for state in states if "stopped" not in state]
-        view = max((int(state["view"]) for state in states if state.get("term", 0) == self._term), default=0)
+        statuses = [node.consensus() for node in nodes]
+        statuses = [status for status in statuses if "stopped" not in status]
+        view = max((int(status["view"]) for status in statuses if status.get("term", 0) == self._term), default=0)
         if self._start_view < 0:
             self._start_view = view
-        spent = view - self._start_view
-        if spent > self.bound >= self.most:  # only the first excess is reported
-            self.report(world, -1, f"{spent} undecided views since height {self._height}; the limit is {self.bound}")
-        self.most = max(self.most, spent)
+        undecided_views = view - self._start_view
+        if undecided_views > self.bound >= self.most:  # only the first excess is reported
+            self.report(
+                world, -1, f"{undecided_views} undecided views since height {self._height}; the limit is {self.bound}"
+            )
+        self.most = max(self.most, undecided_views)

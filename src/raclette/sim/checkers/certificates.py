@@ -1,7 +1,7 @@
 """Checker `certificates`: an honest node stores a valid certificate for each block that it finalises.
 
 The protocol's invariant decides what is valid. Of blocks announced together only the newest is checked, since it
-commits to the others. A certificate may follow its block by `MOMENT`.
+commits to the others. A certificate may follow its block by `CERTIFICATE_DELAY_NS`.
 
 A *term* is the period of one validator set, and its last block is its *border*. The validators of a block's term must
 have signed its certificate. That of a border also needs *approvals*: validators' signatures of the *record* that
@@ -41,10 +41,10 @@ from raclette.sim.host import Host
 from raclette.sim.world import World
 
 # How long a certificate may take to follow its block. It allows for relays and repetitions in a global network.
-MOMENT = 5 * SECOND
+CERTIFICATE_DELAY_NS = 5 * SECOND
 
 
-class _Owed(NamedTuple):
+class _UncertifiedBlock(NamedTuple):
     """A block that became final without a certificate at time `since`; `stored` was the host's greatest height then."""
 
     host: Host
@@ -55,10 +55,15 @@ class _Owed(NamedTuple):
 
 def certificate_rule(protocol: str) -> invariants.Certificates | None:
     """Create the protocol's invariant of certificates; None if its blocks are not signed."""
-    own, model = on_nodes(protocol).certificates, find_protocol(protocol).parameters
-    if own is not None:
-        return own()
-    return invariants.Certificates(lies=model.bears_liars) if issubclass(model, CommitteeParameters) else None
+    make_rule, parameter_class = on_nodes(protocol).certificates, find_protocol(protocol).parameters
+    if make_rule is not None:
+        return make_rule()
+    # `bears_liars` says whether the protocol tolerates Byzantine nodes, and not only crashes.
+    return (
+        invariants.Certificates(lies=parameter_class.bears_liars)
+        if issubclass(parameter_class, CommitteeParameters)
+        else None
+    )
 
 
 class Certificates(OnReplicas):
@@ -70,9 +75,11 @@ class Certificates(OnReplicas):
         super().__init__(subject)
         self._rule, self._core = rule, subject.config.core
         self._archive = TermArchive(subject)
-        lowered = (setting.value for setting in subject.config.settings if setting.name == "sync.descendants_max")
-        self._descendants_max = min(lowered, default=DESCENDANTS_MAX)
-        self._owed: dict[tuple[int, bytes], _Owed] = {}  # by (node index, block hash)
+        configured_limits = (
+            setting.value for setting in subject.config.settings if setting.name == "sync.descendants_max"
+        )
+        self._descendants_max = min(configured_limits, default=DESCENDANTS_MAX)
+        self._uncertified: dict[tuple[int, bytes], _UncertifiedBlock] = {}  # by (node index, block hash)
 
     @property
     def counted(self) -> int:
@@ -85,40 +92,49 @@ class Certificates(OnReplicas):
         certificate = self.view_of(host).certificate(notice.header.hash)
         if certificate:
             self._check(world, host, notice.header, certificate)
-        # With a core, only its nodes' faults must end. The others may never hear a quorum again.
+        # If the run names `core` nodes, only their faults must end. The other nodes may never hear a quorum again.
         elif not self._core or host.index in self._core:
             chain = cast(Node, host.node).chain
             stored = max(header.number for header in (chain.head, *chain.headers_beside()))
-            self._owed[host.index, notice.header.hash] = _Owed(host, notice.header, world.kernel.now, stored)
+            self._uncertified[host.index, notice.header.hash] = _UncertifiedBlock(
+                host, notice.header, world.kernel.now, stored
+            )
 
     def finish(self, world: World) -> None:
-        """Check the blocks that have been final for longer than `MOMENT`, unless they are pruned."""
-        for owed in self._owed.values():
-            host, header, since, _ = owed
-            if host.alive and since + MOMENT < world.kernel.now and header.number >= self.view_of(host).first:
-                self._check_owed(world, owed)
+        """Check the blocks that have been final for longer than `CERTIFICATE_DELAY_NS`, unless they are pruned."""
+        for uncertified in self._uncertified.values():
+            host, header, since, _ = uncertified
+            if (
+                host.alive
+                and since + CERTIFICATE_DELAY_NS < world.kernel.now
+                and header.number >= self.view_of(host).first
+            ):
+                self._check_uncertified(world, uncertified)
 
-    def _check_owed(self, world: World, owed: _Owed) -> None:
+    def _check_uncertified(self, world: World, uncertified: _UncertifiedBlock) -> None:
         """Check the block's certificate; if it may lack one, that of the next certified block of its term."""
-        view, header = self.view_of(owed.host), owed.header
+        view, header = self.view_of(uncertified.host), uncertified.header
         if view.terms() is not None and header.nonce != BORDER and not view.certificate(header.hash):
             self._archive.follow(view, [each.node_id for each in world.hosts])
             term = self._archive.at(header.number)
-            above = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
-            proven = next((descendant for descendant in above if view.certificate(descendant.hash)), None)
-            if proven is None or self._archive.at(proven.number) is not term:
+            descendants = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
+            next_certified = next((descendant for descendant in descendants if view.certificate(descendant.hash)), None)
+            # These are the three exceptions that the module's docstring lists.
+            if next_certified is None or self._archive.at(next_certified.number) is not term:
                 if self._archive.is_ended_by_reset(term):
                     return
-            elif self._is_too_deep(owed, term, top := _top_of(view, proven)) or _is_proven_by_filler(view, top):
-                header = proven
-        self._check(world, owed.host, header, view.certificate(header.hash))
+            else:
+                top = _highest_header_in_certificate(view, next_certified)
+                if self._is_too_deep(uncertified, term, top) or _is_proven_by_filler(view, top):
+                    header = next_certified
+        self._check(world, uncertified.host, header, view.certificate(header.hash))
 
-    def _is_too_deep(self, owed: _Owed, term: Term, top: Header) -> bool:
+    def _is_too_deep(self, uncertified: _UncertifiedBlock, term: Term, top: Header) -> bool:
         """Return whether a certificate with the headers up to `top` would be too long; `pbft` allows its `window`."""
         parameters = parse_parameters(term.protocol.parameters, term.record.parameters)
         depth_limit = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
         # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates.
-        return max(top.number, owed.stored + 1) - owed.header.number > depth_limit
+        return max(top.number, uncertified.stored + 1) - uncertified.header.number > depth_limit
 
     def _check(self, world: World, host: Host, header: Header, certificate: bytes) -> None:
         """Report the certificate unless it proves the block final under the validators of the block's term."""
@@ -143,7 +159,7 @@ class Certificates(OnReplicas):
             self.report(world, host.index, error.detail)
 
 
-def _top_of(view: NodeView, header: Header) -> Header:
+def _highest_header_in_certificate(view: NodeView, header: Header) -> Header:
     """Return the last canonical block whose header the block's certificate contains; else the block itself."""
     certificate = view.certificate(header.hash)
     while (child := view.canonical(header.number + 1)) is not None and child.encoded in certificate:
@@ -158,8 +174,10 @@ def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
 
 def _check_approvals(world: World, term: Term, border: Header, approvals: Approvals) -> None:
     """Raise Violation unless quorums of the old and the new seats, and all newcomers, signed the border's record."""
-    old, new, model = term.record.seats, approvals.record.seats, term.protocol.parameters
+    old, new, parameter_class = term.record.seats, approvals.record.seats, term.protocol.parameters
     signers = {claim.author for claim in approvals.claims() if world.verifier.holds(claim)}
-    has_quorums = all(weigh(seats, signers) >= quorum_under(model, sum(seats.values())) for seats in (old, new))
+    has_quorums = all(
+        weigh(seats, signers) >= quorum_under(parameter_class, sum(seats.values())) for seats in (old, new)
+    )
     if not (has_quorums and new.keys() - old.keys() <= signers and border.mix_hash == approvals.record.hash):
         raise Violation("certificates", f"border {border.number} lacks approvals of the record that it names")

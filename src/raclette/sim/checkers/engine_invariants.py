@@ -95,12 +95,12 @@ class OnReplicas(Base):
         """Begin to watch a node that is about to start."""
         if host.index not in self._excused and isinstance(node := host.node, Node):
 
-            def begin(bare: BareEngine) -> None:
+            def on_new_engine(bare: BareEngine) -> None:
                 replica = _Replica(self._world_of(world, bare.term), host, bare)
                 self._watch(world, replica, node)
                 self.replicas[host.index] = replica
 
-            follow_engines(node, begin)
+            follow_engines(node, on_new_engine)
 
     def _world_of(self, world: World, term: Term | None) -> _World:
         label = b"" if term is None else term.label
@@ -130,19 +130,23 @@ class _AroundEngines(OnReplicas):
         self._sampled_at = world.kernel.now
         for index, replica in self.replicas.items():
             if replica.up:
-                self._call(world, _hooks(self._invariants[index], "sample"), replica)
+                self._call_hooks(world, _hooks(self._invariants[index], "sample"), replica)
 
-    def _call(self, world: World, hooks: Sequence[Callable[..., None]], replica: _Replica, *arguments: object) -> None:
+    def _call_hooks(
+        self, world: World, hooks: Sequence[Callable[..., None]], replica: _Replica, *arguments: object
+    ) -> None:
         for hook in hooks:
             try:
                 hook(replica, *arguments)
-            except Violation as broken:
-                self._report_once(world, replica, broken)
+            except Violation as violation:
+                self._report_once(world, replica, violation)
 
-    def _report_once(self, world: World, replica: _Replica, broken: Violation) -> None:
-        if replica.host.honest and (replica.place, broken.checker) not in self._reported:
-            self._reported.add((replica.place, broken.checker))
-            self.report(world, replica.place, str(broken) if self.name == EngineInvariants.name else broken.detail)
+    def _report_once(self, world: World, replica: _Replica, violation: Violation) -> None:
+        if replica.host.honest and (replica.place, violation.checker) not in self._reported:
+            self._reported.add((replica.place, violation.checker))
+            self.report(
+                world, replica.place, str(violation) if self.name == EngineInvariants.name else violation.detail
+            )
 
 
 class Invariant(_AroundEngines):
@@ -158,22 +162,23 @@ class Invariant(_AroundEngines):
         self.invariant = invariant
         invariant.sampled = True
         self._initial = deepcopy(invariant)
-        self._of_term: dict[NodeWorld, Checker] = {}
+        self._invariant_by_term: dict[NodeWorld, Checker] = {}
 
     def _watch(self, world: World, replica: Any, node: Node) -> None:
-        if replica.world not in self._of_term:
-            self._of_term[replica.world] = deepcopy(self._initial) if replica.bare.number else self.invariant
-        self._invariants[replica.place] = (self._of_term[replica.world],)
-        after = self._of_term[replica.world].after
+        if replica.world not in self._invariant_by_term:
+            # `bare.number` is the term's number, so term 0 uses the original instance.
+            self._invariant_by_term[replica.world] = deepcopy(self._initial) if replica.bare.number else self.invariant
+        self._invariants[replica.place] = (self._invariant_by_term[replica.world],)
+        after = self._invariant_by_term[replica.world].after
 
-        def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+        def check_effects(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
             try:
                 after(replica, event, effects)
-            except Violation as broken:
-                self._report_once(world, replica, broken)
+            except Violation as violation:
+                self._report_once(world, replica, violation)
             return effects
 
-        replica.bare.wrap(watch)
+        replica.bare.wrap(check_effects)
 
 
 class EngineInvariants(_AroundEngines):
@@ -189,10 +194,11 @@ class EngineInvariants(_AroundEngines):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject, subject.forgetful)
         self.events = 0
-        # Term -> the first invariants made for it, from which the shared ones are taken.
-        self._first: dict[NodeWorld, list[Checker]] = {}
+        # Term -> the first invariants made for it. An invariant marked `shared` has one instance for all nodes, which
+        # is taken from here.
+        self._first_invariants: dict[NodeWorld, list[Checker]] = {}
         # (term, node index) -> the disk and the invariants of the node's latest start.
-        self._last: dict[tuple[NodeWorld, int], tuple[_Disk, list[Checker]]] = {}
+        self._latest_start: dict[tuple[NodeWorld, int], tuple[_Disk, list[Checker]]] = {}
 
     def _make_invariants(self, term: NodeWorld) -> list[Checker]:
         """Create the invariants for one node, reusing the term's first instance of each `shared` one."""
@@ -201,7 +207,7 @@ class EngineInvariants(_AroundEngines):
 
         declared = find_adapter(self._subject.config.protocol).checkers()
         created = [invariant for invariant in declared if not isinstance(invariant, _CHECKED_ON_NODES)]
-        firsts = self._first.setdefault(term, created)
+        firsts = self._first_invariants.setdefault(term, created)
         shared = {id(new): first for new, first in zip(created, firsts, strict=True) if first.shared}
         for invariant in created:
             invariant.sampled = True
@@ -211,14 +217,17 @@ class EngineInvariants(_AroundEngines):
 
     def _watch(self, world: World, replica: _Replica, node: Node) -> None:
         host, disk, key = replica.host, replica.disk, (replica.world, replica.place)
-        previous_disk, invariants = self._last.get(key, (None, []))
+        previous_disk, invariants = self._latest_start.get(key, (None, []))
+        # Start with new invariants if the node crashed while a message still waited for a disk sync.
         if previous_disk is None or previous_disk.held_at == host.syncs:
             invariants = self._make_invariants(replica.world)
-        self._invariants[host.index], self._last[key] = invariants, (disk, invariants)
-        after, said, finalized = (_hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized"))
+        self._invariants[host.index], self._latest_start[key] = invariants, (disk, invariants)
+        after, on_sent, on_final = (
+            _hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized")
+        )
         disk.records.update(records_of(node))
 
-        def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+        def check_effects(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
             self.events += 1
             for effect in effects:
                 if isinstance(effect, Persist):
@@ -226,14 +235,14 @@ class EngineInvariants(_AroundEngines):
                     disk.store(effect)
                 elif isinstance(effect, Broadcast | Publish | Send):
                     disk.held_at = disk.written_at
-                    self._call(world, said, replica, effect.message)
+                    self._call_hooks(world, on_sent, replica, effect.message)
                 elif isinstance(effect, Finalize) and (block := replica.chain.block(effect.block_hash)) is not None:
                     replica.height = block.number
-                    self._call(world, finalized, replica, block, effect.certificate)
-            self._call(world, after, replica, event, effects)
+                    self._call_hooks(world, on_final, replica, block, effect.certificate)
+            self._call_hooks(world, after, replica, event, effects)
             return effects
 
-        replica.bare.wrap(watch)
+        replica.bare.wrap(check_effects)
 
 
 def records_of(node: Node) -> dict[bytes, bytes]:

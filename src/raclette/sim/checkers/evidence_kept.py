@@ -30,31 +30,32 @@ class EvidenceKept(Base):
 
     def __init__(self, subject: Subject, log: VoteLog) -> None:
         super().__init__(subject.view_of)
+        # The protocol's two decoders: of the vote in a message, and of the position in a piece of evidence.
         self._vote_in, self._position_of = log
         # (node, its crash count, term, kind, height, voter) -> (view, block hash) of the first vote in the highest
         # view.
         self._last_votes: dict[tuple[int, int, int, str, int, int], tuple[int, bytes]] = {}
         # (node, its crash count, term) -> the positions for which it must hold evidence, as an ordered set.
-        self._owed: dict[tuple[int, int, int], dict[tuple[str, int, int, int], None]] = {}
+        self._expected_evidence: dict[tuple[int, int, int], dict[tuple[str, int, int, int], None]] = {}
         # Cache of `bare_engine`: node -> (its engine, or its current term's instance; the bare engine inside that).
-        self._bare: dict[int, tuple[object, BareEngine | None]] = {}
+        self._bare_engine_cache: dict[int, tuple[object, BareEngine | None]] = {}
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Compare a received vote with the same replica's previous one."""
         node, content = host.node, parcel.content
         if not host.honest or not isinstance(content, ConsensusMessage) or not isinstance(node, Node):
             return
-        running: object = node.engine
-        if isinstance(running, TermsEngine):
-            running = running.instance
-            if running is None or running.is_stopped:
+        current_engine: object = node.engine
+        if isinstance(current_engine, TermsEngine):
+            current_engine = current_engine.instance
+            if current_engine is None or current_engine.is_stopped:
                 return
-        cached = self._bare.get(host.index)
-        if cached is None or cached[0] is not running:
-            cached = self._bare[host.index] = running, bare_engine(node)
+        cached = self._bare_engine_cache.get(host.index)
+        if cached is None or cached[0] is not current_engine:
+            cached = self._bare_engine_cache[host.index] = current_engine, bare_engine(node)
         if (bare := cached[1]) is None:
             return
-        message = bare.opened(content.message)
+        message = bare.opened(content.message)  # None if it belongs to another term
         vote = None if message is None else self._vote_in(bare.engine, message)
         if vote is None or peer not in node.links:
             return
@@ -62,17 +63,20 @@ class EvidenceKept(Base):
         view, block_hash = self._last_votes.get(key, (-1, b""))
         if vote.view > view:
             self._last_votes[key] = (vote.view, vote.block_hash)
-        # The vote inside a proposal counts when the body is complete, which may be never.
+        # A vote inside a proposal is exempt: it counts only once the block's body is complete, which may never happen.
         elif vote.view == view and vote.block_hash != block_hash and not carries_block(content.message):
-            self._owed.setdefault(key[:3], {})[vote.kind, vote.view, vote.height, vote.sender] = None
+            process_and_term = key[:3]
+            self._expected_evidence.setdefault(process_and_term, {})[vote.kind, vote.view, vote.height, vote.sender] = (
+                None
+            )
 
     def look(self, world: World) -> None:
         """Report each noted equivocation that is missing from the node's store, unless that store is full."""
-        for index, crashes, term in list(self._owed):
+        for index, crashes, term in list(self._expected_evidence):
             host = world.hosts[index]
             if host.crashes == crashes and host.ready_at > world.kernel.now:
                 continue  # the node has not processed the votes yet
-            owed, node = self._owed.pop((index, crashes, term)), host.node
+            expected_positions, node = self._expected_evidence.pop((index, crashes, term)), host.node
             if host.crashes != crashes or not isinstance(node, Node):
                 continue
             # The evidence follows the first zero byte of a row. Its label, a prefix, names its term.
@@ -82,7 +86,11 @@ class EvidenceKept(Base):
             terms = node.view.terms()
             # A term's `judge` is an engine that only decodes and verifies.
             engine = terms.all[term].judge if terms is not None and terms.borders else node.engine
-            covered = {self._position_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term}
-            for kind, view, height, sender in (position for position in owed if position not in covered):
+            stored_positions = {
+                self._position_of(engine, unlabelled(each)) for each in stored if label_of(each)[0] == term
+            }
+            for kind, view, height, sender in (
+                position for position in expected_positions if position not in stored_positions
+            ):
                 what = f"two {kind}s of replica {sender} for view {view}, height {height}"
                 self.report(world, index, f"heard {what} and keeps no evidence of it")

@@ -29,7 +29,8 @@ class FairOrder(Base):
         state = views[0].state(views[0].head.hash) if views else None
         if state is None:
             return
-        machine = self._ledger.machine(BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
+        context = BlockContext(number=0, timestamp=0, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_MAX)
+        machine = self._ledger.machine(context, state)
         # Each trader starts with `HOLDING` of each token.
         gain = total_token_balance(machine, self._attacker) - len(TOKENS) * HOLDING
         if gain > 0:

@@ -60,32 +60,33 @@ def judge_of(genesis: Genesis) -> Forensics | None:
 
     Raises ConfigError.
     """
-    from raclette.protocols.kit.lab import forensics as of_kit
+    from raclette.protocols.kit.lab import forensics as kit_forensics
 
-    judge: Forensics | None = (find_protocol(genesis.protocol).lab("forensics") or of_kit).make_judge(genesis)
+    judge: Forensics | None = (find_protocol(genesis.protocol).lab("forensics") or kit_forensics).make_judge(genesis)
     return judge
 
 
 class Judges:
-    """One judge for each term: validators are numbered, and sign, within their term. `first` is that of genesis."""
+    """One judge per term, since validators' numbers and signatures hold only in their term. `first` judges term 0."""
 
     def __init__(self, genesis: Genesis, first: Forensics) -> None:
         self._genesis, self.first = genesis, first
         # Label (unique prefix) of a later term -> (its number, its judge).
-        self._later: dict[bytes, tuple[int, Forensics]] = {}
+        self._later_judges: dict[bytes, tuple[int, Forensics]] = {}
 
     def of(self, term: Term | None) -> Forensics:
         """Return the term's judge."""
         if term is None or not term.number:
             return self.first
-        if term.label not in self._later:
-            self._later[term.label] = term.number, cast(Forensics, judge_of(genesis_of(self._genesis, term)))
-        return self._later[term.label][1]
+        if term.label not in self._later_judges:
+            self._later_judges[term.label] = term.number, cast(Forensics, judge_of(genesis_of(self._genesis, term)))
+        _, judge = self._later_judges[term.label]
+        return judge
 
     def culprits(self) -> dict[bytes, str]:
         """Return the first offence of each convicted node id, over all terms."""
         guilty = dict(self.first.culprits())
-        for number, judge in self._later.values():
+        for number, judge in self._later_judges.values():
             for node_id, offence in judge.culprits().items():
                 guilty.setdefault(node_id, f"{offence} in term {number}")
         return guilty

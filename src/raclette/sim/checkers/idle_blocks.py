@@ -1,7 +1,7 @@
 """Checker `idle-blocks`: with `idle_interval_ms`, blocks are produced even without transactions.
 
 Runs with faults, Byzantine nodes (`liars`), validator changes or proof of work (`seals`) get a longer allowance, so
-only long ones can fail.
+such a run can fail this check only if it is long.
 """
 
 from raclette.node.host import NewHead, Notice
@@ -29,20 +29,20 @@ class IdleBlocks(Base):
         config = subject.config
         is_calm = not (config.faults or config.liars or config.changes or find_protocol(config.protocol).seals)
         self._genesis = subject.genesis
-        self._allowance = CALM_NS if is_calm else TROUBLED_NS
+        self._allowance_ns = CALM_NS if is_calm else TROUBLED_NS
         # Start of the wait (ns): the latest of the last fault's end, the last new head and the last report.
-        self._since = quiet_from(config.faults)
+        self._waiting_since = quiet_from(config.faults)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if isinstance(notice, NewHead) and host.honest:
-            self._since = max(self._since, world.kernel.now)
+            self._waiting_since = max(self._waiting_since, world.kernel.now)
 
     def look(self, world: World) -> None:
-        waited = world.kernel.now - self._since
+        waited_ns = world.kernel.now - self._waiting_since
         # Each term (period of one validator set) may have its own interval.
         terms = latest_terms(world)
         parameters = genesis_of(self._genesis, terms.current if terms else None).protocol_parameters
-        interval = int(parameters.get("idle_interval_ms", 0)) * MILLISECOND
-        if interval and waited > interval + self._allowance:
-            self.report(world, -1, f"no block for {waited // MILLISECOND} ms")
-            self._since = world.kernel.now
+        interval_ns = int(parameters.get("idle_interval_ms", 0)) * MILLISECOND
+        if interval_ns and waited_ns > interval_ns + self._allowance_ns:
+            self.report(world, -1, f"no block for {waited_ns // MILLISECOND} ms")
+            self._waiting_since = world.kernel.now

@@ -8,19 +8,19 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.faults import Fault, SlowProcessor
 from raclette.sim.world import World
 
-# A node has caught up (is *level*) when it is at most this many blocks behind: two seconds at five blocks a second.
-LEVEL_BLOCKS = 10
+# A node has caught up when it is at most this many blocks behind: two seconds at five blocks a second.
+CAUGHT_UP_BLOCKS = 10
 # The least time that a node gets to catch up.
-LEVEL_NS = 20 * SECOND
+CATCH_UP_MIN_NS = 20 * SECOND
 
 
-def time_to_level(away: int) -> int:
-    """Return the ns that a node may take to catch up after an outage of `away` ns."""
-    return max(LEVEL_NS, away // 2)
+def time_to_level(outage_ns: int) -> int:
+    """Return the ns that a node may take to catch up after an outage of `outage_ns` ns."""
+    return max(CATCH_UP_MIN_NS, outage_ns // 2)
 
 
 class LeftBehind(Base):
-    """Check, once a second after the last fault other than a slow processor, of which nodes have caught up."""
+    """Checks once a second which nodes have caught up. It starts when all faults but slow processors have ended."""
 
     name = "left-behind"
 
@@ -40,7 +40,7 @@ class LeftBehind(Base):
         self._checked_at = now
         heights = {host.index: self.view_of(host).head.number for host in world.hosts if host.honest and host.alive}
         highest = max(heights.values(), default=0)
-        self._behind = {node for node in self._behind & heights.keys() if heights[node] < highest - LEVEL_BLOCKS}
+        self._behind = {node for node in self._behind & heights.keys() if heights[node] < highest - CAUGHT_UP_BLOCKS}
         if now >= self._deadline:
             for node in sorted(self._behind):
                 self.report(world, node, f"at height {heights[node]} of {highest}; never caught up after the fault")

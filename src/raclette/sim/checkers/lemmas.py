@@ -27,16 +27,16 @@ class LemmasOnNodes(OnReplicas):
     def __init__(self, subject: Subject, lemmas: Sequence[Lemma]) -> None:
         super().__init__(subject)
         self._lemmas = lemmas
-        self._of_term: dict[NodeWorld, Lemmas] = {}
+        self._lemmas_by_term: dict[NodeWorld, Lemmas] = {}
 
     @property
     def excuses(self) -> set[str]:
         """The reasons for which some signed messages were not checked."""
-        return {reason for term in self._of_term for reason in term.excuses}
+        return {reason for term in self._lemmas_by_term for reason in term.excuses}
 
     def _watch(self, world: World, replica: Any, node: Node) -> None:
         """Give the lemmas the stored records of a starting engine, and from then on its events and effects."""
-        lemmas = self._of_term.setdefault(replica.world, Lemmas(self._lemmas))
+        lemmas = self._lemmas_by_term.setdefault(replica.world, Lemmas(self._lemmas))
         lemmas.booted(replica, records_of(node))
 
         def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:

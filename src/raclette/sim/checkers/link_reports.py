@@ -1,4 +1,4 @@
-"""Checker `link-reports`: while a peer reports missing links, a validator's repeated status has its own report (REP-3).
+"""Checker `link-reports`: a validator repeats its own link report while any peer reports missing links (REP-3).
 
 A lost report halts a chain only if no link changes afterwards, which few runs show. So the rule itself is checked.
 
@@ -16,7 +16,7 @@ from raclette.sim.host import Host
 from raclette.sim.world import World
 
 
-def _wrong_reports(node: Node, effects: Sequence[HostEffect]) -> Iterator[str]:
+def _check_link_report(node: Node, effects: Sequence[HostEffect]) -> Iterator[str]:
     """Yield what is wrong with the link report among the effects of one repetition."""
     terms = node.view.terms()
     # The current term has the present validator set. `vote_relay.reports` holds the peers' reports.
@@ -46,10 +46,10 @@ class LinkReports(Base):
             return
         repeat = node.sync._repeat
 
-        def watched() -> None:
+        def checked_repeat() -> None:
             effects_before = node.out.count
             repeat()
-            for problem in _wrong_reports(node, node.out.since(effects_before)):
+            for problem in _check_link_report(node, node.out.since(effects_before)):
                 self.report(world, host.index, problem)
 
-        node.sync._repeat = watched  # type: ignore[method-assign]
+        node.sync._repeat = checked_repeat  # type: ignore[method-assign]

@@ -23,7 +23,7 @@ def _exceeds(transactions: Sequence[Transaction], count_max: int, bytes_max: int
     return len(transactions) > count_max or sum(len(tx.raw) for tx in transactions) > bytes_max
 
 
-def right_answers(
+def allowed_answers(
     payment: Transaction, next_nonce: int, pool: Sequence[tuple[Transaction, bool]], limits: MempoolLimits
 ) -> tuple[str, ...]:
     """Return the answers that a pool may give to a payment: reasons for a refusal, or `ACCEPTED`.
@@ -35,8 +35,8 @@ def right_answers(
     first_gap = next_nonce
     while first_gap in by_nonce:
         first_gap += 1
-    rival = by_nonce.get(nonce)
-    if rival is not None and rival.hash == payment.hash:
+    same_nonce = by_nonce.get(nonce)
+    if same_nonce is not None and same_nonce.hash == payment.hash:
         return ("already-known",)
     if len(payment.raw) > limits.transaction_bytes_max:
         return ("oversized",)
@@ -44,15 +44,21 @@ def right_answers(
         return ("nonce-too-low",)
     if nonce > first_gap + limits.gap_max:
         return ("nonce-too-high",)
-    if rival is not None and (payment.fee <= rival.fee or 100 * payment.fee < rival.fee * (100 + limits.price_bump)):
+    # A replacement must raise the fee by at least `price_bump` percent.
+    if same_nonce is not None and (
+        payment.fee <= same_nonce.fee or 100 * payment.fee < same_nonce.fee * (100 + limits.price_bump)
+    ):
         return ("replacement-underpriced",)
     # What must fit: the payment and the pool, without the replaced transaction and any queued ones that it may evict.
-    staying = [payment, *(tx for tx, is_pending in pool if tx is not rival and (is_pending or nonce != first_gap))]
-    of_sender = [tx for tx in staying if tx.sender == payment.sender]
+    must_fit = [
+        payment,
+        *(tx for tx, is_pending in pool if tx is not same_nonce and (is_pending or nonce != first_gap)),
+    ]
+    of_sender = [tx for tx in must_fit if tx.sender == payment.sender]
     if _exceeds(of_sender, limits.sender_count_max, limits.sender_bytes_max):
         return ("account-limit",)
     # A full pool may evict for a higher fee. `raclette hunt` tests that choice separately, in its tactic `ledger`.
-    return (ACCEPTED, "pool-full") if _exceeds(staying, limits.count_max, limits.bytes_max) else (ACCEPTED,)
+    return (ACCEPTED, "pool-full") if _exceeds(must_fit, limits.count_max, limits.bytes_max) else (ACCEPTED,)
 
 
 class MempoolRules(OnAnswers):
@@ -70,9 +76,9 @@ class MempoolRules(OnAnswers):
         allowed = None
         if transaction.sender in self._payers:
             next_nonce = node.ledger.query("nonce", [transaction.sender], node.chain.state(node.chain.head.hash))
-            allowed = right_answers(transaction, next_nonce, before, limits)
+            allowed = allowed_answers(transaction, next_nonce, before, limits)
 
-        def judge(answer: str) -> str:
+        def check_answer(answer: str) -> str:
             after = [tx for tx, _ in node.mempool.waiting()]
             of_sender = [tx for tx in after if tx.sender == transaction.sender and tx.nonce is not None]
             if allowed is not None and answer not in allowed:
@@ -85,4 +91,4 @@ class MempoolRules(OnAnswers):
                 return f"the sender exceeds its share with {len(of_sender)} transactions"
             return ""
 
-        return judge
+        return check_answer

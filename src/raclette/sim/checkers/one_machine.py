@@ -27,17 +27,20 @@ class OneMachine(Base):
         # The operators of these nodes let another machine continue within a term.
         self._exempt = {fault.node for fault in faults if isinstance(fault, Move | SignAgain)}
         # (node, its crash count, term) -> the vote counter of that process at the first sample.
-        self._votes: dict[tuple[int, int, int], int] = {}
+        self._initial_vote_counts: dict[tuple[int, int, int], int] = {}
         # (node, term) -> the numbers of its machines that have voted.
-        self._voters: dict[tuple[int, int], set[int]] = {}
+        self._voting_machines: dict[tuple[int, int], set[int]] = {}
 
     def look(self, world: World) -> None:
         for host in world.hosts:
             if not (host.alive and isinstance(host.node, Node) and (terms := terms_at(host))):
                 continue
             term, votes = terms.current.number, host.node.votes_cast
-            voters = self._voters.setdefault((host.index, term), set())
-            if votes > self._votes.setdefault((host.index, host.crashes, term), votes) and host.machine not in voters:
-                voters.add(host.machine)
-                if len(voters) > 1 and host.index not in self._exempt:
-                    self.report(world, host.index, f"its machines {sorted(voters)} have voted in term {term}")
+            machines = self._voting_machines.setdefault((host.index, term), set())
+            if (
+                votes > self._initial_vote_counts.setdefault((host.index, host.crashes, term), votes)
+                and host.machine not in machines
+            ):
+                machines.add(host.machine)
+                if len(machines) > 1 and host.index not in self._exempt:
+                    self.report(world, host.index, f"its machines {sorted(machines)} have voted in term {term}")

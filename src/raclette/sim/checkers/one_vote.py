@@ -79,10 +79,10 @@ class OneVote(Base):
             view = self.view_of(host)
             if view.head.hash not in checked_heads:
                 checked_heads.add(view.head.hash)
-                for fault in self._faults(view, view.head)[:1]:
+                for fault in self._check_branch(view, view.head)[:1]:
                     self.report(world, host.index, fault)
 
-    def _faults(self, view: NodeView, head: Header) -> Sequence[str]:
+    def _check_branch(self, view: NodeView, head: Header) -> Sequence[str]:
         """Recount the branch up to `head`, and describe its forbidden actions and wrong tallies."""
         recount = Recount(self._genesis)
         for number in range(1, head.number + 1):
@@ -96,9 +96,9 @@ class OneVote(Base):
                     action = decode_action(detail.data, transaction.sender)
                     if isinstance(action, Action):
                         recount.take(transaction.sender, action)
-        return [*recount.faults, *self._differences(view, head, recount)]
+        return [*recount.faults, *self._check_tallies(view, head, recount)]
 
-    def _differences(self, view: NodeView, head: Header, recount: Recount) -> list[str]:
+    def _check_tallies(self, view: NodeView, head: Header, recount: Recount) -> list[str]:
         """Describe each tally that differs from the recount."""
         state, differences = view.state(head.hash), []
         for name in recount.votes if state is not None else ():

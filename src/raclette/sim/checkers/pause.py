@@ -34,8 +34,9 @@ def must_alternate(config: SimConfig) -> bool:
     protocol = find_protocol(config.protocol)
     parameter_sets = [config.parameters, *(change.parameters for change in config.changes)]
     has_weights = bool(config.parameters.get("weights")) or any(change.weights for change in config.changes)
-    is_wanted = all(parameters.get("alternate", True) for parameters in parameter_sets)
-    return protocol.own is None and protocol.declared.fixed_committee and has_weights and is_wanted
+    alternates = all(parameters.get("alternate", True) for parameters in parameter_sets)
+    # `own` is set only for a user's custom protocol.
+    return protocol.own is None and protocol.declared.fixed_committee and has_weights and alternates
 
 
 class Pause(Base):
@@ -52,10 +53,10 @@ class Pause(Base):
         for host in world.hosts if down and not self.violations else ():
             state = self.view_of(host).consensus() if host.honest and host.alive else {}
             if state.get("leader") in down and 3 * state["weights"].get(state["leader"], 1) <= state["seats"]:
-                self._count(world, host.index, state)
+                self._update_wait(world, host.index, state)
 
-    def _count(self, world: World, node: int, state: Mapping[str, Any]) -> None:
-        """Extend or restart the node's wait from its consensus status `state`; report one of too many turns."""
+    def _update_wait(self, world: World, node: int, state: Mapping[str, Any]) -> None:
+        """Extend or restart the node's wait from its consensus status `state`; report a wait of too many turns."""
         term, leader, turn, now = state.get("term", 0), state["leader"], state["view"], world.kernel.now
         wait = self._waits.get(node)
         if wait is None or (wait.term, wait.leader) != (term, leader) or turn - wait.last not in (0, 1):

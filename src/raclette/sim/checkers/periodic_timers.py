@@ -16,7 +16,7 @@ PERIODS = {"sync/repeat": 5 * SECOND, "transactions/sweep": 10 * SECOND}
 
 
 class PeriodicTimers(Base):
-    """Check, at the end of a run, of the nodes that have no event or effect waiting."""
+    """Checks the timers at the end of a run. It skips nodes that still have an event or effect waiting."""
 
     name = "periodic-timers"
 

@@ -21,10 +21,10 @@ Lists: TypeAlias = frozenset[tuple[str, bytes]]
 ROLES = ("voter", "trustee")
 NOT_PERMITTED, MALFORMED, OWN_ADMIN = REASONS = ("not-permitted", "bad-permission-change", "own-admin")
 # The address to which changes are sent.
-_ADDRESS = bytes(9) + b"permissions"
+_CHANGE_ADDRESS = bytes(9) + b"permissions"
 # The two forms of a line after its verb. The groups are the permissions and the subjects.
-_OF_ACCOUNTS = r"((?:admin|send|deploy)(?:,admin|,send|,deploy)*)((?: 0x[0-9a-f]{40}){1,200})"
-_OF_NODES = r"(connect(?:,connect)*)((?: 0x[0-9a-f]{64}){1,200})"
+_ACCOUNTS_PATTERN = r"((?:admin|send|deploy)(?:,admin|,send|,deploy)*)((?: 0x[0-9a-f]{40}){1,200})"
+_NODES_PATTERN = r"(connect(?:,connect)*)((?: 0x[0-9a-f]{64}){1,200})"
 # In an entry, a change follows the address and a salt.
 _ENTRY_PREFIX_BYTES = 28
 
@@ -39,15 +39,16 @@ def line_of(transaction: Transaction) -> bytes | None:
     """Return the text of a change; None for any other transaction."""
     data: bytes = transaction.detail.data
     if transaction.nonce is None:
-        return data[_ENTRY_PREFIX_BYTES:] if data.startswith(_ADDRESS) else None
-    return data if transaction.detail.to == _ADDRESS else None
+        return data[_ENTRY_PREFIX_BYTES:] if data.startswith(_CHANGE_ADDRESS) else None
+    return data if transaction.detail.to == _CHANGE_ADDRESS else None
 
 
 def _parse(line: bytes) -> _Change | None:
-    for form in (_OF_ACCOUNTS, _OF_NODES):
-        if match := re.fullmatch(f"(grant|revoke) {form}", line.decode("latin-1")):
-            subjects = [bytes.fromhex(text[2:]) for text in match[3].split()]
-            return _Change(match[1] == "grant", match[2].split(","), subjects)
+    for pattern in (_ACCOUNTS_PATTERN, _NODES_PATTERN):
+        if match := re.fullmatch(f"(grant|revoke) {pattern}", line.decode("latin-1")):
+            verb, names, subject_texts = match.groups()
+            subjects = [bytes.fromhex(text[2:]) for text in subject_texts.split()]
+            return _Change(grants=verb == "grant", names=names.split(","), subjects=subjects)
     return None
 
 
@@ -64,6 +65,7 @@ class PermissionModel:
         section = genesis.ledger_parameters["permissions"]
         accounts = [text for text, entry in genesis.alloc.items() if not entry.get("code")]
         self.names = [name for name in ("admin", "send", "deploy", "connect") if name in section]
+        # In place of a list of holders, "alloc" stands for all accounts of genesis that are not contracts.
         self.first: Lists = frozenset(
             (name, bytes.fromhex(text.removeprefix("0x")))
             for name, holders in section.items()
@@ -71,7 +73,7 @@ class PermissionModel:
         )
 
     def allows(self, lists: Lists, name: str, subject: bytes) -> bool:
-        """Return whether the subject has a permission."""
+        """Return whether the subject has a permission. Everyone has the unrestricted ones, and an admin has all."""
         return name not in self.names or (name, subject) in lists or ("admin", subject) in lists
 
     def refusal(self, lists: Lists, transaction: Transaction) -> str:
@@ -97,7 +99,10 @@ class PermissionModel:
         return OWN_ADMIN if not change.grants and "admin" in change.names and sender in change.subjects else ""
 
     def execute(self, before: Lists, transactions: Iterable[Transaction]) -> tuple[Lists, dict[bytes, bool]]:
-        """Return the lists after a valid block, and by hash whether its changes and calls of the factory succeed."""
+        """Return the lists after a valid block, and the expected outcomes.
+
+        The outcomes map the hash of each change, and of each call of `FACTORY`, to whether that transaction succeeds.
+        """
         lists, succeeds = set(before), {}
         for transaction in transactions:
             line, action = line_of(transaction), _action_of(transaction)
@@ -107,16 +112,16 @@ class PermissionModel:
                 if succeeds[transaction.hash] and (change := _parse(line)) is not None:
                     _apply(change, lists)
             elif isinstance(action, Announce):
-                lists |= {("trustee", link) for _, link in action.trustees}
+                lists |= {("trustee", address) for _, address in action.trustees}
             elif isinstance(action, Invite):
-                lists |= {("voter", link) for link, _ in action.voters}
+                lists |= {("voter", address) for address, _ in action.voters}
             elif transaction.nonce is not None and transaction.detail.to == FACTORY:
                 succeeds[transaction.hash] = self.allows(before, "deploy", transaction.sender)
         return frozenset(lists), succeeds
 
 
 def _apply(change: _Change, lists: set[tuple[str, bytes]]) -> None:
-    named = {(name, subject) for name in change.names for subject in change.subjects}
-    revoked = {("revoked", subject) for name, subject in named if name == "connect"}
-    lists -= revoked if change.grants else named
-    lists |= named if change.grants else revoked
+    pairs = {(name, subject) for name in change.names for subject in change.subjects}
+    revoked = {("revoked", subject) for name, subject in pairs if name == "connect"}
+    lists -= revoked if change.grants else pairs
+    lists |= pairs if change.grants else revoked

@@ -1,6 +1,7 @@
-"""Comparisons of a ledger with the model of permissions, on one state. None changes that state.
+"""Tests that compare a ledger with `permission_model` on one state, without changing that state.
 
-Honest pools keep most forbidden transactions from blocks, so trial blocks offer them to the ledger directly.
+The checker `permissions` runs them. Honest mempools keep most forbidden transactions out of blocks, so the tests offer
+such transactions to the ledger directly, in *trial blocks*.
 
 The *lists* are the model's pairs of (permission, *subject*), a subject being an account or a node. A *change* is an
 administrator's transaction with a line of text that grants or revokes permissions. *Members* are the test accounts, and
@@ -30,7 +31,7 @@ from raclette.sim.usage.plan import MEMBERS
 # Prefix of the state keys that hold permissions. An account's address may begin with it too.
 _PREFIX = b"\x0e"
 # Calls of `draw_attempts` for one trial block.
-_GROUPS = 3
+_DRAWS_PER_BLOCK = 3
 # Salts start here, so that trial entries differ from those of the simulated run.
 _FIRST_SALT = 1 << 32
 # The most subjects that one change may name.
@@ -46,7 +47,7 @@ def wrong_lists(state: StateReader, lists: Lists) -> Iterator[str]:
         yield f"the state {'has' if key in stored else 'lacks'} {name.decode('latin-1')} for 0x{subject.hex()}"
 
 
-def _lines(name: str, own: str, other: str) -> Iterator[str]:
+def _borderline_changes(name: str, own: str, other: str) -> Iterator[str]:
     """Yield barely valid and barely invalid changes of permission `name`; `own` is the sender, `other` a subject."""
     for subjects in ([], [own], [other, own], [own, other], [other] * _SUBJECTS_MAX, [other] * (_SUBJECTS_MAX + 1)):
         yield from (" ".join((verb, name, *subjects)) for verb in ("grant", "revoke"))
@@ -58,7 +59,10 @@ def _lines(name: str, own: str, other: str) -> Iterator[str]:
 
 
 def repetition_reason(ledger: Ledger, state: StateReader, transaction: Transaction) -> str:
-    """Return the refusal of a used nonce or entry, which precedes those of permissions (REP-8), or ""."""
+    """Return the refusal reason if the nonce or entry is already used, else "".
+
+    A ledger gives this reason in preference to a missing permission (REP-8).
+    """
     if transaction.nonce is None:
         return "duplicate" if transaction.detail in Past(state) else ""
     return "nonce-too-low" if transaction.nonce < ledger.query("nonce", [transaction.sender], state) else ""
@@ -83,7 +87,9 @@ class Trials:
         model, lists = self._model, self._lists
         listing = self._ledger.query("permissions", [], self._state)
         listed = {name: (one["count"], sorted(map(str.lower, one["holders"]))) for name, one in listing.items()}
-        holders = {name: sorted("0x" + one.hex() for held, one in lists if held == name) for name in model.names}
+        holders = {
+            name: sorted("0x" + one.hex() for permission, one in lists if permission == name) for name in model.names
+        }
         if listed != {name: (len(texts), texts) for name, texts in holders.items()}:
             yield f"the query lists {listed!s:.200}; expected {holders!s:.200}"
         for kinds in (("admin", "send", "deploy"), ("connect",)):
@@ -96,9 +102,9 @@ class Trials:
     def forms(self, random: Random) -> Iterator[str]:
         """Offer an administrator's changes, most of them malformed, to the rules alone: that needs no signature."""
         name = random.choice(self._model.names)
-        sender = random.choice(sorted(subject for held, subject in self._lists if held == "admin"))
-        for line in map(str.encode, _lines(name, "0x" + sender.hex(), subject_text(MEMBERS - 1, name))):
-            answer, expected = "", self._model.refusal_of_change(self._lists, sender, line, 0)
+        sender = random.choice(sorted(subject for permission, subject in self._lists if permission == "admin"))
+        for line in map(str.encode, _borderline_changes(name, "0x" + sender.hex(), subject_text(MEMBERS - 1, name))):
+            answer, expected = "", self._model.refusal_of_change(self._lists, sender, line, value=0)
             try:
                 self._rules.check_change(sender, line, 0, self._state)
             except Refused as refusal:
@@ -124,12 +130,13 @@ class Trials:
 
     def block(self, random: Random, restricted: Sequence[str]) -> Iterator[str]:
         """Check that building a block omits the forbidden attempts, and that validation rejects a block with one."""
-        offered = self._draw(random, restricted)
+        offered = self._draw_transactions(random, restricted)
         yield from self.admission(offered)
         reasons = [self._model.refusal(self._lists, tx) for tx in offered]
         permitted = [tx for tx, reason in zip(offered, reasons, strict=True) if not reason]
         forbidden = [(tx, reason) for tx, reason in zip(offered, reasons, strict=True) if reason]
         context, journal = self._context, StateJournal(self._state)
+        # With `strict=False` the ledger builds a block and skips refused transactions; with True it validates one.
         built = self._ledger.execute(context, offered, journal, strict=False)
         if (built.included, built.refused) != (permitted, forbidden):
             refused = [reason for _, reason in built.refused]
@@ -143,19 +150,21 @@ class Trials:
             if self._ledger.execute(context, [change], journal, strict=False).included:
                 yield f"after a trial block, its change {change.detail!s:.200} is executed again"
         for offender, reason in forbidden:
-            # A later transaction may have the same nonce, and would make the block invalid for another reason.
+            # End the body at the offender: a later transaction may reuse its nonce, which would also be invalid.
             body = [*(tx for tx in offered[: offered.index(offender)] if tx in permitted), offender]
             with suppress(InvalidBlock):
                 self._ledger.execute(context, body, StateJournal(self._state), strict=True)
                 yield f"a trial block is valid although a transaction in it is {reason}"
 
-    def _draw(self, random: Random, restricted: Sequence[str]) -> list[Transaction]:
+    def _draw_transactions(self, random: Random, restricted: Sequence[str]) -> list[Transaction]:
         """Sign attempts, each with the nonce that it needs if only the permitted ones before it are executed."""
-        genesis, executed, offered = self._genesis, Counter[int](), list[Transaction]()
-        for attempt in (drawn for _ in range(_GROUPS) for drawn in draw_attempts(random, restricted, 0, 0)):
+        genesis, executed_counts, offered = self._genesis, Counter[int](), list[Transaction]()
+        for attempt in (
+            drawn for _ in range(_DRAWS_PER_BLOCK) for drawn in draw_attempts(random, restricted, at=0, node=0)
+        ):
             nonce = _FIRST_SALT + len(offered)
             if has_nonces(genesis.ledger):
                 nonce = self._ledger.query("nonce", [member_key(attempt.member).address], self._state)
-            offered.append(self._ledger.decode(sign_attempt(attempt, genesis, nonce + executed[attempt.member])))
-            executed[attempt.member] += not self._model.refusal(self._lists, offered[-1])
+            offered.append(self._ledger.decode(sign_attempt(attempt, genesis, nonce + executed_counts[attempt.member])))
+            executed_counts[attempt.member] += not self._model.refusal(self._lists, offered[-1])
         return offered

@@ -32,7 +32,7 @@ _POOL_REASONS = ("already-known", "oversized")
 
 
 class PermissionRules(OnAnswers):
-    """The model's lists after each block, and the comparisons with them."""
+    """Executes each block in the model, and compares the honest nodes with the resulting lists."""
 
     name = "permissions"
 
@@ -45,32 +45,31 @@ class PermissionRules(OnAnswers):
         # Election transactions outside their senders' roles, which therefore need the permission `send`.
         self._uninvited = script_of(election, subject.genesis.chain_id).uninvited if election else ()
         self._lists: dict[bytes, Lists] = {}  # by block hash
-        self._tried: set[Lists] = set()  # the lists on which `Trials` have run
-        # Faults of blocks that are not reported yet.
-        self._faults: list[str] = []
+        self._tested_lists: set[Lists] = set()  # the lists on which `Trials` have run
+        self._unreported_problems: list[str] = []
         # By hash, the transactions that clients have submitted.
         self._submitted: dict[str, Transaction] = {}
         # By node, the head with which it last started, or which it adopted during that start.
-        self._started_at: dict[int, bytes] = {}
+        self._head_at_start: dict[int, bytes] = {}
 
     def _lists_after(self, node: Node, head: Header) -> Lists:
-        """Return the lists after a block of the archive; judge it and its ancestors once."""
+        """Return the lists after a block of the archive; check it and its ancestors once."""
         if head.hash not in self._lists:
-            new = takewhile(lambda block: block.hash not in self._lists, self._archive.branch(head))
-            for block in reversed(list(new)):
-                self._lists[block.hash] = self._judge(node, block) if block.number else self._model.first
+            unchecked = takewhile(lambda block: block.hash not in self._lists, self._archive.branch(head))
+            for block in reversed(list(unchecked)):
+                self._lists[block.hash] = self._check_block(node, block) if block.number else self._model.first
         return self._lists[head.hash]
 
-    def _judge(self, node: Node, block: Block) -> Lists:
-        """Execute a block in the model, add the differences to `_faults`, and return the lists after it."""
+    def _check_block(self, node: Node, block: Block) -> Lists:
+        """Execute a block in the model, add differences to `_unreported_problems`, and return the lists after it."""
         before, transactions = self._lists[block.header.parent_hash], list(map(node.decode, block.transactions))
         lists, succeeds = self._model.execute(before, transactions)
         for transaction, receipt in zip(transactions, self._archive.receipts[block.hash], strict=True):
             where = f"transaction {transaction.hash.hex()[:12]} in block {block.number}"
             if reason := self._model.refusal(before, transaction):
-                self._faults.append(f"{where} is {reason}")
+                self._unreported_problems.append(f"{where} is {reason}")
             if succeeds.get(transaction.hash, receipt.succeeded) != receipt.succeeded:
-                self._faults.append(f"{where} has succeeded={receipt.succeeded}")
+                self._unreported_problems.append(f"{where} has succeeded={receipt.succeeded}")
         return lists
 
     def booted(self, world: World, host: Host) -> None:
@@ -79,28 +78,28 @@ class PermissionRules(OnAnswers):
         node = host.node
         if not (host.honest and isinstance(node, Node)):
             return
-        self._started_at[host.index] = node.chain.head.hash
-        handler, grace_until, started = node.transactions, 0, world.kernel.now
+        self._head_at_start[host.index] = node.chain.head.hash
+        handler, grace_until, boot_time = node.transactions, 0, world.kernel.now
         head_moved, blame = handler.head_moved, handler._blame
 
-        def watched_head(returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
+        def checked_head_moved(returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
             nonlocal grace_until
-            if world.kernel.now == started:
-                self._started_at[host.index] = node.chain.head.hash
+            if world.kernel.now == boot_time:
+                self._head_at_start[host.index] = node.chain.head.hash
             if any(line_of(tx) is not None for tx in (*returned, *included)):
                 grace_until = node.out.now + MINUTE
             head_moved(returned, included)
             if handler._grace_until < grace_until:
                 self.report(world, host.index, "after a change, peers are excused for less than a minute")
 
-        def watched_blame(peer: bytes, useful: int, refused: Sequence[Transaction]) -> None:
+        def checked_blame(peer: bytes, useful: int, refused: Sequence[Transaction]) -> None:
             if refused and node.out.now < grace_until:
                 lists = self._lists_after(node, self.view_of(host).head)
                 if any(self._model.refusal(lists, tx) == NOT_PERMITTED for tx in refused):
                     self.report(world, host.index, "a peer is blamed for a transaction just after a change")
             blame(peer, useful, refused)
 
-        handler.head_moved, handler._blame = watched_head, watched_blame  # type: ignore[method-assign]
+        handler.head_moved, handler._blame = checked_head_moved, checked_blame  # type: ignore[method-assign]
 
     def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
         self._submitted[transaction.hash.hex()] = transaction
@@ -108,30 +107,30 @@ class PermissionRules(OnAnswers):
         if expected:
             expected = repetition_reason(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
 
-        def judge(answer: str) -> str:
+        def check_answer(answer: str) -> str:
             is_right = answer == expected or answer in _POOL_REASONS or (not expected and answer not in REASONS)
             return "" if is_right else f"the answer is {answer or 'accepted'}; expected {expected or 'no such refusal'}"
 
-        return judge
+        return check_answer
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         node = host.node
         if not (host.honest and isinstance(node, Node)):
             return
         if isinstance(notice, NewHead):
-            self._report_first(world, host, self._after_head(host, node, notice))
+            self._report_first(world, host, self._check_new_head(host, node, notice))
         elif isinstance(notice, Noted) and notice.what == "transaction-dropped" and notice.detail["reason"] in REASONS:
             self._lists_after(node, self.view_of(host).head)  # brings `_lists` up to date
             dropped = self._submitted.get(notice.detail["hash"])
             if dropped is not None and not any(self._model.refusal(lists, dropped) for lists in self._lists.values()):
                 self.report(world, host.index, f"{notice.detail['hash'][:12]} is dropped but was never forbidden")
 
-    def _after_head(self, host: Host, node: Node, notice: NewHead) -> Iterator[str]:
+    def _check_new_head(self, host: Host, node: Node, notice: NewHead) -> Iterator[str]:
         """Yield the problems of the node's blocks, pool, state and promises after its head has moved."""
         head = self.view_of(host).head
         lists = self._lists_after(node, head)
-        while self._faults:
-            yield self._faults.pop(0)
+        while self._unreported_problems:
+            yield self._unreported_problems.pop(0)
         for transaction, _ in node.mempool.waiting():
             if reason := self._model.refusal(lists, transaction):
                 yield f"the pool keeps {transaction.hash.hex()[:12]}, which is {reason}"
@@ -140,10 +139,10 @@ class PermissionRules(OnAnswers):
             yield from wrong_lists(node.chain.state(head.hash), lists)
             # REP-5: a revocation ends a promise, except in a reorganisation (the grant may return) or while the node
             # starts.
-            if not notice.removed and notice.added[-1].hash == head.hash != self._started_at[host.index]:
+            if not notice.removed and notice.added[-1].hash == head.hash != self._head_at_start[host.index]:
                 yield from self._forbidden_promises(node, lists)
-        if lists not in self._tried:
-            self._tried.add(lists)
+        if lists not in self._tested_lists:
+            self._tested_lists.add(lists)
             trials = Trials(
                 node.config.genesis, node.ledger, node.chain.state(head.hash), node.view.next_context(), lists
             )
@@ -166,4 +165,6 @@ class PermissionRules(OnAnswers):
             if host.honest and host.alive and isinstance(host.node, Node):
                 head = self.view_of(host).head
                 lists = self._lists_after(host.node, head)
-                self._report_first(world, host, (*self._faults, *wrong_lists(host.node.chain.state(head.hash), lists)))
+                self._report_first(
+                    world, host, (*self._unreported_problems, *wrong_lists(host.node.chain.state(head.hash), lists))
+                )

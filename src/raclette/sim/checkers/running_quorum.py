@@ -22,7 +22,7 @@ UNNOTICED_NS = DETECT_NS + SECOND
 
 
 class RunningQuorum(Base):
-    """Record of when each node has run since the first change was due, against which each border is checked."""
+    """Records when each node was up, and checks the start of each new term against those times."""
 
     name = "running-quorum"
 
@@ -56,10 +56,12 @@ class RunningQuorum(Base):
 
     def _check(self, world: World, number: int, old: Mapping[bytes, int], new: Mapping[bytes, int]) -> None:
         """Check the start of term `number`; `old` and `new` are the seats by node id before it and in it."""
-        since = min((time for time in self._first_up.values() if self._could_approve(time, old, new)), default=0)
-        ran = [node_id for node_id, last in self._last_up.items() if last >= since - UNNOTICED_NS]
-        if not self._is_quorum(new, ran):
-            seats = f"{weigh(new, ran)} of its {sum(new.values())} seats"
+        earliest_approval = min(
+            (time for time in self._first_up.values() if self._could_approve(time, old, new)), default=0
+        )
+        recently_up = [node_id for node_id, last in self._last_up.items() if last >= earliest_approval - UNNOTICED_NS]
+        if not self._is_quorum(new, recently_up):
+            seats = f"{weigh(new, recently_up)} of its {sum(new.values())} seats"
             self.report(world, -1, f"term {number} has begun, but only {seats} have run since its last approval")
 
     def _could_approve(self, time: int, old: Mapping[bytes, int], new: Mapping[bytes, int]) -> bool:

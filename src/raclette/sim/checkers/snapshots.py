@@ -1,12 +1,14 @@
-"""Checker `snapshots`: a node's snapshot has the specified rows, only true ones are accepted, and they install.
+"""Checker `snapshots`: a node's snapshot has the specified rows and can be installed, and forgeries are refused.
 
 A *snapshot* is a recent state with its proof, from which a node starts without the history. Its *top* is its last
 block. A *trial* takes a running node's snapshot and verifies it unchanged, with each forgery (`sim.forged_snapshots`),
 and as receivers with various prior knowledge (`Known`) would. An `Offer` is the content that a receiver is given.
 
-A trial runs the first time that the top is a border, that the top is below the head, and that the node itself began at
-a snapshot; and once at the end. A *term* is the period of one validator set, and its last block is its *border*. Its
-*base* is the block before its first. A *reset* is the operators' replacement of the validators without a vote.
+A trial runs at the end of the run, and the first time that each of these situations occurs: the top is a border, the
+top is below the head, or the node itself began at a snapshot.
+
+A *term* is the period of one validator set. Its last block is its *border*, and the block before its first is its
+*base*. A *reset* is the operators' replacement of the validators without a vote.
 """
 
 from collections.abc import Iterator, Sequence
@@ -46,12 +48,14 @@ from raclette.store.row_file import RowReader
 _STREAM = 762  # number of this checker's own random stream
 # Marker rows (table, key, value). An installation must keep the node's own rows, and drop those about its former
 # blocks.
-_OWN = [(table, b"own", b"row") for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE)]
-_FORMER = [(Table.META, key, b"former") for key in (b"chain/former", REACHED_KEY, WEIGHT_KEY)]
+_ROWS_TO_KEEP = [
+    (table, b"own", b"row") for table in (Table.META, Table.CONSENSUS, Table.OUTBOX, Table.PEERS, Table.EVIDENCE)
+]
+_ROWS_TO_DROP = [(Table.META, key, b"former") for key in (b"chain/former", REACHED_KEY, WEIGHT_KEY)]
 
 
 class Snapshots(Base):
-    """Checker for runs in which a node takes a snapshot."""
+    """Checker for runs in which a node joins from a snapshot."""
 
     name = "snapshots"
 
@@ -59,20 +63,22 @@ class Snapshots(Base):
         super().__init__(subject.view_of)
         self._subject, self._installed = subject, subject.upkeep.installed
         self._random = Random(subject.config.seed, _STREAM)
-        self._tried: set[str] = set()  # the situations of `observe` that have had their trial
+        self._tested_situations: set[str] = set()  # the situations of `observe` that have had their trial
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         if host.honest and isinstance(notice, NewHead | NewFinal) and isinstance(node := host.node, Node):
             top, base = last_certified(node).number, cast(Terms, node.view.terms()).current.base.number
             situations = {"border": top == base, "below head": top < node.chain.head.number}
             situations["joined"] = host.index in self._installed
-            new = {name for name, holds in situations.items() if holds} - self._tried
+            new = {name for name, holds in situations.items() if holds} - self._tested_situations
             if new and top >= _lowest_top(node):
-                self._tried |= new
+                self._tested_situations |= new
                 self._run_trial(world, host, node)
 
     def finish(self, world: World) -> None:
-        sources = [pair for pair in running_nodes(world) if last_certified(pair[1]).number >= _lowest_top(pair[1])]
+        sources = [
+            (host, node) for host, node in running_nodes(world) if last_certified(node).number >= _lowest_top(node)
+        ]
         if sources:
             self._run_trial(world, *self._random.choice(sources))
 
@@ -86,6 +92,7 @@ class Snapshots(Base):
 def _lowest_top(node: Node) -> int:
     """Return the lowest block after which the node has the state and enough headers for a snapshot."""
     chain = node.chain
+    # `kept.header` is the lowest height whose header has not been pruned.
     lowest_with_headers = chain.kept.header + chain.retention.snapshot_headers if chain.kept.header > 1 else 1
     return max(chain.oldest_state, lowest_with_headers, 1)
 
@@ -95,7 +102,7 @@ def _is_plain_account(key: bytes, value: bytes) -> bool:
 
 
 class _Trial:
-    """One snapshot of `node`, and its receivers."""
+    """Tests of one snapshot of `node`: its rows, its verification by various receivers, and its installation."""
 
     def __init__(self, node: Node, subject: Subject, verifier: Verifier, random: Random) -> None:
         self._node, self._subject, self._verifier, self._random = node, subject, verifier, random
@@ -105,48 +112,48 @@ class _Trial:
         self._branch = list(archive.branch(archive.blocks[last_certified(node).hash].header))[::-1]
         self._top = top = self._branch[-1].header
         # The height of the snapshot's first header.
-        self._lowest = max(1, top.number - self._retention.snapshot_headers)
+        self._first_height = max(1, top.number - self._retention.snapshot_headers)
         terms = cast(Terms, node.view.terms())
         self._terms = Terms(tuple(term for term in terms.all if term.base.number <= top.number))
         resets = [border for border in self._terms.borders if border.is_reset]
         # A receiver that knows only genesis and the resets.
         self._newcomer = Known(Terms(terms.all[:1]), self._branch[0].header, resets)
+        # Export the snapshot, as the node would for a peer.
         moment = Moment(node.chain, node.store, terms)
         tables: dict[Table, dict[bytes, bytes]] = {}
         for table, key, value in moment.rows():
             tables.setdefault(table, {})[key] = value
-        self._honest = Offer(moment.manifest, tables)
+        self._true_offer = Offer(moment.manifest, tables)
 
     def problems(self) -> Iterator[str]:
         """Yield what is wrong. The first one may be the cause of the others."""
         yield from self._check_rows()
-        size = sum(len(key) + len(value) + ROW_OVERHEAD for _, key, value in self._honest)
-        snapshot = self._verified(self._honest, self._newcomer, size)
+        size = sum(len(key) + len(value) + ROW_OVERHEAD for _, key, value in self._true_offer)
+        snapshot = self._verify(self._true_offer, self._newcomer, size)
         if isinstance(snapshot, PeerFault):
             yield f"its snapshot after block {self._top.number} is refused: {snapshot}"
             return
-        if isinstance(self._verified(self._honest, self._newcomer, size - 1), Snapshot):
+        if isinstance(self._verify(self._true_offer, self._newcomer, size - 1), Snapshot):
             yield "a snapshot above the limit of bytes is accepted"
-        padded = self._verified(self._honest.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._newcomer)
-        if isinstance(padded, PeerFault) or padded.state != snapshot.state:
+        # Harmless extras must be dropped, not refused: unused code, and a storage mark on an account without storage.
+        result = self._verify(self._true_offer.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._newcomer)
+        if isinstance(result, PeerFault) or result.state != snapshot.state:
             yield "code that no account has is not dropped from a snapshot"
         for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:
-            marked = self._honest.put(Table.STATE, key, with_root(snapshot.state[key], HAS_STORAGE))
-            if (
-                isinstance(padded := self._verified(marked, self._newcomer), PeerFault)
-                or padded.state != snapshot.state
-            ):
+            marked = self._true_offer.put(Table.STATE, key, with_root(snapshot.state[key], HAS_STORAGE))
+            if isinstance(result := self._verify(marked, self._newcomer), PeerFault) or result.state != snapshot.state:
                 yield "a placeholder of storage without slots is not dropped from a snapshot"
-        for what, offer in Forger(self._honest, self._branch, self._terms, self._random).forgeries():
-            if isinstance(self._verified(offer, self._newcomer), Snapshot):
-                yield f"a snapshot after block {self._top.number} with {what} is accepted"
-        for what, offer, known, must_accept in (*self._history_cases(), *self._trust_cases()):
-            if isinstance(self._verified(offer, known), Snapshot) != must_accept:
+        for description, offer in Forger(self._true_offer, self._branch, self._terms, self._random).forgeries():
+            if isinstance(self._verify(offer, self._newcomer), Snapshot):
+                yield f"a snapshot after block {self._top.number} with {description} is accepted"
+        for description, offer, known, must_accept in (*self._history_cases(), *self._trust_cases()):
+            if isinstance(self._verify(offer, known), Snapshot) != must_accept:
                 verdict = "refuses" if must_accept else "accepts"
-                yield f"a node {what} {verdict} a snapshot with headers {self._lowest} to {self._top.number}"
+                heights = f"{self._first_height} to {self._top.number}"
+                yield f"a node {description} {verdict} a snapshot with headers {heights}"
         yield from self._check_installation(snapshot)
 
-    def _verified(self, offer: Offer, known: Known, bytes_max: int = SNAPSHOT_BYTES_MAX) -> Snapshot | PeerFault:
+    def _verify(self, offer: Offer, known: Known, bytes_max: int = SNAPSHOT_BYTES_MAX) -> Snapshot | PeerFault:
         try:
             return verify_snapshot(cast(RowReader, offer), known, bytes_max, self._verifier, self._retention)
         except PeerFault as fault:
@@ -154,22 +161,23 @@ class _Trial:
 
     def _check_rows(self) -> Iterator[str]:
         """Yield a problem for each table of the snapshot that does not have exactly the expected keys, in order."""
-        store, whole = self._node.store, self._full_blocks()
+        store, full_blocks = self._node.store, self._full_blocks()
         expected = {
             Table.CONSENSUS: [border.record.number.to_bytes(4) for border in self._terms.borders],
-            Table.HEADERS: [block.hash for block in self._branch[self._lowest :][::-1]],
-            Table.CERTIFICATES: [block.hash for block in whole if store.get(Table.CERTIFICATES, block.hash)],
-            Table.BODIES: [block.hash for block in whole],
+            Table.HEADERS: [block.hash for block in self._branch[self._first_height :][::-1]],
+            Table.CERTIFICATES: [block.hash for block in full_blocks if store.get(Table.CERTIFICATES, block.hash)],
+            Table.BODIES: [block.hash for block in full_blocks],
         }
         for table, keys in expected.items():
-            if list(self._honest[table]) != keys:
-                count = len(self._honest[table])
+            if list(self._true_offer[table]) != keys:
+                count = len(self._true_offer[table])
                 yield f"its snapshot has {count} rows of {table.value}; expected {len(keys)} up to {self._top.number}"
 
     def _full_blocks(self) -> Sequence[Block]:
         """Return the blocks whose bodies the snapshot must have, newest first."""
         blocks, size = list[Block](), 0
-        for block in self._branch[max(self._lowest, self._node.chain.first) :][::-1][: self._retention.snapshot_blocks]:
+        newest_first = self._branch[max(self._first_height, self._node.chain.first) :][::-1]
+        for block in newest_first[: self._retention.snapshot_blocks]:
             blocks.append(block)
             receipts = self._node.chain.receipts(block.hash) or ()
             size += len(block.encoded_body) + len(rlp.encode([receipt.encode() for receipt in receipts]))
@@ -179,23 +187,26 @@ class _Trial:
 
     def _history_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
         """Yield (description, offer, receiver's knowledge, whether it must accept) for receivers with a history."""
-        honest, new, top, terms = self._honest, self._newcomer, self._top, self._terms
+        # `Known` has the receiver's terms, its last final block, and the resets that it has yet to apply.
+        true_offer, new, top, terms = self._true_offer, self._newcomer, self._top, self._terms
         parent, record = self._branch[-2].header, terms.current.successor()
-        before = Terms(tuple(term for term in terms.all if term.base.number <= parent.number))
-        later = [reset for reset in new.resets if reset not in before.borders]
-        yield "that lacks one block", honest, Known(before, parent, later), True
-        yield "that has its block", honest, Known(terms, top), False
+        parent_terms = Terms(tuple(term for term in terms.all if term.base.number <= parent.number))
+        pending_resets = [reset for reset in new.resets if reset not in parent_terms.borders]
+        yield "that lacks one block", true_offer, Known(parent_terms, parent, pending_resets), True
+        yield "that has its block", true_offer, Known(terms, top), False
         if parent.number:
-            yield "with another final block", honest, Known(before, other_block(parent), later), False
-        seats = {bytes(32): 1}
-        other = Border(parent, before.current.successor(seats))
-        yield "that has seen another term", honest, Known(before.extended(other), parent, later), False
-        yield "with an earlier reset", honest, new._replace(resets=[*new.resets, other]), False
-        yield "with a reset at its block", honest, new._replace(resets=[*new.resets, Border(top, record)]), True
+            forked = Known(parent_terms, other_block(parent), pending_resets)
+            yield "with another final block", true_offer, forked, False
+        seats = {bytes(32): 1}  # a made-up validator set
+        foreign_border = Border(parent, parent_terms.current.successor(seats))
+        foreign_terms = parent_terms.extended(foreign_border)
+        yield "that has seen another term", true_offer, Known(foreign_terms, parent, pending_resets), False
+        yield "with an earlier reset", true_offer, new._replace(resets=[*new.resets, foreign_border]), False
+        yield "with a reset at its block", true_offer, new._replace(resets=[*new.resets, Border(top, record)]), True
         for header in (other_block(top), replace(top, number=top.number + 1)):
             reset = Border(header, record)
             known = new._replace(resets=[*new.resets, reset])
-            yield f"with a reset on another block {header.number}", honest.with_border(reset), known, False
+            yield f"with a reset on another block {header.number}", true_offer.with_border(reset), known, False
 
     def _trust_cases(self) -> Iterator[tuple[str, Offer, Known, bool]]:
         """Yield cases like those of `_history_cases` for receivers whose operator has named a trusted block.
@@ -203,15 +214,15 @@ class _Trial:
         That block must be a term's base, or the snapshot must have the headers from it back to its term's start.
         """
         top, bases = self._top.number, [term.base.number for term in self._terms.all]
-        for number in sorted({1, self._lowest, bases[-1], bases[-1] + 1, top, top + 1} - {0}):
+        for number in sorted({1, self._first_height, bases[-1], bases[-1] + 1, top, top + 1} - {0}):
             header = self._branch[min(number, top)].header
             base = max(base for base in bases if base < number)
-            must_accept = number in bases or (base >= self._lowest - 1 and number <= top)
+            must_accept = number in bases or (base >= self._first_height - 1 and number <= top)
             known = self._newcomer._replace(trusted=TrustedBlock(number, header.hash))
-            yield f"that trusts block {number}", self._honest, known, must_accept
+            yield f"that trusts block {number}", self._true_offer, known, must_accept
             if must_accept:
                 known = self._newcomer._replace(trusted=TrustedBlock(number, other_block(header).hash))
-                yield f"that trusts another block {number}", self._honest, known, False
+                yield f"that trusts another block {number}", self._true_offer, known, False
 
     def _check_installation(self, snapshot: Snapshot) -> Iterator[str]:
         """Install the snapshot in place of a database with marker rows, and yield the problems of the result."""
@@ -221,22 +232,23 @@ class _Trial:
         known = read_known(old, config.genesis, self._branch[0], (), TrustedBlock(1, self._branch[1].hash))
         if known.trusted is None:
             yield "a node without blocks would take a snapshot without regard to its trusted block"
-        former = [*_FORMER, (Table.META, TREE_PREFIX + bytes(40), b"former")]
-        old.write(Batch(*_OWN, *former))
+        rows_to_drop = [*_ROWS_TO_DROP, (Table.META, TREE_PREFIX + bytes(40), b"former")]
+        old.write(Batch(*_ROWS_TO_KEEP, *rows_to_drop))
         with suppress(StoreRefused):
             install_snapshot(old, MemoryStore(), snapshot, known._replace(final=self._top))
             yield "a snapshot replaces a database that has changed since its verification"
         install_snapshot(old, new, snapshot, known)
-        for table, key, value in (*_OWN, *former):
-            if (new.get(table, key) == value) != ((table, key, value) in _OWN):
+        for table, key, value in (*_ROWS_TO_KEEP, *rows_to_drop):
+            if (new.get(table, key) == value) != ((table, key, value) in _ROWS_TO_KEEP):
                 yield f"the installation of a snapshot mishandles the row {key!r} of table {table.value}"
         if bool(new.get(Table.CONSENSUS, TERMS_BEGUN)) != bool(self._terms.borders):
             yield "the installed database does not say whether its validators have changed"
-        for key, certificate in self._honest[Table.CERTIFICATES].items():
+        for key, certificate in self._true_offer[Table.CERTIFICATES].items():
             if new.get(Table.CERTIFICATES, key) != certificate:
                 yield "the installed database lacks a certificate of the snapshot"
-        new.write(Batch(*((table, key, None) for table, key, _ in _OWN)))
-        node, installed = Node(config, new), Installed(self._top.number, self._full_blocks()[-1].number, self._lowest)
+        new.write(Batch(*((table, key, None) for table, key, _ in _ROWS_TO_KEEP)))
+        node = Node(config, new)
+        installed = Installed(self._top.number, self._full_blocks()[-1].number, self._first_height)
         audit = StoredRows(node, self._subject, installed)
         top = installed.top
         # The heights of the head, the last final block, the stored state, the first body and the first header.

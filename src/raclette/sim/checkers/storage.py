@@ -32,11 +32,12 @@ from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
 _STREAM = 761  # number of this checker's own random stream
-_STEP = "prune/step"  # the timer of a pruning step
-# The address index may keep rows of pruned blocks, but of fewer than `keep_blocks` divided by this.
-_UNSWEPT_PART = 8
-# A row that says who has held a token. It ends like a row of block 0, and must stay.
-_HOLDER = ROW[HAS_HAD] + bytes(40)
+_STEP_TIMER = "prune/step"
+# The address index is swept lazily. It may still cover fewer than `keep_blocks // _UNSWEPT_DIVISOR` pruned blocks.
+_UNSWEPT_DIVISOR = 8
+# The key of an index row that says who has held a token. It ends like the key of a row of block 0, but pruning must
+# not delete it.
+_TOKEN_HOLDER_KEY = ROW[HAS_HAD] + bytes(40)
 
 
 class Storage(Base):
@@ -56,7 +57,7 @@ class Storage(Base):
         """Audit a node that starts again."""
         self._targets[host.index], self._certified[host.index] = {}, set()
         if host.honest and host.crashes and isinstance(host.node, Node):
-            self._report(world, host, self._audit(host, host.node).problems())
+            self._report_first(world, host, self._audit(host, host.node).problems())
 
     def look(self, world: World) -> None:
         for host, node in running_nodes(world):
@@ -72,33 +73,35 @@ class Storage(Base):
         for host, node in nodes:
             if node.config.keep_blocks or host.index in self._installed:
                 audit = self._audit(host, node)
-                self._report(world, host, audit.problems())
-                self._report(world, host, self._check_progress(host, node, audit.marks))
-        keeps = [node.config.keep_blocks for _, node in nodes if node.config.keep_blocks]
-        if keeps and not self.violations:
+                self._report_first(world, host, audit.problems())
+                self._report_first(world, host, self._check_progress(host, node, audit.marks))
+        keep_settings = [node.config.keep_blocks for _, node in nodes if node.config.keep_blocks]
+        if keep_settings and not self.violations:
+            # Copy the node that stores the most blocks, and prune it with the run's strictest setting that it allows.
             host, node = max(nodes, key=lambda pair: pair[1].chain.head.number - pair[1].chain.first)
             self.view_of(host)
-            keep = max(min(keeps), node.config.history, node.config.limits.retention.keep_min)
+            keep = max(min(keep_settings), node.config.history, node.config.limits.retention.keep_min)
             config = replace(node.config, active=False, keep_blocks=keep)
-            self._report(world, host, _check_bad_settings(config))
-            self._report(world, host, self._prune_copy(world, host, config))
+            self._report_first(world, host, _check_bad_settings(config))
+            self._report_first(world, host, self._prune_copy(world, host, config))
 
     def _audit(self, host: Host, node: Node) -> StoredRows:
         self.view_of(host)
         return StoredRows(node, self._subject, self._installed.get(host.index, Installed()))
 
-    def _report(self, world: World, host: Host, problems: Iterable[str]) -> None:
+    def _report_first(self, world: World, host: Host, problems: Iterable[str]) -> None:
         is_first = all(violation.node != host.index for violation in self.violations)
         if is_first and (problem := next(iter(problems), "")):
             self.report(world, host.index, problem)
 
     def _check_progress(self, host: Host, node: Node, marks: Marks) -> Iterator[str]:
         """Check that pruning lags the head by at most a round, and has left the certificates of kept headers."""
-        round_ago = marks.head - node.config.limits.retention.round_blocks
+        head_a_round_ago = marks.head - node.config.limits.retention.round_blocks
         target = max(
-            (target for head, target in self._targets.get(host.index, {}).items() if head <= round_ago), default=1
+            (target for head, target in self._targets.get(host.index, {}).items() if head <= head_a_round_ago),
+            default=1,
         )
-        if marks.first < target and not node._pruning._is_running and not _needs_older(node):
+        if marks.first < target and not node._pruning._is_running and not _may_need_old_blocks(node):
             yield f"the first block is {marks.first} at head {marks.head}; expected at least {target}"
         certified = [self._archive.blocks[key].header for key in sorted(self._certified.get(host.index, ()))]
         for header in certified:
@@ -108,8 +111,8 @@ class Storage(Base):
     def _prune_copy(self, world: World, host: Host, config: NodeConfig) -> Iterator[str]:
         """Prune a copy of the host's database to the end; check each step, the result, and the state after a crash."""
         store = copy_of(host.store)
-        # Pruning must raise the format from 1, and keep the holder's row.
-        store.write(Batch((Table.META, contract.FORMAT_KEY, (1).to_bytes(4)), (Table.INDEX, _HOLDER, b"")))
+        # Pruning must raise the database's format version from 1, and must keep the token holder's row.
+        store.write(Batch((Table.META, contract.FORMAT_KEY, (1).to_bytes(4)), (Table.INDEX, _TOKEN_HOLDER_KEY, b"")))
         node = Node(config, store)
         index = Index(node.chain, node.ledger, store, node.decode)
         while index.turn():  # completes the address index
@@ -119,12 +122,12 @@ class Storage(Base):
             return
         store.sync()
         start = before = read_marks(store, self._archive)
-        rows = sum(1 for _ in store.scan(Table.INDEX))
-        # Each step finalises or deletes a block, or looks at a row in one of the sweeps.
-        for _ in range((start.head + 2) * (rows + 2)):
-            if not any(isinstance(effect, SetTimer) and effect.name == _STEP for effect in effects):
+        index_rows = sum(1 for _ in store.scan(Table.INDEX))
+        # This bounds the number of steps: each one finalises or deletes a block, or examines a row of the index.
+        for _ in range((start.head + 2) * (index_rows + 2)):
+            if not any(isinstance(effect, SetTimer) and effect.name == _STEP_TIMER for effect in effects):
                 break
-            effects = node.handle(Fired(host.now, _STEP, frozenset()))
+            effects = node.handle(Fired(host.now, _STEP_TIMER, frozenset()))
             after = read_marks(store, self._archive)
             yield from self._check_step(node, before, after)
             before = after
@@ -146,13 +149,13 @@ class Storage(Base):
             if len(deleted) < retention.step_transactions and sum(map(len, deleted)) < retention.step_bytes:
                 deleted += block.transactions
                 expected += 1
-        if after.first > expected or (after.first < expected and not _needs_older(node)):
+        if after.first > expected or (after.first < expected and not _may_need_old_blocks(node)):
             yield f"a step moved the first block from {before.first} to {after.first}; expected {expected}"
         if after.final > before.final + retention.step_blocks:
             yield f"a step made {after.final - before.final} blocks final; expected at most {retention.step_blocks}"
 
 
-def _needs_older(node: Node) -> bool:
+def _may_need_old_blocks(node: Node) -> bool:
     """Return whether the node's engine may hold pruning back, because it still needs old blocks."""
     return optional_members(node.engine).oldest_needed is not None
 
@@ -164,12 +167,12 @@ def _check_pruned(node: Node, store: MemoryStore, start: Marks, marks: Marks) ->
     final = start.final if optional_members(node.engine).finalises else max(start.final, marks.head - keep)
     if marks.final != final:
         yield f"pruning has ended with block {marks.final} final; expected {final}"
-    if marks.first < marks.target(keep) and not _needs_older(node):
+    if marks.first < marks.target(keep) and not _may_need_old_blocks(node):
         yield f"pruning has ended at block {marks.first}; expected {marks.target(keep)}"
     oldest = min(mentioned_blocks(store), default=marks.first)
-    if marks.head >= keep and marks.first - oldest >= max(1, keep // _UNSWEPT_PART):
+    if marks.head >= keep and marks.first - oldest >= max(1, keep // _UNSWEPT_DIVISOR):
         yield f"the address index still has rows of block {oldest}; the first block is {marks.first}"
-    if store.get(Table.INDEX, _HOLDER) is None:
+    if store.get(Table.INDEX, _TOKEN_HOLDER_KEY) is None:
         yield "pruning has deleted a row that names the holder of a token"
     if marks.first > start.first and store.get(Table.META, contract.FORMAT_KEY) == (1).to_bytes(4):
         yield "the pruned database has a format that versions without pruning open"

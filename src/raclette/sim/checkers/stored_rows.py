@@ -42,7 +42,10 @@ class Marks(NamedTuple):
     history_from: int  # the lowest block in the per-key history of the state
 
     def target(self, keep: int) -> int:
-        """Return the block below which pruning ends: `keep` final blocks stay, and those whose state is kept."""
+        """Return the lowest block that pruning must keep.
+
+        The last `keep` final blocks stay, and so does every block whose state can still be restored.
+        """
         return max(1, min(self.final + 1 - keep, self.undo_from - 1, self.history_from - 1))
 
 
@@ -51,6 +54,7 @@ def read_marks(store: Reader, archive: BlockArchive) -> Marks:
     meta = dict(store.scan(Table.META))
     keys = (records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY)
     head, final, base = (archive.blocks[meta[key]].number for key in keys)
+    # This row has two heights of 8 bytes: that of the first body, and that of the first header.
     first_row = meta.get(records.FIRST_BLOCK_KEY, b"")
     first, header = (max(1, int.from_bytes(part)) for part in (first_row[:8], first_row[8:]))
     undo_from = int.from_bytes(meta.get(records.UNDO_FROM_KEY, b"\x01"))
@@ -70,6 +74,7 @@ def copy_of(store: Reader, without: Collection[Table] = ()) -> MemoryStore:
 
 def mentioned_blocks(store: Reader) -> set[int]:
     """Return the numbers of the blocks that have rows in the address index."""
+    # Each key in this range ends with a transaction's `Place`: its block's number, then its index in the block.
     rows = store.scan(Table.INDEX, MARK, ROW[HAS_HAD])
     return {int.from_bytes(row[-PLACE_BYTES:][:NUMBER_BYTES]) for row, _ in rows}
 
@@ -103,14 +108,17 @@ class StoredRows:
         yield from (f"`db check` reports: {problem}" for problem in examine(checked, verifier))
 
     def _check_answers(self, verifier: Verifier) -> Iterator[str]:
-        """Check that peers learn the first block, and are served from there on and not below."""
+        """Check that the node's status names its first block, and that it serves that block but not the one before."""
         node, first = self._node, self.marks.first
         if max(1, node.gate.open(wire.encode_status(node.sync.own_status()), verifier).content.first) != first:
             yield f"its status does not name the first block, {first}"
         for block in self._branch[max(1, first - 1) : first + 1]:
             is_kept = block.number >= first
-            for request in (GetHeaders(1, (block.parent_hash,), 1), GetBodies(1, (block.hash,))):
-                if len(self._answer(request, verifier).items) != is_kept:
+            for request in (
+                GetHeaders(request=1, locator=(block.parent_hash,), count=1),
+                GetBodies(request=1, hashes=(block.hash,)),
+            ):
+                if len(self._answer(request, verifier).items) != is_kept:  # expect one item if kept, else none
                     verb = "does not serve" if is_kept else "serves"
                     yield f"it {verb} block {block.number} ({type(request).__name__}); the first block is {first}"
 
@@ -124,13 +132,13 @@ class StoredRows:
     def _check_retention(self) -> Iterator[str]:
         """Check the heights of the first block and the first header against the retention settings."""
         marks, config, installed = self.marks, self._node.config, self._installed
-        below = config.limits.retention.headers_below
-        allowed = max(installed.first, marks.final + 1 - config.keep_blocks if config.keep_blocks else 1, 1)
-        if marks.first > allowed:
-            yield f"the first block is {marks.first} with {marks.final} final; expected at most {allowed}"
+        extra_headers = config.limits.retention.headers_below
+        first_limit = max(installed.first, marks.final + 1 - config.keep_blocks if config.keep_blocks else 1, 1)
+        if marks.first > first_limit:
+            yield f"the first block is {marks.first} with {marks.final} final; expected at most {first_limit}"
         # A snapshot brings more headers than pruning keeps; two of them are deleted for each pruned block.
-        lowest = min(marks.first - below, installed.header + 2 * (marks.first - installed.first))
-        highest = max(marks.first - below, installed.header, 1)
+        lowest = min(marks.first - extra_headers, installed.header + 2 * (marks.first - installed.first))
+        highest = max(marks.first - extra_headers, installed.header, 1)
         if not lowest <= marks.header <= highest:
             yield f"the first header is {marks.header} below block {marks.first}; expected {lowest} to {highest}"
 
@@ -142,28 +150,33 @@ class StoredRows:
         anchors = [*borders, *(block for block in branch if block.hash in resets)]
         with_body, with_header = [branch[0], *branch[marks.first :]], [branch[0], *anchors, *branch[marks.header :]]
         # The blocks above the base and on side branches, whose rows may exist too.
-        tree = {key[-HASH_BYTES:] for key, _ in store.scan(Table.META) if key.startswith(records.TREE_PREFIX)}
+        tree_hashes = {key[-HASH_BYTES:] for key, _ in store.scan(Table.META) if key.startswith(records.TREE_PREFIX)}
         locations = {
             key: block.hash + index.to_bytes(4)
             for block in with_body
             for index, key in enumerate(block.transaction_hashes)
         }
         undoable = branch[marks.undo_from : marks.base + 1]
-        compare = partial(self._compare, beside=tree)
+        compare = partial(self._compare_table, optional_keys=tree_hashes)
         yield from compare(Table.CANONICAL, {block.number.to_bytes(8): block.hash for block in with_header})
         yield from compare(Table.HEADERS, {block.hash: block.header.encoded for block in with_header})
         yield from compare(Table.BODIES, {block.hash: block.encoded_body for block in with_body})
         yield from compare(Table.RECEIPTS, dict.fromkeys(block.hash for block in with_body))
-        yield from self._compare(Table.INDEX, locations, set())
-        yield from self._compare(Table.UNDO, dict.fromkeys(block.hash for block in undoable), set())
-        optional = tree | {block.hash for block in with_header}
-        yield from self._compare(Table.CERTIFICATES, dict.fromkeys(block.hash for block in borders), optional)
+        yield from self._compare_table(Table.INDEX, locations, optional_keys=set())
+        yield from self._compare_table(Table.UNDO, dict.fromkeys(block.hash for block in undoable), optional_keys=set())
+        optional = tree_hashes | {block.hash for block in with_header}
+        yield from self._compare_table(Table.CERTIFICATES, dict.fromkeys(block.hash for block in borders), optional)
 
-    def _compare(self, table: Table, wanted: Mapping[bytes, bytes | None], beside: set[bytes]) -> Iterator[str]:
-        """Compare the rows by hash or number with those `wanted` (None: any value); those `beside` may exist too."""
+    def _compare_table(
+        self, table: Table, expected_rows: Mapping[bytes, bytes | None], optional_keys: set[bytes]
+    ) -> Iterator[str]:
+        """Compare a table with `expected_rows`, in which None stands for any value.
+
+        The `optional_keys` may exist too. Only rows keyed by a block number (8 bytes) or a hash are compared.
+        """
         rows = {key: value for key, value in self._node.store.scan(table) if len(key) in (8, HASH_BYTES)}
-        wrong = [key for key, value in wanted.items() if key not in rows or value not in (None, rows[key])]
-        extra = [key for key in rows if key not in wanted and key not in beside]
+        wrong = [key for key, value in expected_rows.items() if key not in rows or value not in (None, rows[key])]
+        extra = [key for key in rows if key not in expected_rows and key not in optional_keys]
         for keys, what in ((wrong, "lacks the right row"), (extra, "still has the row")):
             if keys:
                 block = self._archive.blocks.get(keys[0])
@@ -187,7 +200,8 @@ class StoredRows:
             "number": lambda: view.canonical(number) == block.header,
             "range": lambda: view.headers_with(number, 1, lambda _: True) == [block.header],
         }
-        if not is_pruned or number >= self.marks.header:  # an unknown hash has no number to compare
+        # A read by hash can raise `Pruned` only while the header is kept; after that, the hash is simply unknown.
+        if not is_pruned or number >= self.marks.header:
             reads["hash"] = lambda: view.header(block.hash) == block.header
             reads["execution"] = lambda: self._node.chain.executed(block.hash).header == block.header
             reads["body"] = lambda: view.block(block.hash) == block

@@ -22,7 +22,7 @@ REPEATS_MAX = 3
 
 
 class SyncRequests(Base):
-    """Check of requests for bodies, and for headers up to a peer's head. The latter count when they are answered."""
+    """Checks requests for bodies when they arrive, and requests for headers when they are answered."""
 
     name = "sync-requests"
 
@@ -33,7 +33,7 @@ class SyncRequests(Base):
         # (requester, peer, session of their link, that hash) -> (virtual time, requester's clock) of each recent
         # answer.
         self._answer_times: defaultdict[tuple[int, int, int, bytes], list[tuple[int, int]]] = defaultdict(list)
-        self._invented: set[bytes] = set()
+        self._invented_hashes: set[bytes] = set()
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Check a request for bodies, note one for headers, or count its answer."""
@@ -42,33 +42,35 @@ class SyncRequests(Base):
             return
         sender = next(other for other in world.hosts if other.node_id == peer)
         if isinstance(content, Headers):
-            self._invented.update(header.hash for header, _ in content.items if header.transactions_root == INVENTED)
+            self._invented_hashes.update(
+                header.hash for header, _ in content.items if header.transactions_root == INVENTED
+            )
             after = self._open_requests.pop((host.node_id, content.request), None)
             if after is not None and (limits := _limits_of(host)) is not None:
-                self._count(world, host.index, sender.index, after, limits)
+                self._count_answer(world, host.index, sender.index, after, limits)
         elif isinstance(content, GetHeaders):
-            if content.locator and not content.target:
+            if content.locator and not content.target:  # without a target, it asks for the peer's best chain
                 self._open_requests[peer, content.request] = content.locator[0]
         elif (limits := _limits_of(sender)) is not None:
             self._check_bodies(world, sender.index, content, limits)
 
-    def _check_bodies(self, world: World, asker: int, request: GetBodies, limits: SyncLimits) -> None:
-        if not self._invented.isdisjoint(request.hashes):
-            self.report(world, asker, "asks for the body of a header that no certificate proves")
+    def _check_bodies(self, world: World, requester: int, request: GetBodies, limits: SyncLimits) -> None:
+        if not self._invented_hashes.isdisjoint(request.hashes):
+            self.report(world, requester, "asks for the body of a header that no certificate proves")
         if len(request.hashes) > min(limits.bodies_per_request, limits.bodies_ahead_max):
-            self.report(world, asker, f"asks for {len(request.hashes)} bodies at once, above its limits")
+            self.report(world, requester, f"asks for {len(request.hashes)} bodies at once, above its limits")
 
-    def _count(self, world: World, asker: int, peer: int, after: bytes, limits: SyncLimits) -> None:
+    def _count_answer(self, world: World, requester: int, peer: int, after: bytes, limits: SyncLimits) -> None:
         """Record an answer with the headers after block `after`, and report too many within a second."""
         now, limit, what = world.kernel.now, REPEATS_MAX, "the same headers"
-        if after in self._invented:  # all such requests share one count
+        if after in self._invented_hashes:  # all such requests share one count
             after, limit, what = INVENTED, REPEATS_MAX + limits.barren_max, "more of its invented headers"
-        times = self._answer_times[asker, peer, world.network.link(asker, peer).session, after]
-        # A pause is measured by the asker's clock, which may have jumped.
-        clock = world.hosts[asker].now
+        times = self._answer_times[requester, peer, world.network.link(requester, peer).session, after]
+        # A pause is measured by the requester's clock, which may have jumped.
+        clock = world.hosts[requester].now
         times[:] = [*((at, local) for at, local in times if max(now - at, abs(clock - local)) < SECOND), (now, clock)]
         if len(times) == limit + 1:
-            self.report(world, asker, f"asks n{peer:02d} for {what} {len(times)} times within a second")
+            self.report(world, requester, f"asks n{peer:02d} for {what} {len(times)} times within a second")
 
 
 def _limits_of(host: Host) -> SyncLimits | None:

@@ -19,7 +19,7 @@ from raclette.protocols.terms.record import BORDER, FILLER
 from raclette.sim.checkers.contract import Subject
 
 # Parameters that follow from a record's seats.
-_OF_SEATS = ("validators", "weights")
+_SEAT_PARAMETERS = ("validators", "weights")
 
 
 class TermArchive:
@@ -31,13 +31,13 @@ class TermArchive:
         self._genesis, self._resets = subject.genesis, subject.resets
         # How far `follow` has come: the last block's height, and the number of resets applied.
         self._height = 0
-        self._passed_resets = 0
+        self._applied_resets = 0
 
     def follow(self, view: NodeView, ids: list[bytes]) -> None:
         """Add the terms up to an honest node's last final block. `ids` are those of all nodes."""
         if not self.terms:
             self.terms.append(Terms.of_genesis(self._genesis, view.genesis).current)
-        self._pass_resets()
+        self._apply_resets()
         while self._height < view.finalized.number and (header := view.canonical(self._height + 1)) is not None:
             self._height += 1
             if header.nonce == FILLER:
@@ -45,8 +45,8 @@ class TermArchive:
             if self.terms[-1].record.rules > RULES_KNOWN:
                 self.faults.append(f"block {header.number} is final in a term with unknown rules")
             if header.nonce == BORDER:
-                self._pass_border(header, view.certificate(header.hash), ids)
-            self._pass_resets()
+                self._apply_border(header, view.certificate(header.hash), ids)
+            self._apply_resets()
 
     def at(self, height: int) -> Term:
         """Return the term whose validators sign the block at this height (TERM-32)."""
@@ -56,14 +56,14 @@ class TermArchive:
         """Return whether a reset has ended the term, so that its last blocks may lack certificates (TERM-42)."""
         return any(made.border.record.number == term.number + 1 for made in self._resets.made)
 
-    def _pass_resets(self) -> None:
+    def _apply_resets(self) -> None:
         """Begin the term of each new reset whose block has been reached."""
-        for _, reset in self._resets.made[self._passed_resets :]:
+        for _, reset in self._resets.made[self._applied_resets :]:
             if reset.header.number <= self._height:
-                self._passed_resets += 1
-                self._begin(reset)
+                self._applied_resets += 1
+                self._begin_term(reset)
 
-    def _pass_border(self, header: Header, certificate: bytes, ids: list[bytes]) -> None:
+    def _apply_border(self, header: Header, certificate: bytes, ids: list[bytes]) -> None:
         """Begin the term whose record is in the border's certificate; note a fault if it is missing or unplanned."""
         try:
             record = read_border(header, certificate).approvals.record
@@ -72,7 +72,7 @@ class TermArchive:
             return
         if record.hash != header.mix_hash or not self._is_planned(record, ids):
             self.faults.append(f"border {header.number} begins a term that the operators have not asked for")
-        self._begin(Border(header, record, certificate))
+        self._begin_term(Border(header, record, certificate))
 
     def _is_planned(self, record: TermRecord, ids: list[bytes]) -> bool:
         """Return whether the record has the seats, parameters and rules of the plan's next entry."""
@@ -82,15 +82,15 @@ class TermArchive:
             return False
         planned = self._resets.plan[plan_index]
         parameters = previous.parameters | dict(planned.change.parameters)
-        parameters |= {name: value for name, value in record.parameters.items() if name in _OF_SEATS}
+        parameters |= {name: value for name, value in record.parameters.items() if name in _SEAT_PARAMETERS}
         seats = {ids[node]: weight for node, weight in planned.seats.items()}
         if max(seats.values()) > 1:
-            parameters.setdefault("alternate", True)  # TERM-9
+            parameters.setdefault("alternate", True)  # with weights, leaders take turns evenly by default (TERM-9)
         rules = planned.change.rules or previous.rules
         return (record.seats, record.parameters, record.rules) == (seats, parameters, rules)
 
-    def _begin(self, border: Border) -> None:
-        """Append the border's term, with the domain of TERM-5."""
+    def _begin_term(self, border: Border) -> None:
+        """Append the border's term, deriving its domain from its record and the border's hash (TERM-5)."""
         previous, record = self.terms[-1], border.record
         if (record.number, record.previous) != (previous.number + 1, _id_of(previous)):
             self.faults.append(f"the record of term {record.number} does not name term {previous.number}")
@@ -100,5 +100,5 @@ class TermArchive:
 
 
 def _id_of(term: Term) -> bytes:
-    """Return the id of TERM-1."""
+    """Return the id by which the next term's record names this term (TERM-1)."""
     return digest_of("raclette/terms/id", term.domain, term.base.hash, term.record.hash if term.number else b"")

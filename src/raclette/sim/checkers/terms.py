@@ -41,14 +41,14 @@ class TermsKept(Base):
         ids = [host.node_id for host in world.hosts]
         for host, node in running_nodes(world):
             view = self.view_of(host)
-            # A node gets its files before it starts, so all votes of its process came after them.
+            # A node gets its reset files before it starts, so it cast all of `votes_cast` knowing of the reset.
             if node.votes_cast and self._is_below_reset(host, view):
                 self._report_once(world, host.index, "it has voted in a term that its reset ends (TERM-43)")
             state = view.terms(), view.finalized.number
             if self._checked.get(host.index) != state:
                 self._checked[host.index] = state
                 self._archive.follow(view, ids)
-                for fault in self._wrong_terms(view):
+                for fault in self._check_terms(view):
                     self._report_once(world, host.index, fault)
         for fault in self._archive.faults:
             self._report_once(world, -1, fault)
@@ -59,7 +59,11 @@ class TermsKept(Base):
         self.look(world)
         for host, _ in running_nodes(world):
             view = self.view_of(host)
-            for fault in (*self._wrong_signers(view), *self._leftovers(host, view), *self._lost_records(host, view)):
+            for fault in (
+                *self._check_signers(view),
+                *self._check_old_records_deleted(host, view),
+                *self._check_required_records(host, view),
+            ):
                 self._report_once(world, host.index, fault)
 
     def _report_once(self, world: World, node: int, detail: str) -> None:
@@ -71,7 +75,7 @@ class TermsKept(Base):
         """Return whether the node has the file of a reset whose block it has not finalised yet."""
         return any(view.finalized.number < reset.header.number for reset in self._resets.files(host.index))
 
-    def _wrong_terms(self, view: NodeView) -> Iterator[str]:
+    def _check_terms(self, view: NodeView) -> Iterator[str]:
         """Yield the differences between the node's terms, or its status, and the archive's terms."""
         terms, final = view.terms(), view.finalized.number
         assert terms is not None
@@ -79,13 +83,13 @@ class TermsKept(Base):
         # A reset's term may begin one event after its base is final (TERM-42), so the node need not have it yet.
         begun = [term for term in possible if term.base.number < final or not (term.border and term.border.is_reset)]
         expected = possible[: max(len(begun), len(terms.all))]
-        if list(map(_essentials, terms.all)) != list(map(_essentials, expected)):
+        if list(map(_compared_fields, terms.all)) != list(map(_compared_fields, expected)):
             actual, wanted = ([term.base.number for term in each] for each in (terms.all, expected))
             yield f"its terms, above the blocks {actual}, differ from those of the chain, above {wanted}"
         else:
-            yield from _wrong_status(view, expected[-1])
+            yield from _check_status(view, expected[-1])
 
-    def _wrong_signers(self, view: NodeView) -> Iterator[str]:
+    def _check_signers(self, view: NodeView) -> Iterator[str]:
         """Check that the node names a quorum of each height's validators as the signers of its certificate."""
         for height in range(max(1, view.first), view.finalized.number + 1):
             header, term = view.canonical(height), self._archive.at(height)
@@ -94,7 +98,7 @@ class TermsKept(Base):
                 if weigh(seats, signers) < _quorum(term) or not seats.keys() >= set(signers):
                     yield f"the signers of block {height} are no quorum of term {term.number}"
 
-    def _leftovers(self, host: Host, view: NodeView) -> Iterator[str]:
+    def _check_old_records_deleted(self, host: Host, view: NodeView) -> Iterator[str]:
         """Check that only the current term's records remain once it has a final block (TERM-25)."""
         final = view.finalized.number
         if not final or not (term := self._archive.at(final)).number or term is not self._archive.terms[-1]:
@@ -108,8 +112,11 @@ class TermsKept(Base):
             if key.startswith(APPROVED) and any(record in value for record in applied):
                 yield f"approvals of an earlier change remain in term {term.number}"
 
-    def _lost_records(self, host: Host, view: NodeView) -> Iterator[str]:
-        """Check that the node keeps its resets, and after a border the record that raises the database's format."""
+    def _check_required_records(self, host: Host, view: NodeView) -> Iterator[str]:
+        """Check that the node has stored its resets and, after a border, the record `TERMS_BEGUN`.
+
+        That record raises the database's format, so that releases without validator changes refuse to open it.
+        """
         for reset in self._resets.files(host.index):
             if reset not in stored_resets(host.store):
                 yield f"the reset to term {reset.record.number} is not among its records"
@@ -119,7 +126,7 @@ class TermsKept(Base):
             yield "it has passed a border, and earlier releases would still open its database"
 
 
-def _essentials(term: Term) -> tuple[object, ...]:
+def _compared_fields(term: Term) -> tuple[object, ...]:
     return term.record, term.base.hash, term.domain
 
 
@@ -127,15 +134,16 @@ def _quorum(term: Term) -> int:
     return quorum_under(term.protocol.parameters, sum(term.record.weights))
 
 
-def _wrong_status(view: NodeView, term: Term) -> Iterator[str]:
+def _check_status(view: NodeView, term: Term) -> Iterator[str]:
     """Compare the node's status with its term. A custom protocol need not report seats and quorum."""
     status = view.consensus()
     expected = {"validators": term.record.parameters["validators"], "term": term.number}
     expected |= {"seats": sum(term.record.weights), "quorum": _quorum(term)}
+    # A missing "term" means term 0. Any other missing key counts as correct.
     reported = {**expected, "term": 0, **status}
     for name, value in expected.items():
         if reported[name] != value:
             yield f"its status in term {term.number} has {name} = {reported[name]}; expected {value}"
     if ("stopped" in status) != (term.record.rules > RULES_KNOWN):
-        does = "has stopped" if "stopped" in status else "runs"
-        yield f"it {does} in term {term.number}, which has rules {term.record.rules} (TERM-40)"
+        activity = "has stopped" if "stopped" in status else "runs"
+        yield f"it {activity} in term {term.number}, which has rules {term.record.rules} (TERM-40)"

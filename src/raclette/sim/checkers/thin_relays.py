@@ -37,12 +37,12 @@ class ThinRelays(Base):
         node = host.node
         if not (host.honest and isinstance(node, Node)):
             return
-        choose = node.thin_relay.audience
+        choose_audience = node.thin_relay.audience
 
-        def watched(origin: bytes) -> Collection[bytes] | None:
-            audience = choose(origin)  # None: all peers
+        def checked_audience(origin: bytes) -> Collection[bytes] | None:
+            audience = choose_audience(origin)  # None: all peers
             for problem in () if audience is None else _omissions(node, origin, audience):
                 self.report(world, host.index, problem)
             return audience
 
-        node.thin_relay.audience = watched  # type: ignore[method-assign]
+        node.thin_relay.audience = checked_audience  # type: ignore[method-assign]

@@ -28,6 +28,7 @@ class TrueSignatures(Base):
         """Run the bit-flip test. Skip a gate with a `ceiling`: its node is far behind, and verifies few votes."""
         random = Random(world.seed, _STREAM)
         honest = [host for host in world.hosts if host.honest and host.alive and isinstance(host.node, Node)]
+        # `world.opened` is the simulator's cache of decoded frames.
         last_by_kind = {parcel.kind: frame for frame, parcel in world.opened.items() if isinstance(parcel, Parcel)}
         for frame in last_by_kind.values() if honest else ():
             host = random.choice(honest)
@@ -41,11 +42,11 @@ class TrueSignatures(Base):
         except PeerFault:
             return  # the frame is no longer valid
         corrupted = with_false_signature(frame, claims, random)
-        if corrupted is not None and _passes(node, corrupted, world.verifier):
+        if corrupted is not None and _gate_accepts(node, corrupted, world.verifier):
             self.report(world, host.index, f"its gate accepted {parcel.kind} with one signature bit flipped")
 
 
-def _passes(node: Node, frame: bytes, verifier: Verifier) -> bool:
+def _gate_accepts(node: Node, frame: bytes, verifier: Verifier) -> bool:
     try:
         content = node.gate.open(frame, verifier).content
     except PeerFault:

@@ -38,9 +38,11 @@ from raclette.store.memory import MemoryStore
 _STREAM = 763  # number of this checker's own random stream
 _VICTIM, _SERVER = 0, 2  # node indices; the liar is 1
 # The tables that a node with another key does not take over: votes, bans and its clients' transactions.
-_OWN = (Table.CONSENSUS, Table.PEERS, Table.OUTBOX)
-# When the server is linked (after the liar's third proof), the victim's time to catch up, and the interval of checks.
-_LINKED_NS, _SYNC_NS, _SLICE_NS = 3 * SECOND, 60 * SECOND, 500 * MILLISECOND
+_PRIVATE_TABLES = (Table.CONSENSUS, Table.PEERS, Table.OUTBOX)
+# The server is linked only after the liar has sent its third proof.
+_SERVER_LINKED_AT_NS = 3 * SECOND
+_SYNC_TIMEOUT_NS = 60 * SECOND
+_CHECK_INTERVAL_NS = 500 * MILLISECOND
 
 
 class Trust(Base):
@@ -52,47 +54,53 @@ class Trust(Base):
         super().__init__(subject.view_of)
         self._subject = subject
         self._random = Random(subject.config.seed, _STREAM)
-        # A copy of the first database that was seen with a few final blocks.
-        self._early: MemoryStore | None = None
+        # The lagging victim's database: a copy of the first unpruned one that had more than one final block.
+        self._early_store: MemoryStore | None = None
 
     def look(self, world: World) -> None:
         for host, node in running_nodes(world):
-            if self._early is None and node.chain.finalized.number > 1 and not node.chain.first:
-                self._early = copy_of(host.store, _OWN)
-            if not self.violations and (problem := _wrong_role(node)):
+            if self._early_store is None and node.chain.finalized.number > 1 and not node.chain.first:
+                self._early_store = copy_of(host.store, _PRIVATE_TABLES)
+            if not self.violations and (problem := _check_role(node)):
                 self.report(world, host.index, problem)
 
     def finish(self, world: World) -> None:
         nodes = [(host, node) for host, node in running_nodes(world) if last_certified(node).number]
         if self.violations or not nodes or any(stored_resets(host.store) for host, _ in nodes):
             return
+        # The source of the true chain is the node that stores the most final blocks.
         host, node = max(nodes, key=lambda pair: pair[1].chain.finalized.number - pair[1].chain.first)
         self.view_of(host)  # copies the node's branch into the checkers' archive of blocks
-        if problem := next(self._trial(world, node), ""):
+        if problem := next(self._run_attacks(world, node), ""):
             self.report(world, host.index, problem)
 
-    def _trial(self, world: World, source: Node) -> Iterator[str]:
+    def _run_attacks(self, world: World, source: Node) -> Iterator[str]:
         """Attack a new and a lagging victim that trust a block of `source`, and yield what they do wrong."""
         archive = self._subject.archive
         branch = list(archive.branch(archive.blocks[last_certified(source).hash].header))[::-1]
-        # The victim borrows a founder's key without its votes, so TERM-58 would keep it passive.
-        passive = replace(source.config, active=False, trusted=None, keep_blocks=0, seeks_unknown_votes=False)
-        liar, honest = (replace(passive, signer=world.signatures.signer(bytes((name,)) * 32)) for name in (1, 2))
+        # The victim has a founder's key but not its stored votes. With `seeks_unknown_votes` it would stop signing when
+        # it met one of those votes (TERM-58).
+        passive_config = replace(source.config, active=False, trusted=None, keep_blocks=0, seeks_unknown_votes=False)
+        liar_config, server_config = (
+            replace(passive_config, signer=world.signatures.signer(bytes((seed_byte,)) * 32)) for seed_byte in (1, 2)
+        )
         signers = {signer.public_key: signer for signer in make_signers(self._subject.config)}
         terms = cast(Terms, source.view.terms()).all
         founders = [signers[node_id] for node_id in terms[0].record.validators]
         decides_alone = any(_has_majority(founders[0].public_key, term.record) for term in terms)
         epoch = max(world.epoch + world.kernel.now, branch[-1].header.timestamp * SECOND) + SECOND
         payments = [source.decode(raw) for block in branch for raw in block.transactions][:1]
-        yield from _check_start(honest, source, branch[-1])
+        yield from _check_start(server_config, source, branch[-1])
         # Pairs of (the liar's last kind of proof, the victim's database). A new node is shown the second history. One
         # that has blocks can only be sent a false proof.
-        starts: list[tuple[Answer, MemoryStore | None]] = [("true", MemoryStore()), ("none", self._early)]
-        history = make_history(liar, founders, payments, world.verifier, epoch) if source.chain.first <= 1 else None
-        for last_answer, store in starts:
+        cases: list[tuple[Answer, MemoryStore | None]] = [("true", MemoryStore()), ("none", self._early_store)]
+        history = (
+            make_history(liar_config, founders, payments, world.verifier, epoch) if source.chain.first <= 1 else None
+        )
+        for last_answer, store in cases:
             if store is None:
                 continue
-            final = Node(passive, store).chain.finalized.number
+            final = Node(passive_config, store).chain.finalized.number
             # The victim must lack blocks, and the source must not have pruned them.
             if not source.chain.first - 1 <= final < branch[-1].number:
                 continue
@@ -102,18 +110,20 @@ class Trust(Base):
             true_headers = [block.header for block in branch[: trusted.number + 1]]
             served = History(MemoryStore()) if final or history is None else history
             signer = _CountingSigner(founders[0])
-            config = replace(passive, signer=signer, active=True, trusted=TrustedBlock(trusted.number, trusted.hash))
+            config = replace(
+                passive_config, signer=signer, active=True, trusted=TrustedBlock(trusted.number, trusted.hash)
+            )
             victim = signer.node = Node(config, store)
             attacker = SecondHistory(
-                Node(liar, served.store), served.frames, true_headers, ["false", "spliced", last_answer]
+                Node(liar_config, served.store), served.frames, true_headers, ["false", "spliced", last_answer]
             )
-            side = _world_of(
-                [victim, attacker, _server(honest, source, final + 1)], epoch + 20 * SECOND, world.verifier
+            attack_world = _make_attack_world(
+                [victim, attacker, _make_server(server_config, source, final + 1)], epoch + 20 * SECOND, world.verifier
             )
             for transaction in payments:
-                side.submit(_VICTIM, transaction)
+                attack_world.submit(_VICTIM, transaction)
             who = f"a node at block {final} that trusts block {trusted.number} and meets a liar first"
-            yield from (f"{who} {problem}" for problem in _catch_up(side, victim, signer, branch))
+            yield from (f"{who} {problem}" for problem in _catch_up(attack_world, victim, signer, branch))
 
 
 def _has_majority(node_id: bytes, record: TermRecord) -> bool:
@@ -121,19 +131,19 @@ def _has_majority(node_id: bytes, record: TermRecord) -> bool:
     return 2 * seats.get(node_id, 0) > sum(seats.values())
 
 
-def _server(config: NodeConfig, source: Node, first: int) -> Node:
-    """Return a copy of `source` that has just the blocks from `first` on, if its states allow that."""
-    server = Node(config, copy_of(source.store, _OWN))
+def _make_server(config: NodeConfig, source: Node, first: int) -> Node:
+    """Return a copy of `source` that has just the blocks from `first` on, as far as pruning allows."""
+    server = Node(config, copy_of(source.store, _PRIVATE_TABLES))
     anchors = {term.base.number for term in cast(Terms, server.view.terms()).all}
     while server.chain.prune(first, anchors):
         pass
     return server
 
 
-def _world_of(nodes: Sequence[HostedNode], epoch: int, verifier: Verifier) -> World:
+def _make_attack_world(nodes: Sequence[HostedNode], epoch: int, verifier: Verifier) -> World:
     """Return a running world of victim, liar and server, in which the server is not linked yet."""
-    world = World(WorldSetup([[1], [0], []], epoch=epoch), lambda index, _: nodes[index], verifier)
-    world.plan(_LINKED_NS, Kind.LINK, _VICTIM, _SERVER, world.connect, (_VICTIM, _SERVER))
+    world = World(WorldSetup(graph=[[1], [0], []], epoch=epoch), lambda index, _: nodes[index], verifier)
+    world.plan(_SERVER_LINKED_AT_NS, Kind.LINK, _VICTIM, _SERVER, world.connect, (_VICTIM, _SERVER))
     world.run_until(1)
     return world
 
@@ -144,24 +154,24 @@ class _CountingSigner:
     node: Node | None = None
 
     def __init__(self, signer: Signer) -> None:
-        self._signer, self.public_key, self.early = signer, signer.public_key, 0
+        self._signer, self.public_key, self.premature_signatures = signer, signer.public_key, 0
 
     def sign(self, digest: bytes) -> bytes:
-        self.early += self.node is None or not _has_trusted(self.node)
+        self.premature_signatures += self.node is None or not _has_trusted_block(self.node)
         return self._signer.sign(digest)
 
     def draw(self, alpha: bytes) -> bytes:
         return self._signer.draw(alpha)
 
 
-def _has_trusted(node: Node) -> bool:
+def _has_trusted_block(node: Node) -> bool:
     return node.config.trusted is None or node.chain.finalized.number >= node.config.trusted.number
 
 
-def _wrong_role(node: Node) -> str:
-    """Describe a node that may vote without its trusted block, or does not though it has it."""
+def _check_role(node: Node) -> str:
+    """Describe a node that is active (may vote) or passive when it should not be; return "" if its role is right."""
     is_active = cast(TermsEngine, node.engine)._setup.active
-    if is_active == (node.config.active and _has_trusted(node) and node.reset_ahead is None):
+    if is_active == (node.config.active and _has_trusted_block(node) and node.reset_ahead is None):
         return ""
     return f"is {'active' if is_active else 'passive'} at block {node.chain.finalized.number}"
 
@@ -169,23 +179,32 @@ def _wrong_role(node: Node) -> str:
 def _check_start(config: NodeConfig, source: Node, final: Block) -> Iterator[str]:
     """Check that a node refuses to start if its database contradicts its trusted block."""
     with suppress(StoreRefused):
-        Node(replace(config, trusted=TrustedBlock(final.number, final.header.parent_hash)), copy_of(source.store, _OWN))
+        Node(
+            replace(config, trusted=TrustedBlock(final.number, final.header.parent_hash)),
+            copy_of(source.store, _PRIVATE_TABLES),
+        )
         yield f"a node starts although its final block {final.number} is not the trusted one"
 
 
-def _catch_up(side: World, victim: Node, signer: _CountingSigner, path: Sequence[Block]) -> Iterator[str]:
-    """Run the separate simulation `side` until the victim has the true blocks `path`; yield its mistakes."""
+def _catch_up(
+    attack_world: World, victim: Node, signer: _CountingSigner, true_branch: Sequence[Block]
+) -> Iterator[str]:
+    """Run the separate simulation until the victim has the true blocks `true_branch`; yield its mistakes."""
     chain = victim.chain
-    while chain.finalized.number < path[-1].number:
-        if side.kernel.now >= _SYNC_NS:
-            yield f"has only reached block {chain.finalized.number} of {path[-1].number} after {_SYNC_NS // SECOND} s"
+    while chain.finalized.number < true_branch[-1].number:
+        if attack_world.kernel.now >= _SYNC_TIMEOUT_NS:
+            progress = f"block {chain.finalized.number} of {true_branch[-1].number}"
+            yield f"has only reached {progress} after {_SYNC_TIMEOUT_NS // SECOND} s"
             return
-        side.run_until(side.kernel.now + _SLICE_NS)
-        if chain.finalized.number < len(path) and chain.finalized.hash != path[chain.finalized.number].hash:
+        attack_world.run_until(attack_world.kernel.now + _CHECK_INTERVAL_NS)
+        if (
+            chain.finalized.number < len(true_branch)
+            and chain.finalized.hash != true_branch[chain.finalized.number].hash
+        ):
             yield f"has finalised the false block {chain.finalized.number}"
-        if signer.early:
+        if signer.premature_signatures:
             yield "has signed before it had that block"
-        if problem := _wrong_role(victim):
+        if problem := _check_role(victim):
             yield problem
-    if victim.penalties.score(side.hosts[_SERVER].node_id):
+    if victim.penalties.score(attack_world.hosts[_SERVER].node_id):
         yield "has penalised the honest peer"

@@ -52,7 +52,7 @@ _CLASSES: tuple[Any, ...] = (
 )
 FAULTS: Mapping[str, type[Fault]] = {cls.kind: cls for cls in _CLASSES}
 # Fields that may be below zero.
-_SIGNED = frozenset({"skew", "drift_ppm"})
+_SIGNED_FIELDS = frozenset({"skew", "drift_ppm"})
 
 
 def fault_to_json(fault: Fault) -> dict[str, Any]:
@@ -83,7 +83,7 @@ def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -
             continue
         if key not in field_by_name:
             raise ConfigError(f"{path}.{key}: unknown; {accepted_are(str(key), field_by_name)}")
-        arguments[key] = _read(value, hints[key], f"{path}.{key}", signed=key in _SIGNED)
+        arguments[key] = _parse_value(value, hints[key], f"{path}.{key}", signed=key in _SIGNED_FIELDS)
     for name, field in field_by_name.items():
         if name not in arguments and field.default is MISSING:
             raise ConfigError(f"{path}.{name}: missing")
@@ -93,13 +93,13 @@ def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -
     return fault
 
 
-def _read(value: Any, hint: Any, path: str, *, signed: bool = False) -> Any:
+def _parse_value(value: Any, hint: Any, path: str, *, signed: bool = False) -> Any:
     """Convert a JSON value to the type `hint`, or raise ConfigError. Only a `signed` integer may be negative."""
     if get_origin(hint) is tuple:
         if not isinstance(value, list | tuple):
             raise ConfigError(f"{path}: {value!r}; accepted is a list")
         item_type = get_args(hint)[0]
-        return tuple(_read(item, item_type, f"{path}[{index}]") for index, item in enumerate(value))
+        return tuple(_parse_value(item, item_type, f"{path}[{index}]") for index, item in enumerate(value))
     if get_origin(hint) is Literal:
         if value not in get_args(hint):
             raise ConfigError(f"{path}: {value!r}; accepted are {', '.join(get_args(hint))}")

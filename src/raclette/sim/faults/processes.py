@@ -57,8 +57,9 @@ class Crash:
 class Join:
     """Stop of `node`, for which `raclette join` is run after `lasting`; at time 0 it is a new node with an empty disk.
 
-    With `snapshot` it takes that of the node with most final blocks, if it can; otherwise it fetches every block. With
-    `trust` it is given one of that node's final blocks as its trusted block. It keeps its voting record.
+    With `snapshot` it downloads a snapshot from the node with the most final blocks, if it can; otherwise it fetches
+    every block. With `trust` it is given one of that node's final blocks as its trusted block. It keeps its voting
+    record.
     """
 
     kind: ClassVar[str] = "join"
@@ -110,8 +111,8 @@ class Restore:
         host, store = world.hosts[self.node], MemoryStore(crash_model=True)
         if not self.wipe:
             rows = ((table, *row) for table in Table for row in world.hosts[self.source].store.scan(table))
-            # Rows are (table, key, value); `belongs` selects those that a backup contains.
-            store.write(Batch(*(row for row in rows if belongs(*row[:2]))))
+            # `belongs` selects the rows that a backup contains.
+            store.write(Batch(*((table, key, value) for table, key, value in rows if belongs(table, key))))
         mark_lost(store, self.random)
         store.sync()
         with host.changing_machine():

@@ -25,7 +25,7 @@ class NamedLies(Liar):
         super().__init__(node)
         self.told: dict[str, int] = {}
         self._random = context.random
-        self._percent = context.parameters["lie_percent"]
+        self._lie_percent = context.parameters["lie_percent"]
         # All nodes with this behaviour deceive the same half.
         self._deceived = context.shared.setdefault("deceived", context.draw_deceived())
         self._peers = context.peers
@@ -34,7 +34,7 @@ class NamedLies(Liar):
         self._lies = {name: kinds for name, kinds in adapter.lies.items() if name not in sealing}
         self._retorts = [name for name in adapter.retorts if name not in sealing]
 
-        def begin(bare: BareEngine) -> None:
+        def attach_adversary(bare: BareEngine) -> None:
             """Attach a new adversary to a new engine. `bare.number` counts the validator changes before that engine."""
             if bare.number:
                 self._deceived = context.shared.setdefault(
@@ -43,25 +43,25 @@ class NamedLies(Liar):
             self._adversary = adapter.make_adversary(bare_replica(bare, context), context.random)
             # Lie only if this node votes. A custom protocol's adversary may lack the attribute `has_vote`.
             if getattr(self._adversary, "has_vote", node.config.active):
-                bare.wrap(self._change)
+                bare.wrap(self._alter_engine_effects)
 
-        follow_engines(node, begin)
+        follow_engines(node, attach_adversary)
 
-    def _change(self, event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+    def _alter_engine_effects(self, event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
         """Return the engine's effects for an event, with lies and retorts."""
         out: list[Effect] = []
         for effect in effects:
             out += self._lie(effect) if isinstance(effect, Broadcast | Publish | Send) else (effect,)
         if isinstance(event, Received | Gathered):  # `Gathered` delivers several votes at once
             for message in (event.message,) if isinstance(event, Received) else event.votes:
-                out += self._answer(message)
+                out += self._retort_to(message)
         return tuple(out)
 
     def _lie(self, effect: Broadcast | Publish | Send) -> list[Effect]:
         """Return the effects that replace `effect`: itself, or one `Send` for each receiver and message."""
         original = effect.message
         names = [name for name, kinds in self._lies.items() if original.kind in kinds]
-        if not names or not self._random.chance(self._percent, 100):
+        if not names or not self._random.chance(self._lie_percent, 100):
             return [effect]
         name = self._random.choice(names)
         self.told[name] = self.told.get(name, 0) + 1
@@ -69,10 +69,10 @@ class NamedLies(Liar):
         peers = [effect.peer] if isinstance(effect, Send) else self._peers
         return [Send(peer, message) for peer in peers for message in (lies if peer in self._deceived else (original,))]
 
-    def _answer(self, message: Message) -> list[Effect]:
+    def _retort_to(self, message: Message) -> list[Effect]:
         """Let the adversary note a received message, and return its answers to the deceived nodes."""
         self._adversary.overhear(message)
-        if not self._retorts or not self._random.chance(self._percent, 100):
+        if not self._retorts or not self._random.chance(self._lie_percent, 100):
             return []
         name = self._random.choice(self._retorts)
         answers = self._adversary.retorts(name, message)

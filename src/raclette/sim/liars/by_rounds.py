@@ -1,6 +1,6 @@
 """Base class of liars that decide once per round whether to lie, and keep to it when messages are repeated.
 
-A *liar* is a simulated Byzantine node; `twist` alters the effects of the honest node inside it. A *round* is a kind of
+A *liar* is a simulated Byzantine node, which alters the effects of the honest node inside it. A *round* is a kind of
 message with its view and height (`Position`). `Frames` decodes (`open`) and encodes (`wrap`) consensus messages, and
 holds the protocol's `adversary`, which forges them.
 """
@@ -30,7 +30,7 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
         self.frames = make_frames(context)
         super().__init__(self.frames.node)
         self._random: Random = context.random
-        self._rounds: dict[tuple[int, Position], Decision] = {}
+        self._decisions: dict[tuple[int, Position], Decision] = {}
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         self.frames.hear(event)  # the adversary collects received messages for its forgeries
@@ -53,9 +53,9 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
         """Return the decision for the message's round, drawing it on first use."""
         # Each validator set has a new engine with its own rounds, so the key includes the number of the set.
         round_key = self.frames.bare.number, self.frames.adversary.position_of(message)
-        if round_key not in self._rounds:
-            keep(self._rounds, round_key, draw(), _ROUNDS_MAX)  # evicts the oldest entry if full
-        return self._rounds[round_key]
+        if round_key not in self._decisions:
+            keep(self._decisions, round_key, draw(), _ROUNDS_MAX)  # evicts the oldest entry if full
+        return self._decisions[round_key]
 
     def split(self, effect: Transmit, deceived: Collection[bytes], lie: Message) -> list[HostEffect]:
         """Send `lie` to the `deceived` peers and the true message to the others."""

@@ -1,8 +1,8 @@
 """The Byzantine node ("liar") `cheap-requests`: sends small requests whose answers cost disk reads and bandwidth.
 
-Each names blocks that exist, so that none is refused as false: all headers from genesis on, the bodies of several
-blocks, or all transactions of one. An honest node limits what it sends to one peer (`node.peers.answer_rate_limit`).
-The base class calls `next_message` in periodic bursts, and its `say` addresses a frame to all peers.
+It asks for the headers from genesis on, the bodies of several blocks, or all transactions of one block. The blocks
+exist, so no request is refused as false. An honest node must limit what it sends to one peer
+(`node.peers.answer_rate_limit`). The base class calls `next_message` in periodic bursts.
 """
 
 from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEvent, Transmit
@@ -33,9 +33,9 @@ class CheapRequests(BorderAdversary):
     """Liar that follows the chain, requests it from every peer repeatedly, and drops the answers."""
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        return () if isinstance(event, Delivered) and self._is_mine(event) else super().handle(event)
+        return () if isinstance(event, Delivered) and self._answers_flood_request(event) else super().handle(event)
 
-    def _is_mine(self, event: Delivered) -> bool:
+    def _answers_flood_request(self, event: Delivered) -> bool:
         """Return whether this answers the liar's request; the inner node would ban the peer for it."""
         content = event.parcel.content
         if isinstance(content, Headers | Bodies):
@@ -48,8 +48,8 @@ class CheapRequests(BorderAdversary):
         height = self.height()
         choice = self.random.below(3) if height else 0
         if choice == 0:
-            ask = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
-            return self.say(Lane.BLOCKS, encode_get_headers(ask), "get-headers")
+            request = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
+            return self.say(Lane.BLOCKS, encode_get_headers(request), "get-headers")
         if choice == 1:
             first = self.random.between(1, max(1, height - BODIES_PER_REQUEST_MAX + 1))
             bodies = GetBodies(REQUEST, self.block_hashes(first, BODIES_PER_REQUEST_MAX))

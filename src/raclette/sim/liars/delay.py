@@ -5,7 +5,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.contract import LiarKind, Parameter
 from raclette.sim.liars.liar import Liar
 
-_PREFIX = "liar/delay/"
+_TIMER_PREFIX = "liar/delay/"
 
 
 class Delay(Liar):
@@ -14,21 +14,21 @@ class Delay(Liar):
     def __init__(self, inner: HostedNode, delay: int) -> None:
         super().__init__(inner)
         self.delay = delay
-        self._late: dict[str, tuple[HostEffect, ...]] = {}  # the held frames, by the timer that releases them
-        self._count = 0
+        self._held_frames: dict[str, tuple[HostEffect, ...]] = {}  # by the timer that releases them
+        self._timer_count = 0
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        if isinstance(event, Fired) and event.name.startswith(_PREFIX):
-            return self._late.pop(event.name)
+        if isinstance(event, Fired) and event.name.startswith(_TIMER_PREFIX):
+            return self._held_frames.pop(event.name)
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         frames = tuple(effect for effect in effects if isinstance(effect, Transmit))
         if not frames:
             return effects
-        self._count += 1
-        name = f"{_PREFIX}{self._count}"
-        self._late[name] = frames
+        self._timer_count += 1
+        name = f"{_TIMER_PREFIX}{self._timer_count}"
+        self._held_frames[name] = frames
         others = tuple(effect for effect in effects if not isinstance(effect, Transmit))
         return (*others, SetTimer(name, self.delay))
 

@@ -23,8 +23,7 @@ class Equivocate(LiarByRounds[tuple[bool, bool]]):
 
     def __init__(self, context: LiarContext) -> None:
         super().__init__(context)
-        # The percentages for those two decisions.
-        self._lie, self._open = context.parameters["lie_percent"], context.parameters["open_percent"]
+        self._lie_percent, self._open_percent = context.parameters["lie_percent"], context.parameters["open_percent"]
         # `shared` is common to the accomplices, the nodes with the same behaviour and parameters.
         if "right" not in context.shared:
             context.shared.update(right=frozenset(context.draw_deceived()), rivals={})
@@ -42,7 +41,9 @@ class Equivocate(LiarByRounds[tuple[bool, bool]]):
 
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         random = self._random
-        lies, openly = self.decision(message, lambda: (random.chance(self._lie, 100), random.chance(self._open, 100)))
+        lies, openly = self.decision(
+            message, lambda: (random.chance(self._lie_percent, 100), random.chance(self._open_percent, 100))
+        )
         # The protocol's adversary signs the rival, or returns None if it has none for this message.
         rival = self.frames.adversary.rival(message, self._rivals) if lies else None
         if rival is None:

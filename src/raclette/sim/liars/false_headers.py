@@ -39,12 +39,12 @@ class FalseHeaders(Liar):
         self._replica = bare_replica(self.node, context)  # the adversary's view of the node
         self._adversary = NakamotoAdversary(self._replica, context.random)
         # The transactions of each false candidate, by its prehash (the header's hash without the proof of work).
-        self._candidates: dict[bytes, tuple[bytes, ...]] = {}
+        self._false_candidates: dict[bytes, tuple[bytes, ...]] = {}
         self._wanted: Seal | None = None  # the honest node's latest request to mine
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, NonceFound):
-            transactions = self._candidates.pop(event.header.prehash, None)
+            transactions = self._false_candidates.pop(event.header.prehash, None)
             if transactions is not None:
                 return self._publish(event.now, Block(event.header, transactions))
         return super().handle(event)
@@ -59,7 +59,7 @@ class FalseHeaders(Liar):
             return effect
         self._replica.clock = now
         header = self._adversary.false_header(self._random.choice(LIES), effect.header, self._random.choice(SCALES))
-        keep(self._candidates, header.prehash, honest.transactions, CANDIDATES_MAX)
+        keep(self._false_candidates, header.prehash, honest.transactions, CANDIDATES_MAX)
         return Seal(header, target_of(header.difficulty))
 
     def _publish(self, now: int, block: Block) -> tuple[HostEffect, ...]:

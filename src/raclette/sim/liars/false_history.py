@@ -20,7 +20,7 @@ NAME = "false-history"
 # The transactions root of every invented header. No body has it.
 INVENTED = sha256(b"invented")
 # Blocks that an inventing liar claims beyond its head.
-BOAST_BLOCKS = 1_000_000
+CLAIMED_EXTRA_BLOCKS = 1_000_000
 # Most invented branches that it can continue.
 RUNS_MAX = 64
 
@@ -28,72 +28,78 @@ Items = list[tuple[Header, bytes]]  # (header, its certificate or b"")
 
 
 class FalseHistory(Liar):
-    """Liar that keeps every `every`-th certificate, and invents headers in `percent` % of its answers."""
+    """Liar that sends one certificate per `every` blocks, and invents headers in `percent` % of its answers."""
 
     def __init__(self, context: LiarContext) -> None:
         self.node = whole_node(context)
         super().__init__(self.node)
         self._random = context.random
-        self._every, self._percent = context.parameters["every"], context.parameters["percent"]
-        self._tips: dict[bytes, Header] = {}  # the last header of each invented branch, by hash
+        self._certificate_interval, self._percent = context.parameters["every"], context.parameters["percent"]
+        self._invented_tips: dict[bytes, Header] = {}  # the last header of each invented branch, by hash
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        ask = event.parcel.content if isinstance(event, Delivered) else None
+        request = event.parcel.content if isinstance(event, Delivered) else None
         # Only requests for the best chain get false answers, not those for a `target` block.
-        if not isinstance(event, Delivered) or not isinstance(ask, GetHeaders) or ask.target or not ask.locator:
+        if (
+            not isinstance(event, Delivered)
+            or not isinstance(request, GetHeaders)
+            or request.target
+            or not request.locator
+        ):
             return super().handle(event)
-        answer = Headers(ask.request, tuple(self._answer(ask)))
+        answer = Headers(request.request, tuple(self._answer(request)))
         return (Transmit((event.peer,), Lane.BLOCKS, wire.encode_headers(answer), "headers"),)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        return tuple(self._boasted(effect) for effect in effects) if self._percent else effects
+        return tuple(self._inflate_status(effect) for effect in effects) if self._percent else effects
 
-    def _boasted(self, effect: HostEffect) -> HostEffect:
+    def _inflate_status(self, effect: HostEffect) -> HostEffect:
         """Make an outgoing status claim a far higher head, so that peers sync from this node."""
         if not isinstance(effect, Transmit) or effect.kind != "status":
             return effect
         frame = wire.parse(effect.frame)
         frame.status.head_hash = INVENTED
-        frame.status.height += BOAST_BLOCKS
+        frame.status.height += CLAIMED_EXTRA_BLOCKS
         return effect._replace(frame=frame.SerializeToString())
 
-    def _answer(self, ask: GetHeaders) -> Items:
+    def _answer(self, request: GetHeaders) -> Items:
         chain = self.node.chain
-        if ask.locator[0] in self._tips:  # the requester's newest header is an invented one
-            return self._invented(self._tips[ask.locator[0]], ask.count)
-        honest = serve_headers(chain, ask, first=chain.first).items
-        items = [(header, certificate if self._keeps(header) else b"") for header, certificate in honest]
+        if request.locator[0] in self._invented_tips:  # the requester's newest header is an invented one
+            return self._invent_headers(self._invented_tips[request.locator[0]], request.count)
+        honest = serve_headers(chain, request, first=chain.first).items
+        items = [(header, certificate if self._includes_certificate(header) else b"") for header, certificate in honest]
         if not self._random.chance(self._percent, 100):
             return items
         if not items:
-            return self._invented(chain.head, ask.count)
+            return self._invent_headers(chain.head, request.count)
         index = self._random.below(max(1, len(items) - 1))
         before, (header, _), after = items[:index], items[index], honest[index + 1 :]
         match self._random.below(3):
             case 0:  # Replace one header, so that the certified headers after it do not link to it.
                 return [*before, (replace(header, transactions_root=INVENTED), b""), *after]
             case 1:  # Append a child that has its parent's number, and so seems covered by the parent's certificate.
-                return [*before, honest[index], (replace(self._invented(header, 1)[0][0], number=header.number), b"")]
+                child, _ = self._invent_headers(header, count=1)[0]
+                return [*before, honest[index], (replace(child, number=header.number), b"")]
             case _:  # Fill the answer with an invented branch.
-                return [*before, honest[index], *self._invented(header, ask.count - index - 1)]
+                return [*before, honest[index], *self._invent_headers(header, request.count - index - 1)]
 
-    def _keeps(self, header: Header) -> bool:
+    def _includes_certificate(self, header: Header) -> bool:
         """Return whether the answer includes this header's certificate."""
         if header.nonce != ZERO_NONCE:  # without mining, a nonce marks the block at which the validators change
             return self._random.chance(3, 4)
-        return header.number % self._every == 0 or header.hash == self.node.chain.head.hash
+        return header.number % self._certificate_interval == 0 or header.hash == self.node.chain.head.hash
 
-    def _invented(self, parent: Header, count: int) -> Items:
+    def _invent_headers(self, parent: Header, count: int) -> Items:
         """Return `count` invented headers above `parent`, and remember the last for the next request."""
         items: Items = []
         for number in range(parent.number + 1, parent.number + 1 + count):
-            model = self.node.chain.canonical(number) or parent
+            template = self.node.chain.canonical(number) or parent
             parent = replace(
-                model, parent_hash=parent.hash, number=number, transactions_root=INVENTED, nonce=ZERO_NONCE
+                template, parent_hash=parent.hash, number=number, transactions_root=INVENTED, nonce=ZERO_NONCE
             )
             items.append((parent, b""))
         if items:
-            keep(self._tips, parent.hash, parent, RUNS_MAX)
+            keep(self._invented_tips, parent.hash, parent, RUNS_MAX)
         return items
 
 

@@ -1,8 +1,8 @@
 """The liar `forge`: sends false, stale and stolen certificates, votes in other nodes' names and unjustified new views.
 
-It also repeats other nodes' messages with a signature bit flipped, and selects the proofs in its own: a VIEW-CHANGE
-that hides a prepared block, a NEW-VIEW from the least informative VIEW-CHANGEs. Frames that gates reject are sent
-rarely and to one peer at a time, because the first one ends the connection.
+It also repeats other nodes' messages with a signature bit flipped, and puts weak proofs into its own messages: a
+VIEW-CHANGE hides a prepared block, and a NEW-VIEW is built from the least informative VIEW-CHANGEs. Frames that gates
+reject are sent rarely and to one peer at a time, because the first one ends the connection.
 
 A *liar* is a simulated Byzantine node. A *gate* is the stage of a node that checks the format and signatures of frames.
 `Frames` decodes (`open`) and encodes (`wrap`) messages, and holds the protocol's `adversary`, which forges them.
@@ -32,18 +32,18 @@ class Forge(Busy):
         self._peers = context.peers
         self._refused_percent = context.parameters["refused_percent"]
         # Signed messages received from other nodes, oldest first.
-        self._heard: deque[ConsensusMessage] = deque(maxlen=NODE_REMEMBERED_MAX)
+        self._received: deque[ConsensusMessage] = deque(maxlen=NODE_REMEMBERED_MAX)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         received = self.frames.hear(event)
         if received is not None and received.message.claims():  # `claims` are its signatures
-            self._heard.append(received)
+            self._received.append(received)
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        return tuple(self._weakened(effect) if isinstance(effect, Transmit) else effect for effect in effects)
+        return tuple(self._weaken_proof(effect) if isinstance(effect, Transmit) else effect for effect in effects)
 
-    def _weakened(self, effect: Transmit) -> Transmit:
+    def _weaken_proof(self, effect: Transmit) -> Transmit:
         """Replace an outgoing message by a valid variant with older or fewer certificates, if there is one."""
         message = self.frames.open(effect.frame)
         variant = None if message is None else self.frames.adversary.with_other_proof(message)
@@ -53,8 +53,8 @@ class Forge(Busy):
         """Send one forgery; the base class calls this periodically."""
         random = self._random
         refused = random.chance(self._refused_percent, 100)
-        if refused and self._heard and random.chance(1, 4):
-            forged = self._with_false_signature(random.choice(self._heard))
+        if refused and self._received and random.chance(1, 4):
+            forged = self._with_false_signature(random.choice(self._received))
         else:
             forged = self.frames.forge(refused=refused)
         if forged is None:
@@ -64,11 +64,15 @@ class Forge(Busy):
         to_one_peer = refused or random.chance(1, 3)
         return (effect._replace(peers=(random.choice(self._peers),) if to_one_peer else tuple(self._peers)),)
 
-    def _with_false_signature(self, said: ConsensusMessage) -> tuple[str, Transmit] | None:
+    def _with_false_signature(self, received: ConsensusMessage) -> tuple[str, Transmit] | None:
         """Flip one signature bit of a received message; return the forgery's name and its frame without receivers."""
-        frame = encode_engine(self.frames.node.engine.encode(said.message), said.short_ids, public=said.public)
-        forged = with_false_signature(frame, said.message.claims(), self._random)
-        return None if forged is None else ("false-signature", Transmit((), Lane.CONSENSUS, forged, said.message.kind))
+        frame = encode_engine(
+            self.frames.node.engine.encode(received.message), received.short_ids, public=received.public
+        )
+        forged = with_false_signature(frame, received.message.claims(), self._random)
+        return (
+            None if forged is None else ("false-signature", Transmit((), Lane.CONSENSUS, forged, received.message.kind))
+        )
 
 
 KIND = LiarKind(

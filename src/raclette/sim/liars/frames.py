@@ -89,6 +89,7 @@ class Frames:
         try:
             parsed = parse(frame)
             name = parsed.WhichOneof("content")
+            # "engine" is the frame's field for a consensus message that is sent directly.
             if name != "engine" and not (name == "public_message" and self.adversary.GOSSIPED):
                 return None
             message = self.bare.opened(self.node.engine.decode(getattr(parsed, name).payload))

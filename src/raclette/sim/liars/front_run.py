@@ -3,7 +3,8 @@
 It buys a token, includes the trades that raise its price, sells it again, and leaves out opposite trades. It finds the
 amount by trial, and builds an honest block if none pays. All its blocks are valid.
 
-This simulated Byzantine node needs the sample market of the EVM ledger, whose exchange swaps two `TOKENS`.
+This simulated Byzantine node needs the sample market of the EVM ledger, whose exchange swaps two `TOKENS`. The checker
+`fair-order` reports its profit.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,7 +31,7 @@ NAME = "front-run"
 LOOK_MAX = 100
 # The number of amounts that it tries: a trader's initial `HOLDING` of a token, half of that, and so on.
 HALVINGS = 5
-_GAS = 200_000
+_SWAP_GAS = 200_000
 
 
 class GreedyLedger(Evm):
@@ -50,14 +51,14 @@ class GreedyLedger(Evm):
     ) -> Execution:
         if strict:  # an existing block is validated; otherwise a new one is built
             return super().execute(context, transactions, state, strict=True)
-        waiting = list(islice(transactions, LOOK_MAX))
-        best, best_gain = waiting, 0
+        pending = list(islice(transactions, LOOK_MAX))
+        best, best_gain = pending, 0
         for token in TOKENS:
-            victims = let_through(waiting, token)
+            victims = select_victims(pending, token)
             for halving in range(HALVINGS if victims else 0):
                 amount = HOLDING >> halving
                 sandwich = self._sandwich(context, victims, state, token, amount)
-                gain = self._received(context, sandwich, state) - amount
+                gain = self._trial_proceeds(context, sandwich, state) - amount
                 if gain > best_gain:
                     best, best_gain = sandwich, gain
         return super().execute(context, best, state, strict=False)
@@ -67,12 +68,12 @@ class GreedyLedger(Evm):
     ) -> list[Transaction]:
         """Return a swap of `amount` of `token`, then the victims' transactions, then the swap back."""
         nonce = read_account(state, self._key.address).nonce
-        first = self._swap(context, nonce, token, amount)
-        bought = self._received(context, [first], state)
+        first = self._sign_swap(context, nonce, token, amount)
+        bought = self._trial_proceeds(context, [first], state)
         other = TOKENS[1 - TOKENS.index(token)]
-        return [first, *victims, self._swap(context, nonce + 1, other, bought)]
+        return [first, *victims, self._sign_swap(context, nonce + 1, other, bought)]
 
-    def _swap(self, context: BlockContext, nonce: int, token: bytes, amount: int) -> Transaction:
+    def _sign_swap(self, context: BlockContext, nonce: int, token: bytes, amount: int) -> Transaction:
         data = contract_called("Exchange").interface.call("swap", token, amount, 0)  # 0: no minimum for the proceeds
         raw = sign_transaction(
             self._key,
@@ -80,13 +81,13 @@ class GreedyLedger(Evm):
             nonce=nonce,
             to=EXCHANGE,
             data=data,
-            gas=_GAS,
+            gas=_SWAP_GAS,
             max_fee=context.base_fee,
         )
         self._signed.add(raw)
         return self.decode(raw)
 
-    def _received(self, context: BlockContext, transactions: Sequence[Transaction], state: StateWriter) -> int:
+    def _trial_proceeds(self, context: BlockContext, transactions: Sequence[Transaction], state: StateWriter) -> int:
         """Return the proceeds of the last transaction, or 0 if it fails, without changing the state."""
         checkpoint = state.checkpoint()
         execution = super().execute(context, transactions, state, strict=False)
@@ -96,17 +97,17 @@ class GreedyLedger(Evm):
         return amount_received(last.logs) if last is not None else 0
 
 
-def let_through(waiting: Sequence[Transaction], token: bytes) -> list[Transaction]:
+def select_victims(pending: Sequence[Transaction], token: bytes) -> list[Transaction]:
     """Drop trades that pay with another token, and their senders' later transactions; empty if no trade is left."""
-    passed, blocked_senders, trades = [], set(), 0
-    for transaction in waiting:
-        offered_token = token_offered(transaction.detail)  # None if it is no trade
+    selected, blocked_senders, trades = [], set(), 0
+    for transaction in pending:
+        offered_token = token_offered(transaction.detail)  # None if it is not a trade
         if transaction.sender in blocked_senders or offered_token not in (None, token):
             blocked_senders.add(transaction.sender)
             continue
-        passed.append(transaction)
+        selected.append(transaction)
         trades += offered_token == token
-    return passed if trades else []
+    return selected if trades else []
 
 
 def _make(context: LiarContext) -> HostedNode:

@@ -1,4 +1,7 @@
-"""The Byzantine node `lawless`: proposes blocks with forbidden transactions, or slightly above the size limits."""
+"""The Byzantine node `lawless`: proposes blocks with forbidden transactions, or slightly above the size limits.
+
+The checkers `permissions` and `block-limits` report an honest node that adopts such a block.
+"""
 
 from dataclasses import replace
 from typing import Any

@@ -18,11 +18,11 @@ from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_no
 # Mining time for one branch: far shorter than the block interval.
 SLICE_NS = 200 * MILLISECOND
 # Branches this many blocks below the head are dropped.
-DEEP = 3
-_SLICE = "nakamoto/slice"  # the timer that ends a turn
+ABANDON_DEPTH = 3
+_SLICE_TIMER = "nakamoto/slice"  # the timer that ends a turn
 
 
-class Everywhere(SideMiner):
+class AllBranchesMiner(SideMiner):
     """Wrapper of a mining engine that alternates between the tips near the head."""
 
     def __init__(self, engine: Engine, setup: EngineSetup) -> None:
@@ -32,10 +32,10 @@ class Everywhere(SideMiner):
         self._turn = 0
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        slice_ends = isinstance(event, TimerFired) and event.name == _SLICE
+        slice_ends = isinstance(event, TimerFired) and event.name == _SLICE_TIMER
         self._turn += slice_ends
         effects = super().handle(event)
-        return (*effects, SetTimer(_SLICE, SLICE_NS)) if slice_ends or isinstance(event, Started) else effects
+        return (*effects, SetTimer(_SLICE_TIMER, SLICE_NS)) if slice_ends or isinstance(event, Started) else effects
 
     def tip(self) -> bytes:
         """Return the hash of the block to mine on."""
@@ -49,17 +49,16 @@ class Everywhere(SideMiner):
             return
         self._tips.pop(header.parent_hash, None)
         self._tips[header.hash] = header.number
-        lowest = head.number - DEEP
+        lowest = head.number - ABANDON_DEPTH
         self._tips = {tip: number for tip, number in self._tips.items() if number > lowest}
 
 
 def _make(context: LiarContext) -> HostedNode:
     node = whole_node(context)
     setup = setup_of(node)
-    node.engine = Everywhere(engine_of(node, setup), setup)
+    node.engine = AllBranchesMiner(engine_of(node, setup), setup)
     return Liar(node)
 
 
-# Proof-of-work protocols.
 KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, suits=is_backbone)
 """Nodes with this behaviour act independently; they form no pool."""

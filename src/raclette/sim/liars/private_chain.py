@@ -3,8 +3,7 @@
 Each attempt signs two transactions with one nonce: the *payment*, and the *return* to the pool's own account. The
 return waits in the members' mempools until a secret block contains it; then the payment is broadcast. The branch is
 published when it is longer and honest miners have made `confirmations` blocks, and abandoned when it is `give_up`
-blocks behind. `shared` holds the signed transactions (`SIGNED`, for audits), those of the attempts whose payment is out
-(`SPENT`), the returns (`SECRET`) and the current `PURCHASE`.
+blocks behind.
 """
 
 from collections.abc import Mapping
@@ -27,14 +26,14 @@ NAME = "private-chain"
 PRICE = ETHER // 1000
 # A pool pays from its *purse*: the sample account whose number is this offset plus the pool's lowest node number. The
 # offset avoids the accounts of the simulated clients.
-PURSES_FROM = 1 << 20
+PURSE_OFFSET = 1 << 20
 # The sample account that is paid.
 MERCHANT = 0
 # Keys of `LiarContext.shared`, the state that the pool's members have in common.
-SIGNED = "signed"
-SPENT = "spent"
-SECRET = "secret"
-PURCHASE = "purchase"
+SIGNED = "signed"  # every raw transaction that the pool has signed, so that the checkers know its origin
+SPENT = "spent"  # both transactions of each attempt whose payment has been broadcast
+SECRET = "secret"  # the raw returns, which must not be gossiped
+PURCHASE = "purchase"  # the current attempt
 
 
 class Purchase(NamedTuple):
@@ -52,12 +51,12 @@ class DoubleSpender(Pooled):
     def __init__(self, member: Pooled, context: LiarContext) -> None:
         super().__init__(member.node, member.pool)
         self._shared = context.shared
-        self._key = sample_key(PURSES_FROM + min(context.accomplices, default=context.index))
+        self._key = sample_key(PURSE_OFFSET + min(context.accomplices, default=context.index))
         self._shared.setdefault(SIGNED, set())
         self._shared.setdefault(SPENT, [])
         self._shared.setdefault(SECRET, set())
         try:
-            self._sign(0, self._key.address)  # only tests whether the ledger accepts transfers
+            self._sign(nonce=0, to=self._key.address)  # only tests whether the ledger accepts transfers
         except Refused:
             problem = f"{NAME!r} pays by transfers, which the ledger {self.node.config.genesis.ledger} refuses"
             raise ConfigError(
@@ -65,24 +64,24 @@ class DoubleSpender(Pooled):
             ) from None
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        return (*super().handle(event), *self._spend())
+        return (*super().handle(event), *self._advance_attempt())
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         """Remove the returns from the mempool's gossip, so that they leave the pool only in its blocks."""
-        kept: list[HostEffect] = []
+        outgoing: list[HostEffect] = []
         for effect in effects:
             if not (isinstance(effect, Transmit) and effect.kind == "transactions"):
-                kept.append(effect)
+                outgoing.append(effect)
             elif raws := [raw for raw in parse(effect.frame).transactions.raw if raw not in self._shared[SECRET]]:
-                kept.append(effect._replace(frame=encode_transactions(raws)))
-        return tuple(kept)
+                outgoing.append(effect._replace(frame=encode_transactions(raws)))
+        return tuple(outgoing)
 
-    def _spend(self) -> list[HostEffect]:
+    def _advance_attempt(self) -> list[HostEffect]:
         """Keep the return in the mempool until the attempt starts; broadcast the payment once a secret block has it."""
-        node, purchase = self.node, self._purchase()
+        node, purchase = self.node, self._current_purchase()
         strategy = self.pool.strategy
         if not (isinstance(strategy, PrivateChain) and strategy.paying):  # no attempt is under way
-            self._keep(purchase.back)
+            self._add_to_mempool(purchase.back)
             return []
         if purchase.paid or not any(purchase.back.raw in block.transactions for block in self.pool.hidden):
             return []
@@ -92,16 +91,16 @@ class DoubleSpender(Pooled):
             Transmit(node.links.all(), Lane.TRANSACTIONS, encode_transactions([purchase.payment.raw]), "transactions")
         ]
 
-    def _purchase(self) -> Purchase:
+    def _current_purchase(self) -> Purchase:
         """Return the current attempt, or a new one if a public block has either of its transactions."""
         purchase: Purchase | None = self._shared.get(PURCHASE)
         if purchase is None:
-            purchase = self._begin(0)
+            purchase = self._begin_purchase(0)
         elif any(self.node.chain.locate(one.hash) is not None for one in (purchase.payment, purchase.back)):
-            purchase = self._begin(purchase.number + 1)
+            purchase = self._begin_purchase(purchase.number + 1)
         return purchase
 
-    def _begin(self, number: int) -> Purchase:
+    def _begin_purchase(self, number: int) -> Purchase:
         payment, back = (self._sign(number, to) for to in (sample_key(MERCHANT).address, self._key.address))
         self._shared[PURCHASE] = Purchase(number, payment, back)
         self._shared[SIGNED] |= {payment.raw, back.raw}
@@ -112,7 +111,7 @@ class DoubleSpender(Pooled):
         chain_id = self.node.chain.chain_id
         return self.node.decode(sign_transfer(self._key, chain_id=chain_id, nonce=nonce, to=to, value=PRICE))
 
-    def _keep(self, back: Transaction) -> None:
+    def _add_to_mempool(self, back: Transaction) -> None:
         """Add the return to the mempool."""
         node = self.node
         if back.hash not in node.mempool:
@@ -126,7 +125,7 @@ def purses(liars: Mapping[int, LiarSpec]) -> dict[str, Any]:
     """Return the genesis balances (`alloc`) of the pools among `liars`, the Byzantine nodes by number."""
     # In descending order, each pool ends up with its lowest node number.
     pools = {liars[index]: index for index in sorted(liars, reverse=True) if liars[index].name == NAME}
-    keys = [sample_key(PURSES_FROM + first) for first in sorted(pools.values())]
+    keys = [sample_key(PURSE_OFFSET + first) for first in sorted(pools.values())]
     return {checksum_address(key.address): {"balance": str(SAMPLE_BALANCE)} for key in keys}
 
 

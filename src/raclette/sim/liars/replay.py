@@ -1,8 +1,7 @@
 """The Byzantine node ("liar") `replay`: resends old announcements, transactions, votes and blocks of other nodes.
 
 All were true once and carry valid signatures. An honest node must recognise them without much work, count none of them
-twice, and keep none of them for good. The base class calls `next_message` in periodic bursts, and its `say` addresses a
-frame to all peers, in a traffic class (`Lane`).
+twice, and keep none of them for good. The base class calls `next_message` in periodic bursts.
 """
 
 from collections import deque
@@ -27,19 +26,19 @@ class Replay(BorderAdversary):
 
     def __init__(self, inner: HostedNode, context: LiarContext) -> None:
         super().__init__(inner, "replay", context)
-        self._heard: deque[tuple[str, Any]] = deque(maxlen=context.parameters["kept"])  # (kind, decoded content)
+        self._received: deque[tuple[str, Any]] = deque(maxlen=context.parameters["kept"])  # (kind, decoded content)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, Delivered) and isinstance(
             event.parcel.content, Announced | ConsensusMessage | Transactions
         ):
-            self._heard.append((event.parcel.kind, event.parcel.content))
+            self._received.append((event.parcel.kind, event.parcel.content))
         return super().handle(event)
 
     def next_message(self, now: int) -> Transmit | None:
-        if not self._heard:
+        if not self._received:
             return None
-        kind, content = self._heard[self.random.below((len(self._heard) + 1) // 2)]
+        kind, content = self._received[self.random.below((len(self._received) + 1) // 2)]
         if isinstance(content, Announced):
             return self.say(Lane.TRANSACTIONS, encode_announcement(*content), kind)
         if isinstance(content, Transactions):

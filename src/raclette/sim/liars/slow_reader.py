@@ -18,9 +18,8 @@ from raclette.sim.liars.contract import LiarContext, LiarKind
 class UnreadGate:
     """Replacement for a node's *gate*, which normally decodes and verifies each frame into a `Parcel`."""
 
-    # A gate has a ceiling, the height above which it ignores votes, when its node is far behind. The simulator shares
-    # decoded frames between nodes, but not those of such a gate (`World.open_frame`), so no other node gets these
-    # parcels.
+    # The simulator shares decoded frames between nodes, unless the gate has a `ceiling` (`World.open_frame`). Setting
+    # one keeps these empty parcels from other nodes. On a real gate, it is the height above which votes are ignored.
     ceiling = 0
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:

@@ -25,7 +25,7 @@ from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge, make_frames
 
-_HUGE = 1 << 62  # bound of the random request ids, heights and weights
+_RANDOM_BOUND = 1 << 62  # bound of the random request ids, heights and weights
 
 
 class Spam(Busy):
@@ -38,7 +38,7 @@ class Spam(Busy):
         self._random: Random = context.random
         self._peers = tuple(context.peers)
         self._burst = context.parameters["burst"]
-        self._ids = context.parameters["ids"]
+        self._ids_per_announcement = context.parameters["ids"]
         self._can_forge = can_forge(find_protocol(context.protocol))
 
     def act(self, now: int) -> Sequence[HostEffect]:
@@ -51,28 +51,38 @@ class Spam(Busy):
         match random.below(6):
             case 0:  # gossip: announce items that do not exist
                 topic = random.choice((Topic.TRANSACTIONS, Topic.BLOCKS))
-                frame = encode_announcement(Verb.IHAVE, topic, self._hashes(self._ids))
+                frame = encode_announcement(Verb.IHAVE, topic, self._random_hashes(self._ids_per_announcement))
                 return Transmit(self._peers, Lane.TRANSACTIONS, frame, "announcement")
             case 1:  # gossip: request such items
-                frame = encode_announcement(Verb.GRAFT, Topic.TRANSACTIONS, self._hashes(self._ids))
+                frame = encode_announcement(
+                    Verb.GRAFT, Topic.TRANSACTIONS, self._random_hashes(self._ids_per_announcement)
+                )
                 return Transmit(self._peers, Lane.TRANSACTIONS, frame, "announcement")
             case 2:
                 ask = GetHeaders(
-                    random.below(_HUGE), tuple(self._hashes(LOCATOR_MAX)), count=1, target=random.bytes(32)
+                    random.below(_RANDOM_BOUND),
+                    tuple(self._random_hashes(LOCATOR_MAX)),
+                    count=1,
+                    target=random.bytes(32),
                 )
                 return Transmit(self._peers, Lane.BLOCKS, encode_get_headers(ask), "get-headers")
             case 3:
-                bodies = GetBodies(random.below(_HUGE), tuple(self._hashes(BODIES_PER_REQUEST_MAX)))
+                bodies = GetBodies(random.below(_RANDOM_BOUND), tuple(self._random_hashes(BODIES_PER_REQUEST_MAX)))
                 return Transmit(self._peers, Lane.BLOCKS, encode_get_bodies(bodies), "get-bodies")
             case 4:
                 request = GetBlockTransactions(random.bytes(32), indexes=tuple(range(100)))
                 frame = encode_get_block_transactions(request)
                 return Transmit(self._peers, Lane.BLOCKS, frame, "get-block-transactions")
             case _:  # a random head hash, height, weight and final height
-                boast = Status(random.bytes(32), random.below(_HUGE), random.below(_HUGE), random.below(_HUGE))
-                return Transmit(self._peers, Lane.CONSENSUS, encode_status(boast), "status")
+                false_status = Status(
+                    random.bytes(32),
+                    random.below(_RANDOM_BOUND),
+                    random.below(_RANDOM_BOUND),
+                    random.below(_RANDOM_BOUND),
+                )
+                return Transmit(self._peers, Lane.CONSENSUS, encode_status(false_status), "status")
 
-    def _hashes(self, count: int) -> list[bytes]:
+    def _random_hashes(self, count: int) -> list[bytes]:
         return [self._random.bytes(32) for _ in range(count)]
 
 

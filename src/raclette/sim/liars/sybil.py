@@ -14,12 +14,12 @@ from raclette.sim.liars.border import BorderAdversary, rate
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 # Answers and transactions that an identity owes and never sends, by kind.
-OWED = frozenset({"headers", "bodies", "block-transactions", "transactions"})
+WITHHELD_KINDS = frozenset({"headers", "bodies", "block-transactions", "transactions"})
 # First byte of a frame with a gossiped block: the number of its field, and protobuf's wire type 2.
-_PUBLIC = bytes((Frame.DESCRIPTOR.fields_by_name["public_message"].number << 3 | 2,))
+_GOSSIP_FRAME_PREFIX = bytes((Frame.DESCRIPTOR.fields_by_name["public_message"].number << 3 | 2,))
 # How far ahead of the true chain the claimed one is, and its weight for each block.
 _AHEAD_MAX = 1_000_000
-_WEIGHT = 1 << 40
+_WEIGHT_PER_BLOCK = 1 << 40
 
 
 class Sybil(BorderAdversary):
@@ -28,13 +28,13 @@ class Sybil(BorderAdversary):
     def __init__(self, inner: HostedNode, context: LiarContext) -> None:
         super().__init__(inner, "sybil", context)
         self.withheld = 0
-        self._turn = context.parameters["turn_ms"] * MILLISECOND
-        self._identities = max(1, len(context.accomplices))
+        self._turn_ns = context.parameters["turn_ms"] * MILLISECOND
+        self._identity_count = max(1, len(context.accomplices))
         self._position = context.accomplices.index(context.index) if context.index in context.accomplices else 0
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        """Drop the inner node's answers, and announce its new transactions and blocks to all peers (`say`)."""
-        outgoing = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_owed(effect))]
+        """Drop the inner node's answers, and announce its new transactions and blocks to all peers."""
+        outgoing = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_withheld(effect))]
         self.withheld += len(effects) - len(outgoing)
         transactions = [effect.transaction.hash for effect in effects if isinstance(effect, Accepted)]
         blocks = [header.hash for effect in effects if isinstance(effect, NewHead) for header in effect.added]
@@ -46,15 +46,15 @@ class Sybil(BorderAdversary):
 
     def next_message(self, now: int) -> Transmit | None:
         """Return a false status during this identity's turn; the base class calls this periodically."""
-        if now // self._turn % self._identities != self._position:
+        if now // self._turn_ns % self._identity_count != self._position:
             return None
         height = self.height() + self.random.between(1, _AHEAD_MAX)
-        claim = Status(self.random.bytes(32), height, height * _WEIGHT, finalized=0)
+        claim = Status(self.random.bytes(32), height, height * _WEIGHT_PER_BLOCK, finalized=0)
         return self.say(Lane.BLOCKS, encode_status(claim), "status")
 
 
-def _is_owed(effect: Transmit) -> bool:
-    return effect.kind in OWED or effect.frame.startswith(_PUBLIC)
+def _is_withheld(effect: Transmit) -> bool:
+    return effect.kind in WITHHELD_KINDS or effect.frame.startswith(_GOSSIP_FRAME_PREFIX)
 
 
 KIND = LiarKind(

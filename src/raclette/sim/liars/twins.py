@@ -26,9 +26,9 @@ from raclette.node.host import (
 from raclette.primitives.errors import Refused
 from raclette.sim.liars.contract import LiarContext, LiarKind
 
-_MARKS = ("a/", "b/")  # prefixes that keep the two twins' timers apart
+_TIMER_PREFIXES = ("a/", "b/")  # prefixes that keep the two twins' timers apart
 # The timer after which a node reports its missing links, so that other validators (*bridges*) relay votes to it.
-_BRIDGE = f"{vote_relay.OWNER}/{vote_relay.TIMER}"
+_BRIDGE_TIMER = f"{vote_relay.OWNER}/{vote_relay.TIMER}"
 
 
 class Twins:
@@ -48,30 +48,30 @@ class Twins:
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         """Pass the event to the twins that it concerns."""
         effects: list[HostEffect] = []
-        for which in (0, 1):
+        for twin in (0, 1):
             if isinstance(event, (Connected, Disconnected, Delivered, Misbehaved)):
-                if event.peer not in self._views[which]:
+                if event.peer not in self._views[twin]:
                     continue
-                effects += self._outward(which, self.twins[which].handle(event))
+                effects += self._outward(twin, self.twins[twin].handle(event))
             elif isinstance(event, Fired):
-                if event.name.startswith(_MARKS[which]):
-                    own = Fired(event.now, event.name.removeprefix(_MARKS[which]))
-                    effects += self._outward(which, self.twins[which].handle(own))
+                if event.name.startswith(_TIMER_PREFIXES[twin]):
+                    unprefixed = Fired(event.now, event.name.removeprefix(_TIMER_PREFIXES[twin]))
+                    effects += self._outward(twin, self.twins[twin].handle(unprefixed))
             else:
-                effects += self._outward(which, self.twins[which].handle(event))
+                effects += self._outward(twin, self.twins[twin].handle(event))
         return tuple(effects)
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
         """Pass a transaction to one twin, so that the two propose different blocks. Raises Refused."""
-        which = transaction.hash[0] & 1
+        twin = transaction.hash[0] & 1
         try:
-            return tuple(self._outward(which, self.twins[which].submit(now, transaction)))
+            return tuple(self._outward(twin, self.twins[twin].submit(now, transaction)))
         except Refused:
-            return tuple(self._outward(1 - which, self.twins[1 - which].submit(now, transaction)))
+            return tuple(self._outward(1 - twin, self.twins[1 - twin].submit(now, transaction)))
 
-    def _outward(self, which: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
-        """Return the effects of the twin `which` (0 or 1), limited to its peers and with its timers renamed."""
-        prefix, view = _MARKS[which], self._views[which]
+    def _outward(self, twin: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
+        """Return the effects of the twin `twin` (0 or 1), limited to its peers and with its timers renamed."""
+        prefix, view = _TIMER_PREFIXES[twin], self._views[twin]
         out: list[HostEffect] = []
         for effect in effects:
             match effect:
@@ -79,7 +79,7 @@ class Twins:
                     receivers = tuple(peer for peer in peers if peer in view)
                     if receivers:
                         out.append(effect._replace(peers=receivers))
-                case SetTimer(name=name) if name == _BRIDGE:
+                case SetTimer(name=name) if name == _BRIDGE_TIMER:
                     pass  # never ask for bridges: they would relay to each twin what only the other should receive
                 case SetTimer(name=name):
                     out.append(effect._replace(name=prefix + name))

@@ -22,7 +22,7 @@ class TwoFaced(Twins):
     def __init__(self, first: Node, second: Node, views: tuple[Collection[bytes], Collection[bytes]]) -> None:
         super().__init__(first, second, views)
         self.nodes = (first, second)
-        self._wanted: list[HostEffect] = [StopSealing(), StopSealing()]  # each twin's latest mining effect
+        self._mining_effects: list[HostEffect] = [StopSealing(), StopSealing()]  # each twin's latest mining effect
         self._searching = -1  # the twin that mines now; -1 before the first event
 
     def miner(self) -> int:
@@ -31,19 +31,19 @@ class TwoFaced(Twins):
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         effects = super().handle(event)
-        which = self.miner()
-        if which != self._searching:
-            self._searching = which
-            effects = (*effects, self._wanted[which])
+        twin = self.miner()
+        if twin != self._searching:
+            self._searching = twin
+            effects = (*effects, self._mining_effects[twin])
         return effects
 
-    def _outward(self, which: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
+    def _outward(self, twin: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
         """Filter a twin's effects: remember its mining effects, but pass them on only while it is the miner."""
         out: list[HostEffect] = []
-        for effect in super()._outward(which, effects):
+        for effect in super()._outward(twin, effects):
             if isinstance(effect, (Seal, StopSealing)):
-                self._wanted[which] = effect
-                if which != self._searching:
+                self._mining_effects[twin] = effect
+                if twin != self._searching:
                     continue
             out.append(effect)
         return out

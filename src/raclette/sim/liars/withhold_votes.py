@@ -63,7 +63,7 @@ class WithholdCertificates(WithholdVotes):
             return ()
         message = engine.decode(getattr(parsed, name).payload)
         message = frames.bare.opened(message) or message  # removes the label of the validator set, if any
-        # `Approvals` consent to a validator change; they are no votes on blocks.
+        # `Approvals` consent to a validator change; they are not votes on blocks.
         if isinstance(message, Approvals) or (author_of(message) and frames.adversary.is_proposal(message)):
             return ()
         # The first claim of a message with an author is the signature of the message itself.
