@@ -12,13 +12,13 @@ from raclette.sim.world import World
 
 # Check of one answer. It takes the reason of the refusal ("" if the node accepted), and returns a description of the
 # violation ("" if the answer is right).
-Judge = Callable[[str], str]
+AnswerCheck = Callable[[str], str]
 
 
-class OnAnswers(Base):
+class SubmissionChecker(Base):
     """Checker that wraps `Node.submit`. A subclass implements `expect`."""
 
-    def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
+    def expect(self, host: Host, node: Node, transaction: Transaction) -> AnswerCheck:
         """Return the function that will check the node's answer. Called before the node sees the transaction."""
         raise NotImplementedError
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import MempoolLimits
 from raclette.node.node import Node
-from raclette.sim.checkers.answers import Judge, OnAnswers
+from raclette.sim.checkers.answers import AnswerCheck, SubmissionChecker
 from raclette.sim.checkers.contract import Subject
 from raclette.sim.host import Host
 from raclette.sim.usage.accounts import payer_key
@@ -61,7 +61,7 @@ def allowed_answers(
     return (ACCEPTED, "pool-full") if _exceeds(must_fit, limits.count_max, limits.bytes_max) else (ACCEPTED,)
 
 
-class MempoolRules(OnAnswers):
+class MempoolRules(SubmissionChecker):
     """Check of the pool at each submission."""
 
     name = "mempool"
@@ -71,7 +71,7 @@ class MempoolRules(OnAnswers):
         # The test accounts that make payments. Answers are predicted only for them; limits are checked for all.
         self._payers = {payer_key(number).address for number in range(PAYERS)}
 
-    def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
+    def expect(self, host: Host, node: Node, transaction: Transaction) -> AnswerCheck:
         before, limits = list(node.mempool.waiting()), node.config.mempool
         allowed = None
         if transaction.sender in self._payers:

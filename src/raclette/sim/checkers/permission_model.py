@@ -35,7 +35,7 @@ class _Change(NamedTuple):
     subjects: list[bytes]
 
 
-def line_of(transaction: Transaction) -> bytes | None:
+def change_text(transaction: Transaction) -> bytes | None:
     """Return the text of a change; None for any other transaction."""
     data: bytes = transaction.detail.data
     if transaction.nonce is None:
@@ -78,7 +78,7 @@ class PermissionModel:
 
     def refusal(self, lists: Lists, transaction: Transaction) -> str:
         """Return why a block on these lists may not contain the transaction; empty if it may."""
-        sender, detail, line = transaction.sender, transaction.detail, line_of(transaction)
+        sender, detail, line = transaction.sender, transaction.detail, change_text(transaction)
         if line is not None:
             return self.refusal_of_change(lists, sender, line, 0 if transaction.nonce is None else detail.value)
         action = _action_of(transaction)
@@ -105,7 +105,7 @@ class PermissionModel:
         """
         lists, succeeds = set(before), {}
         for transaction in transactions:
-            line, action = line_of(transaction), _action_of(transaction)
+            line, action = change_text(transaction), _action_of(transaction)
             if line is not None:
                 # An earlier change in this block may have revoked the sender's `admin`.
                 succeeds[transaction.hash] = ("admin", transaction.sender) in lists

@@ -23,7 +23,7 @@ from raclette.ledgers.data import Past
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.randomness import Random
-from raclette.sim.checkers.permission_model import REASONS, ROLES, Lists, PermissionModel, line_of
+from raclette.sim.checkers.permission_model import REASONS, ROLES, Lists, PermissionModel, change_text
 from raclette.sim.usage.accounts import member_key, subject_text
 from raclette.sim.usage.attempts import draw_attempts, has_nonces, sign_attempt
 from raclette.sim.usage.plan import MEMBERS
@@ -58,7 +58,7 @@ def _borderline_changes(name: str, own: str, other: str) -> Iterator[str]:
     yield f"allow {name} {other}"
 
 
-def repetition_reason(ledger: Ledger, state: StateReader, transaction: Transaction) -> str:
+def replay_refusal(ledger: Ledger, state: StateReader, transaction: Transaction) -> str:
     """Return the refusal reason if the nonce or entry is already used, else "".
 
     A ledger gives this reason in preference to a missing permission (REP-8).
@@ -119,7 +119,7 @@ class Trials:
         """
         for transaction, check in product(transactions, (self._ledger.admit, self._rules.check)):
             answer, expected = "", self._model.refusal(self._lists, transaction)
-            if check == self._ledger.admit and repetition_reason(self._ledger, self._state, transaction):
+            if check == self._ledger.admit and replay_refusal(self._ledger, self._state, transaction):
                 expected = ""
             try:
                 check(transaction, self._state)
@@ -146,7 +146,7 @@ class Trials:
         for transaction, receipt in zip(built.included, built.receipts, strict=True):
             if succeeds.get(transaction.hash, receipt.succeeded) != receipt.succeeded:
                 yield f"in a trial block, {transaction.detail!s:.200} has succeeded={receipt.succeeded}"
-        for change in (tx for tx in built.included if line_of(tx) is not None):
+        for change in (tx for tx in built.included if change_text(tx) is not None):
             if self._ledger.execute(context, [change], journal, strict=False).included:
                 yield f"after a trial block, its change {change.detail!s:.200} is executed again"
         for offender, reason in forbidden:

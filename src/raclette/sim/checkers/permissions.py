@@ -1,9 +1,8 @@
 """Checker `permissions`: blocks, states, pools and answers of honest nodes agree with `permission_model`.
 
 The *lists* are the model's pairs of (permission, holder) after a block. A *change* is a transaction that grants or
-revokes permissions; `line_of` returns None for any other. A *promise* is a client's transaction that a node has stored
-in order to publish it again. The *archive* is the checkers' own copy of all blocks, which is never pruned. REP-n are
-rules of spec/repetition.md.
+revokes permissions. A *promise* is a client's transaction that a node has stored in order to publish it again. The
+*archive* is the checkers' own copy of all blocks, which is never pruned. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,10 +16,10 @@ from raclette.node.node import Node
 from raclette.node.pool.promised_transactions import PREFIX, TIME_BYTES
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MINUTE
-from raclette.sim.checkers.answers import Judge, OnAnswers
+from raclette.sim.checkers.answers import AnswerCheck, SubmissionChecker
 from raclette.sim.checkers.contract import Subject
-from raclette.sim.checkers.permission_model import NOT_PERMITTED, REASONS, Lists, PermissionModel, line_of
-from raclette.sim.checkers.permission_trials import Trials, repetition_reason, wrong_lists
+from raclette.sim.checkers.permission_model import NOT_PERMITTED, REASONS, Lists, PermissionModel, change_text
+from raclette.sim.checkers.permission_trials import Trials, replay_refusal, wrong_lists
 from raclette.sim.host import Host
 from raclette.sim.usage.election import script_of
 from raclette.sim.world import World
@@ -31,7 +30,7 @@ _STREAM = 15  # number of this checker's own random stream
 _POOL_REASONS = ("already-known", "oversized")
 
 
-class PermissionRules(OnAnswers):
+class PermissionRules(SubmissionChecker):
     """Executes each block in the model, and compares the honest nodes with the resulting lists."""
 
     name = "permissions"
@@ -86,7 +85,7 @@ class PermissionRules(OnAnswers):
             nonlocal grace_until
             if world.kernel.now == boot_time:
                 self._head_at_start[host.index] = node.chain.head.hash
-            if any(line_of(tx) is not None for tx in (*returned, *included)):
+            if any(change_text(tx) is not None for tx in (*returned, *included)):
                 grace_until = node.out.now + MINUTE
             head_moved(returned, included)
             if handler._grace_until < grace_until:
@@ -101,11 +100,11 @@ class PermissionRules(OnAnswers):
 
         handler.head_moved, handler._blame = checked_head_moved, checked_blame  # type: ignore[method-assign]
 
-    def expect(self, host: Host, node: Node, transaction: Transaction) -> Judge:
+    def expect(self, host: Host, node: Node, transaction: Transaction) -> AnswerCheck:
         self._submitted[transaction.hash.hex()] = transaction
         expected = self._model.refusal(self._lists_after(node, self.view_of(host).head), transaction)
         if expected:
-            expected = repetition_reason(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
+            expected = replay_refusal(node.ledger, node.chain.state(node.chain.head.hash), transaction) or expected
 
         def check_answer(answer: str) -> str:
             is_right = answer == expected or answer in _POOL_REASONS or (not expected and answer not in REASONS)
@@ -135,7 +134,7 @@ class PermissionRules(OnAnswers):
             if reason := self._model.refusal(lists, transaction):
                 yield f"the pool keeps {transaction.hash.hex()[:12]}, which is {reason}"
         blocks = filter(None, (self._archive.blocks.get(header.hash) for header in (*notice.removed, *notice.added)))
-        if any(line_of(node.decode(raw)) is not None for block in blocks for raw in block.transactions):
+        if any(change_text(node.decode(raw)) is not None for block in blocks for raw in block.transactions):
             yield from wrong_lists(node.chain.state(head.hash), lists)
             # REP-5: a revocation ends a promise, except in a reorganisation (the grant may return) or while the node
             # starts.

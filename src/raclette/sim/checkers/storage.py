@@ -23,7 +23,7 @@ from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.checkers.stored_rows import Marks, StoredRows, copy_of, mentioned_blocks, read_marks
+from raclette.sim.checkers.stored_rows import Marks, StoredRows, copy_of, indexed_heights, read_marks
 from raclette.sim.host import Host
 from raclette.sim.upkeep import Installed, running_nodes
 from raclette.sim.world import World
@@ -135,7 +135,7 @@ class Storage(Base):
             yield "pruning does not come to rest"
         audit = self._audit(host, node)
         yield from audit.problems_of_copy(world.verifier)
-        yield from audit.unindexed()
+        yield from audit.check_address_index()
         yield from _check_pruned(node, store, start, audit.marks)
         yield from self._audit(host, Node(config, store.crash(Random(world.seed, _STREAM)))).problems()
 
@@ -169,7 +169,7 @@ def _check_pruned(node: Node, store: MemoryStore, start: Marks, marks: Marks) ->
         yield f"pruning has ended with block {marks.final} final; expected {final}"
     if marks.first < marks.target(keep) and not _may_need_old_blocks(node):
         yield f"pruning has ended at block {marks.first}; expected {marks.target(keep)}"
-    oldest = min(mentioned_blocks(store), default=marks.first)
+    oldest = min(indexed_heights(store), default=marks.first)
     if marks.head >= keep and marks.first - oldest >= max(1, keep // _UNSWEPT_DIVISOR):
         yield f"the address index still has rows of block {oldest}; the first block is {marks.first}"
     if store.get(Table.INDEX, _TOKEN_HOLDER_KEY) is None:

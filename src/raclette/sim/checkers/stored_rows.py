@@ -72,7 +72,7 @@ def copy_of(store: Reader, without: Collection[Table] = ()) -> MemoryStore:
     return copy
 
 
-def mentioned_blocks(store: Reader) -> set[int]:
+def indexed_heights(store: Reader) -> set[int]:
     """Return the numbers of the blocks that have rows in the address index."""
     # Each key in this range ends with a transaction's `Place`: its block's number, then its index in the block.
     rows = store.scan(Table.INDEX, MARK, ROW[HAS_HAD])
@@ -237,7 +237,7 @@ class StoredRows:
             elif any(state.get(key) != replayed.get(key) for key in keys):
                 yield f"the state of block {number} is not what its blocks give"
 
-    def unindexed(self) -> Iterator[str]:
+    def check_address_index(self) -> Iterator[str]:
         """Yield the kept blocks that lack a sender's row. Call when the address index is complete."""
         for block in self._branch[self.marks.first :]:
             for index, raw in enumerate(block.transactions):

@@ -13,7 +13,7 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 from raclette.sim.wrapped_engine import BareEngine, follow_engines
 
 
@@ -21,7 +21,7 @@ class NamedLies(Liar):
     """A node whose engine's messages pass through the protocol's adversary. `told` counts its lies by name."""
 
     def __init__(self, context: LiarContext) -> None:
-        node = whole_node(context)
+        node = make_honest_node(context)
         super().__init__(node)
         self.told: dict[str, int] = {}
         self._random = context.random

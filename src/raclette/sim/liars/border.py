@@ -14,11 +14,11 @@ from collections.abc import Mapping, Sequence
 from raclette.node.host import HostedNode, HostEffect, Lane, Transmit
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.liars.busy import Busy
+from raclette.sim.liars.busy import PeriodicLiar
 from raclette.sim.liars.contract import LiarContext, Parameter
 
 
-def rate(every_ms: int, burst: int) -> Mapping[str, Parameter]:
+def burst_parameters(every_ms: int, burst: int) -> Mapping[str, Parameter]:
     """Return the parameters that every such adversary has, with these defaults."""
     return {
         "every_ms": Parameter(every_ms, 1, 60_000, "interval between two bursts, in milliseconds"),
@@ -26,7 +26,7 @@ def rate(every_ms: int, burst: int) -> Mapping[str, Parameter]:
     }
 
 
-class BorderAdversary(Busy, ABC):
+class BorderAdversary(PeriodicLiar, ABC):
     """Liar that sends `burst` extra messages to every peer but its accomplices at each interval.
 
     `sent` counts them by kind, once for all receivers.
@@ -47,7 +47,7 @@ class BorderAdversary(Busy, ABC):
     def next_message(self, now: int) -> Transmit | None:
         """Return the next message of a burst, or None if there is nothing to send yet."""
 
-    def say(self, lane: Lane, frame: bytes, kind: str) -> Transmit:
+    def broadcast(self, lane: Lane, frame: bytes, kind: str) -> Transmit:
         """Count a frame and address it to every peer. `lane` is its traffic class on a link."""
         self.sent[kind] += 1
         return Transmit(self.peers, lane, frame, kind)

@@ -6,7 +6,7 @@ from raclette.node.host import Fired, HostedNode, HostEffect, NodeEvent, NodeSta
 from raclette.sim.liars.liar import Liar
 
 
-class Busy(Liar):
+class PeriodicLiar(Liar):
     """Liar that calls `act` every `period` ns from its start."""
 
     def __init__(self, inner: HostedNode, name: str, period: int) -> None:

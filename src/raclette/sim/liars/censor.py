@@ -9,13 +9,13 @@ from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 
 NAME = "censor"
 
 
 def _make(context: LiarContext) -> HostedNode:
-    honest = whole_node(context)
+    honest = make_honest_node(context)
     closed = replace(honest.config.mempool, transaction_bytes_max=1)  # every transaction is too large
     return Liar(Node(replace(honest.config, mempool=closed), honest.store))
 

@@ -22,11 +22,11 @@ from raclette.node.wire import (
     encode_get_bodies,
     encode_get_headers,
 )
-from raclette.sim.liars.border import BorderAdversary, rate
+from raclette.sim.liars.border import BorderAdversary, burst_parameters
 from raclette.sim.liars.contract import LiarContext, LiarKind
 
 # The id of all these requests; far from the ids that the honest `inner` node uses.
-REQUEST = 1 << 62
+FLOOD_REQUEST_ID = 1 << 62
 
 
 class CheapRequests(BorderAdversary):
@@ -39,7 +39,7 @@ class CheapRequests(BorderAdversary):
         """Return whether this answers the liar's request; the inner node would ban the peer for it."""
         content = event.parcel.content
         if isinstance(content, Headers | Bodies):
-            return content.request == REQUEST
+            return content.request == FLOOD_REQUEST_ID
         # A block's transactions carry no request id. They are the liar's if the inner node awaits none from this peer.
         unasked = isinstance(self.inner, Node) and not self.inner.blocks.is_owed(event.peer)
         return isinstance(content, BlockTransactions) and unasked
@@ -48,15 +48,15 @@ class CheapRequests(BorderAdversary):
         height = self.height()
         choice = self.random.below(3) if height else 0
         if choice == 0:
-            request = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
-            return self.say(Lane.BLOCKS, encode_get_headers(request), "get-headers")
+            request = GetHeaders(FLOOD_REQUEST_ID, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
+            return self.broadcast(Lane.BLOCKS, encode_get_headers(request), "get-headers")
         if choice == 1:
             first = self.random.between(1, max(1, height - BODIES_PER_REQUEST_MAX + 1))
-            bodies = GetBodies(REQUEST, self.block_hashes(first, BODIES_PER_REQUEST_MAX))
-            return self.say(Lane.BLOCKS, encode_get_bodies(bodies), "get-bodies")
+            bodies = GetBodies(FLOOD_REQUEST_ID, self.block_hashes(first, BODIES_PER_REQUEST_MAX))
+            return self.broadcast(Lane.BLOCKS, encode_get_bodies(bodies), "get-bodies")
         (block,) = self.block_hashes(self.random.between(1, height), count=1)
         frame = encode_get_block_transactions(GetBlockTransactions(block, indexes=()))  # empty: all
-        return self.say(Lane.BLOCKS, frame, "get-block-transactions")
+        return self.broadcast(Lane.BLOCKS, frame, "get-block-transactions")
 
 
 def _make(context: LiarContext) -> HostedNode:
@@ -67,6 +67,6 @@ KIND = LiarKind(
     "cheap-requests",
     "requests headers, bodies and block transactions from every peer continuously",
     _make,
-    parameters=rate(every_ms=100, burst=10),
+    parameters=burst_parameters(every_ms=100, burst=10),
     drawn=False,  # the hunt never picks it at random
 )

@@ -11,8 +11,8 @@ from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.pooled import is_backbone
-from raclette.sim.liars.two_faced import TwoFaced, two_nodes
+from raclette.sim.liars.pooled import is_proof_of_work
+from raclette.sim.liars.two_faced import TwoFaced, make_twin_nodes
 
 _CAGE = 1  # the cage's index among the two nodes
 
@@ -23,7 +23,7 @@ class Eclipse(TwoFaced):
     def __init__(self, outer: Node, cage: Node, others: list[bytes], victim: bytes) -> None:
         super().__init__(outer, cage, (others, [victim]))
 
-    def miner(self) -> int:
+    def choose_miner(self) -> int:
         return _CAGE
 
 
@@ -32,14 +32,14 @@ def _make(context: LiarContext) -> HostedNode:
     if number >= len(context.ids) or number in context.accomplices:
         raise ConfigError(f"liars.{context.index}.victim: {number} is no honest node of this world")
     victim = context.ids[number]
-    return Eclipse(*two_nodes(context), [peer for peer in context.peers if peer != victim], victim)
+    return Eclipse(*make_twin_nodes(context), [peer for peer in context.peers if peer != victim], victim)
 
 
 KIND = LiarKind(
     "eclipse",
     "sends one isolated node the attackers' private chain (Heilman et al. 2015)",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={"victim": Parameter(0, 0, 999, "number of the isolated node")},
 )
 """Nodes with the same victim are accomplices."""

@@ -18,7 +18,7 @@ from raclette.sim.harness.adversary import keep
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import is_backbone, whole_node
+from raclette.sim.liars.pooled import is_proof_of_work, make_honest_node
 
 LIES = ("old-time", "future-time", "cheap")  # names for `NakamotoAdversary.false_header`
 # Factors on a header's distance from a valid one. Small ones test the rule's limit; with large ones a timestamp is
@@ -32,7 +32,7 @@ class FalseHeaders(Liar):
     """Liar that falsifies `percent` % of its candidates."""
 
     def __init__(self, context: LiarContext) -> None:
-        self.node = whole_node(context)
+        self.node = make_honest_node(context)
         super().__init__(self.node)
         self._random = context.random
         self._percent = context.parameters["percent"]
@@ -77,6 +77,6 @@ KIND = LiarKind(
     "false-headers",
     "mines blocks whose headers break a rule: too early, too late, too easy",
     FalseHeaders,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={"percent": Parameter(50, 1, 100, "percentage of its candidates that are false")},
 )

@@ -14,7 +14,7 @@ from raclette.primitives.hashing import sha256
 from raclette.sim.harness.adversary import keep
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 
 NAME = "false-history"
 # The transactions root of every invented header. No body has it.
@@ -31,7 +31,7 @@ class FalseHistory(Liar):
     """Liar that sends one certificate per `every` blocks, and invents headers in `percent` % of its answers."""
 
     def __init__(self, context: LiarContext) -> None:
-        self.node = whole_node(context)
+        self.node = make_honest_node(context)
         super().__init__(self.node)
         self._random = context.random
         self._certificate_interval, self._percent = context.parameters["every"], context.parameters["percent"]

@@ -16,12 +16,12 @@ from raclette.node.wire import ConsensusMessage, encode_engine
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.frame_signatures import with_false_signature
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX
-from raclette.sim.liars.busy import Busy
+from raclette.sim.liars.busy import PeriodicLiar
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge, make_frames
 
 
-class Forge(Busy):
+class Forge(PeriodicLiar):
     """Liar that forges a message every `every_ms` milliseconds; `told` counts them by name."""
 
     def __init__(self, context: LiarContext) -> None:

@@ -19,7 +19,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols import Protocol, find_protocol
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX, BareReplica, find_adversary
 from raclette.sim.liars.contract import LiarContext
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 from raclette.sim.wrapped_engine import BareEngine, follow_engines
 
 
@@ -61,7 +61,7 @@ class Frames:
 
     def __init__(self, context: LiarContext) -> None:
         """Create the node. Raises Misuse if it is not a whole node."""
-        self.node = whole_node(context)
+        self.node = make_honest_node(context)
         self._context = context
         follow_engines(self.node, self._begin)
 

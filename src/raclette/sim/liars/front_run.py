@@ -23,7 +23,7 @@ from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 from raclette.sim.liars.private_chain import SIGNED
 
 NAME = "front-run"
@@ -111,7 +111,7 @@ def select_victims(pending: Sequence[Transaction], token: bytes) -> list[Transac
 
 
 def _make(context: LiarContext) -> HostedNode:
-    honest = whole_node(context)
+    honest = make_honest_node(context)
     ledger = GreedyLedger(honest.config.genesis, context.shared.setdefault(SIGNED, set()))
     return Liar(Node(replace(honest.config, ledger=ledger), honest.store))
 

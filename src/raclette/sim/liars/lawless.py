@@ -12,7 +12,7 @@ from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import whole_node
+from raclette.sim.liars.pooled import make_honest_node
 
 NAME = "lawless"
 # By how much its blocks may exceed the limit: about one transfer.
@@ -21,7 +21,7 @@ _EXCESS_BYTES = 120
 
 def _make(context: LiarContext) -> HostedNode:
     """Rebuild the honest node with a ledger that permits everything, and with larger limits."""
-    honest = whole_node(context)
+    honest = make_honest_node(context)
     ledger, limits = ledger_of(honest.config.genesis), honest.config.limits
     rules: Any = permissions_of(ledger)
     if rules is not None:

@@ -16,7 +16,7 @@ from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers
 from raclette.node.wire import Status, encode_bodies, encode_headers, encode_status
 from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
+from raclette.sim.liars.pooled import Pooled, is_proof_of_work, join_pool
 
 # The claimed work, as a multiple of the public chain's true work.
 CLAIMED_WORK_FACTOR = 4
@@ -100,7 +100,7 @@ KIND = LiarKind(
     "long-range",
     "offers syncing nodes another history from genesis on",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={
         "depth": Parameter(30, 1, 100_000, "length of the public branch before the other is sent, if it is longer"),
         "forged": Parameter(0, 0, 1_000, "headers without work on top of it"),

@@ -13,7 +13,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.attacks.miner import SideMiner
 from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_node
+from raclette.sim.liars.pooled import attacker_setup, is_proof_of_work, make_honest_engine, make_honest_node
 
 # Mining time for one branch: far shorter than the block interval.
 SLICE_NS = 200 * MILLISECOND
@@ -54,11 +54,11 @@ class AllBranchesMiner(SideMiner):
 
 
 def _make(context: LiarContext) -> HostedNode:
-    node = whole_node(context)
-    setup = setup_of(node)
-    node.engine = AllBranchesMiner(engine_of(node, setup), setup)
+    node = make_honest_node(context)
+    setup = attacker_setup(node)
+    node.engine = AllBranchesMiner(make_honest_engine(node, setup), setup)
     return Liar(node)
 
 
-KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, suits=is_backbone)
+KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, suits=is_proof_of_work)
 """Nodes with this behaviour act independently; they form no pool."""

@@ -6,7 +6,7 @@ Gamma, the share of honest power that mines on the pool's block in a tie, follow
 from raclette.node.host import HostedNode
 from raclette.sim.attacks.saved_policy import SavedPolicy
 from raclette.sim.liars.contract import LiarContext, LiarKind
-from raclette.sim.liars.pooled import is_backbone, join_pool
+from raclette.sim.liars.pooled import is_proof_of_work, join_pool
 
 
 def _make(context: LiarContext) -> HostedNode:
@@ -17,7 +17,7 @@ KIND = LiarKind(
     "policy",
     "withholds and publishes its blocks as a policy from `raclette lab attack` says",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     files={"file": "the policy, from `--save`"},
     drawn=False,  # the hunt never picks it at random
 )

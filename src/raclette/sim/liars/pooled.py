@@ -23,11 +23,10 @@ from raclette.sim.liars.liar import Liar
 POOL = "pool"
 
 
-def is_backbone(protocol: Protocol) -> bool:
-    """Return whether the protocol's lab checks the backbone properties, which the mining liars attack.
+def is_proof_of_work(protocol: Protocol) -> bool:
+    """Return whether the protocol is a proof-of-work chain that the mining liars can attack.
 
-    These are the guarantees of a proof-of-work chain, such as the common prefix. The *lab* is a protocol's test
-    package.
+    Such a protocol's test package (`lab`) has a module `backbone`, which checks guarantees such as the common prefix.
     """
     return protocol.lab("backbone") is not None
 
@@ -41,7 +40,7 @@ class Pooled(Liar):
         self.pool = pool
 
 
-def whole_node(context: LiarContext, disk: str = "") -> Node:
+def make_honest_node(context: LiarContext, disk: str = "") -> Node:
     """Create the liar's honest node on the named `disk` ("": its host's own).
 
     Raises Misuse unless it is a *whole* node: the real `Node`, not a simplified stand-in.
@@ -52,7 +51,7 @@ def whole_node(context: LiarContext, disk: str = "") -> Node:
     return node
 
 
-def setup_of(node: Node) -> EngineSetup:
+def attacker_setup(node: Node) -> EngineSetup:
     """Return the node's engine setup without finality by depth, which would keep an attacker from deep forks."""
     return EngineSetup(
         parameters={**node.config.genesis.protocol_parameters, "finality_depth": 0},
@@ -64,7 +63,7 @@ def setup_of(node: Node) -> EngineSetup:
     )
 
 
-def engine_of(node: Node, setup: EngineSetup) -> Engine:
+def make_honest_engine(node: Node, setup: EngineSetup) -> Engine:
     """Create an engine of the node's protocol."""
     return make_engine(node.config.genesis.protocol, setup, seal_check=node.config.seal_check)
 
@@ -85,10 +84,10 @@ def join_pool(
     clock: Callable[[Parameters], Clock] = lambda parameters: true_clock,
 ) -> Pooled:
     """Create a node that mines for the accomplices' pool; `clock` chooses its timestamps."""
-    node = whole_node(context)
-    setup, pool = setup_of(node), pool_of(context, strategy)
+    node = make_honest_node(context)
+    setup, pool = attacker_setup(node), pool_of(context, strategy)
     node.engine = PoolMiner(
-        engine_of(node, setup),
+        make_honest_engine(node, setup),
         setup,
         pool,
         member=context.index,

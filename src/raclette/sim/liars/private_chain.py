@@ -19,7 +19,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.liars.contract import LiarContext, LiarKind, LiarSpec, Parameter
-from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
+from raclette.sim.liars.pooled import Pooled, is_proof_of_work, join_pool
 
 NAME = "private-chain"
 # The value of each payment: small enough for many attempts from one account.
@@ -138,7 +138,7 @@ KIND = LiarKind(
     NAME,
     "pays, mines a private branch without the payment, and publishes it once it is longer (Rosenfeld 2014)",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={
         "confirmations": Parameter(6, 1, 100, "blocks that the merchant waits for, including the payment's"),
         "give_up": Parameter(12, 1, 1_000, "blocks behind at which an attempt is given up"),

@@ -17,7 +17,7 @@ from raclette.node.wire import (
     encode_engine,
     encode_transactions,
 )
-from raclette.sim.liars.border import BorderAdversary, rate
+from raclette.sim.liars.border import BorderAdversary, burst_parameters
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 
@@ -40,20 +40,23 @@ class Replay(BorderAdversary):
             return None
         kind, content = self._received[self.random.below((len(self._received) + 1) // 2)]
         if isinstance(content, Announced):
-            return self.say(Lane.TRANSACTIONS, encode_announcement(*content), kind)
+            return self.broadcast(Lane.TRANSACTIONS, encode_announcement(*content), kind)
         if isinstance(content, Transactions):
-            return self.say(Lane.TRANSACTIONS, encode_transactions(one.raw for one in content.transactions), kind)
+            return self.broadcast(Lane.TRANSACTIONS, encode_transactions(one.raw for one in content.transactions), kind)
         if not isinstance(self.inner, Node):
             return None
         # `short_ids` are the transactions of a compact block, and `public` marks a gossiped message.
         frame = encode_engine(self.inner.engine.encode(content.message), content.short_ids, public=content.public)
-        return self.say(Lane.CONSENSUS, frame, kind)
+        return self.broadcast(Lane.CONSENSUS, frame, kind)
 
 
 KIND = LiarKind(
     "replay",
     "repeats old announcements, transactions, votes and blocks of others",
     lambda context: Replay(context.make(""), context),  # "": the honest node uses its host's disk
-    parameters={**rate(every_ms=100, burst=10), "kept": Parameter(2_000, 1, 100_000, "messages remembered")},
+    parameters={
+        **burst_parameters(every_ms=100, burst=10),
+        "kept": Parameter(2_000, 1, 100_000, "messages remembered"),
+    },
     drawn=False,  # the hunt never picks it at random
 )

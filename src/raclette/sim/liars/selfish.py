@@ -7,12 +7,12 @@ a tie; `pooled` explains how it follows from the network.
 
 from raclette.sim.attacks.strategies import Selfish
 from raclette.sim.liars.contract import LiarKind
-from raclette.sim.liars.pooled import is_backbone, join_pool
+from raclette.sim.liars.pooled import is_proof_of_work, join_pool
 
 KIND = LiarKind(
     "selfish",
     "withholds its blocks, and publishes just enough to override the public chain (Eyal & Sirer 2014)",
     lambda context: join_pool(context, Selfish),
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
 )
 """All nodes with this lie are one pool."""

@@ -10,8 +10,8 @@ from raclette.node.host import Connected, Delivered, HostedNode, HostEffect, Lan
 from raclette.node.sync import HEADERS_PER_REQUEST_MAX, GetHeaders
 from raclette.node.wire import encode_get_headers
 from raclette.primitives.signing import Verifier
-from raclette.sim.liars.border import BorderAdversary, rate
-from raclette.sim.liars.cheap_requests import REQUEST
+from raclette.sim.liars.border import BorderAdversary, burst_parameters
+from raclette.sim.liars.cheap_requests import FLOOD_REQUEST_ID
 from raclette.sim.liars.contract import LiarContext, LiarKind
 
 
@@ -54,14 +54,14 @@ class SlowReader(BorderAdversary):
 
     def next_message(self, now: int) -> Transmit:
         """Return a request to all peers for the headers after genesis; the base class calls this in periodic bursts."""
-        ask = GetHeaders(REQUEST, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
-        return self.say(Lane.BLOCKS, encode_get_headers(ask), "get-headers")
+        ask = GetHeaders(FLOOD_REQUEST_ID, self.block_hashes(first=0, count=1), HEADERS_PER_REQUEST_MAX)
+        return self.broadcast(Lane.BLOCKS, encode_get_headers(ask), "get-headers")
 
 
 KIND = LiarKind(
     "slow-reader",
     "asks for large answers and reads nothing that it is sent",
     lambda context: SlowReader(context.make(""), context),
-    parameters=rate(every_ms=100, burst=5),
+    parameters=burst_parameters(every_ms=100, burst=5),
     drawn=False,  # the hunt never picks it at random
 )

@@ -21,14 +21,14 @@ from raclette.node.wire import (
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import find_protocol
-from raclette.sim.liars.busy import Busy
+from raclette.sim.liars.busy import PeriodicLiar
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge, make_frames
 
 _RANDOM_BOUND = 1 << 62  # bound of the random request ids, heights and weights
 
 
-class Spam(Busy):
+class Spam(PeriodicLiar):
     """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
     def __init__(self, context: LiarContext) -> None:

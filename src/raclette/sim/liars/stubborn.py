@@ -8,7 +8,7 @@ block in a tie (see `pooled`).
 from raclette.node.host import HostedNode
 from raclette.sim.attacks.strategies import Stubborn
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.pooled import is_backbone, join_pool
+from raclette.sim.liars.pooled import is_proof_of_work, join_pool
 
 
 def _make(context: LiarContext) -> HostedNode:
@@ -23,7 +23,7 @@ KIND = LiarKind(
     "stubborn",
     "mines selfishly, but keeps racing where `selfish` would override or give up (Nayak et al. 2016)",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={
         "lead": Parameter(1, 0, 1, "1: matches the public chain instead of overriding it"),
         "equal_fork": Parameter(0, 0, 1, "1: withholds the block that would win a tie"),

@@ -10,7 +10,7 @@ from raclette.gossip.events import Topic, Verb
 from raclette.node.host import Accepted, HostedNode, HostEffect, Lane, NewHead, Transmit
 from raclette.node.wire import IDS_PER_FRAME_MAX, Frame, Status, encode_announcement, encode_status
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.liars.border import BorderAdversary, rate
+from raclette.sim.liars.border import BorderAdversary, burst_parameters
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 # Answers and transactions that an identity owes and never sends, by kind.
@@ -41,7 +41,7 @@ class Sybil(BorderAdversary):
         for topic, ids in ((Topic.TRANSACTIONS, transactions), (Topic.BLOCKS, blocks)):
             if ids:
                 frame = encode_announcement(Verb.IHAVE, topic, ids[:IDS_PER_FRAME_MAX])
-                outgoing.append(self.say(Lane.TRANSACTIONS, frame, "announcement"))
+                outgoing.append(self.broadcast(Lane.TRANSACTIONS, frame, "announcement"))
         return tuple(outgoing)
 
     def next_message(self, now: int) -> Transmit | None:
@@ -50,7 +50,7 @@ class Sybil(BorderAdversary):
             return None
         height = self.height() + self.random.between(1, _AHEAD_MAX)
         claim = Status(self.random.bytes(32), height, height * _WEIGHT_PER_BLOCK, finalized=0)
-        return self.say(Lane.BLOCKS, encode_status(claim), "status")
+        return self.broadcast(Lane.BLOCKS, encode_status(claim), "status")
 
 
 def _is_withheld(effect: Transmit) -> bool:
@@ -62,7 +62,7 @@ KIND = LiarKind(
     "is one of many identities that claim and announce what they never send (Douceur 2002)",
     lambda context: Sybil(context.make(""), context),
     parameters={
-        **rate(every_ms=100, burst=1),
+        **burst_parameters(every_ms=100, burst=1),
         "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain"),
     },
     drawn=False,  # the hunt never picks it at random

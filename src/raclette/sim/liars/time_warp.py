@@ -12,7 +12,7 @@ from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.sim.attacks.miner import Clock
 from raclette.sim.attacks.strategies import Honest
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.pooled import is_backbone, join_pool
+from raclette.sim.liars.pooled import is_proof_of_work, join_pool
 
 
 def latest(parameters: Parameters) -> Clock:
@@ -34,7 +34,7 @@ KIND = LiarKind(
     "time-warp",
     "writes the most extreme timestamps that are accepted",
     _make,
-    suits=is_backbone,  # proof-of-work protocols
+    suits=is_proof_of_work,
     parameters={"ahead": Parameter(1, 0, 1, "1: the latest time accepted; 0: the earliest")},
 )
 """All nodes with this lie are one pool."""

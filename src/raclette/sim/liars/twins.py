@@ -52,24 +52,24 @@ class Twins:
             if isinstance(event, (Connected, Disconnected, Delivered, Misbehaved)):
                 if event.peer not in self._views[twin]:
                     continue
-                effects += self._outward(twin, self.twins[twin].handle(event))
+                effects += self._filter_effects(twin, self.twins[twin].handle(event))
             elif isinstance(event, Fired):
                 if event.name.startswith(_TIMER_PREFIXES[twin]):
                     unprefixed = Fired(event.now, event.name.removeprefix(_TIMER_PREFIXES[twin]))
-                    effects += self._outward(twin, self.twins[twin].handle(unprefixed))
+                    effects += self._filter_effects(twin, self.twins[twin].handle(unprefixed))
             else:
-                effects += self._outward(twin, self.twins[twin].handle(event))
+                effects += self._filter_effects(twin, self.twins[twin].handle(event))
         return tuple(effects)
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
         """Pass a transaction to one twin, so that the two propose different blocks. Raises Refused."""
         twin = transaction.hash[0] & 1
         try:
-            return tuple(self._outward(twin, self.twins[twin].submit(now, transaction)))
+            return tuple(self._filter_effects(twin, self.twins[twin].submit(now, transaction)))
         except Refused:
-            return tuple(self._outward(1 - twin, self.twins[1 - twin].submit(now, transaction)))
+            return tuple(self._filter_effects(1 - twin, self.twins[1 - twin].submit(now, transaction)))
 
-    def _outward(self, twin: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
+    def _filter_effects(self, twin: int, effects: tuple[HostEffect, ...]) -> list[HostEffect]:
         """Return the effects of the twin `twin` (0 or 1), limited to its peers and with its timers renamed."""
         prefix, view = _TIMER_PREFIXES[twin], self._views[twin]
         out: list[HostEffect] = []
