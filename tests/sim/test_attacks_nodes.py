@@ -245,8 +245,8 @@ def test_mining_everywhere_gains_nothing() -> None:
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        ({"liars": {0: LiarSpec.of("eclipse", victim=9)}}, "victim: 9 is no honest node"),
-        ({"liars": {0: LiarSpec.of("eclipse", victim=0)}}, "victim: 0 is no honest node"),
+        ({"liars": {0: LiarSpec.of("eclipse", victim=9)}}, "victim: 9 is not an honest node"),
+        ({"liars": {0: LiarSpec.of("eclipse", victim=0)}}, "victim: 0 is not an honest node"),
         ({"liars": {0: LiarSpec.of("private-chain", confirmations=0)}}, "confirmations: 0; accepted"),
         ({"liars": {0: LiarSpec("selfish")}, "protocol": "pbft", "parameters": {}}, "makes no sense for pbft"),
     ],

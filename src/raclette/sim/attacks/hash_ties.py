@@ -101,7 +101,7 @@ class HashTies:
 def unsupported(rule: Rule) -> RuleError:
     """Return the error for a rule whose use of hashes `HashTies` cannot model."""
     return RuleError(
-        f"{type(rule).__name__} reads Block.hash in a way that the search cannot model. Accepted is the longest "
-        "chain without references, with ties that the hashes of both last blocks decide alone; the fixed strategies "
-        "run on any rule (raclette docs attacks)"
+        f"{type(rule).__name__} reads Block.hash in a way that the search cannot model. A rule that reads "
+        "hashes must choose the longest chain, reference no stale blocks, and decide a tie only by the hashes of the "
+        "two last blocks. Change the rule, or use a fixed strategy, which runs on any rule (raclette docs attacks)"
     )

@@ -115,7 +115,10 @@ class SavedPolicy(Solved):
     def check_rule(self, protocol: str) -> None:
         """Raise ConfigError unless the policy was computed for this protocol."""
         if protocol != self.rule:
-            raise ConfigError(f"the policy is for {self.rule!r}, but protocol.name is {protocol!r}; expected the same")
+            raise ConfigError(
+                f"the policy is for {self.rule!r}, but protocol.name is {protocol!r}; "
+                f"set protocol.name to {self.rule!r}, or compute a new policy with `raclette lab attack`"
+            )
 
     def found(self, fork: Fork) -> Move:
         return self._move(fork, "attacker")

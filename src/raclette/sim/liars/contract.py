@@ -110,7 +110,7 @@ class LiarKind:
         """Validate `given` and fill in defaults. Raises ConfigError that names `path` and the key."""
         for key, meaning in self.files.items():
             if not isinstance(given.get(key), str) or not given[key]:
-                raise ConfigError(f"{path}.{key}: {given.get(key, 'missing')!r}; accepted is a file name: {meaning}")
+                raise ConfigError(f"{path}.{key}: {given.get(key, 'missing')!r}; give the name of {meaning}")
         for key, value in given.items():
             if key in self.files:
                 continue

@@ -30,7 +30,10 @@ class Eclipse(TwoFaced):
 def _make(context: LiarContext) -> HostedNode:
     number = context.parameters["victim"]
     if number >= len(context.ids) or number in context.accomplices:
-        raise ConfigError(f"liars.{context.index}.victim: {number} is no honest node of this world")
+        raise ConfigError(
+            f"liars.{context.index}.victim: {number} is not an honest node; "
+            f"choose a node from 0 to {len(context.ids) - 1} that is not one of the attackers"
+        )
     victim = context.ids[number]
     return Eclipse(*make_twin_nodes(context), [peer for peer in context.peers if peer != victim], victim)
 

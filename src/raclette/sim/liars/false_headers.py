@@ -75,8 +75,8 @@ class FalseHeaders(Liar):
 
 KIND = LiarKind(
     "false-headers",
-    "mines blocks whose headers break a rule: too early, too late, too easy",
+    "mines blocks whose timestamp is too early or too late, or whose difficulty is too low",
     FalseHeaders,
     suits=is_proof_of_work,
-    parameters={"percent": Parameter(50, 1, 100, "percentage of its candidates that are false")},
+    parameters={"percent": Parameter(50, 1, 100, "percentage of its candidate blocks that break a rule")},
 )

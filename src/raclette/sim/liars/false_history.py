@@ -109,7 +109,7 @@ KIND = LiarKind(
     FalseHistory,
     suits=lambda protocol: not protocol.seals,  # protocols without mining
     parameters={
-        "every": Parameter(16, 1, 1_000_000, "it shows the certificate of one block in so many"),
+        "every": Parameter(16, 1, 1_000_000, "it sends one certificate per this many blocks"),
         "percent": Parameter(50, 0, 100, "percentage of its answers that have invented headers"),
     },
     drawn=False,  # the hunt never picks it at random

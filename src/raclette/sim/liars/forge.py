@@ -82,6 +82,6 @@ KIND = LiarKind(
     suits=can_forge,
     parameters={
         "every_ms": Parameter(150, 1, 60_000, "interval between two forgeries, in milliseconds"),
-        "refused_percent": Parameter(6, 0, 100, "percentage of forgeries that honest gates reject"),
+        "refused_percent": Parameter(6, 0, 100, "percentage of forgeries that fail the format or signature checks"),
     },
 )

@@ -32,5 +32,5 @@ def _make(context: LiarContext) -> HostedNode:
 
 # `drawn=False`: the hunt (randomised testing) never picks this kind at random.
 KIND = LiarKind(
-    NAME, "proposes blocks with transactions that lack a permission, or with one too many", _make, drawn=False
+    NAME, "proposes blocks with forbidden transactions, or with one transaction too many", _make, drawn=False
 )

@@ -102,8 +102,8 @@ KIND = LiarKind(
     _make,
     suits=is_proof_of_work,
     parameters={
-        "depth": Parameter(30, 1, 100_000, "length of the public branch before the other is sent, if it is longer"),
-        "forged": Parameter(0, 0, 1_000, "headers without work on top of it"),
+        "depth": Parameter(30, 1, 100_000, "public blocks to wait for before publishing a longer secret branch"),
+        "forged": Parameter(0, 0, 1_000, "headers without proof of work that it appends to the secret branch"),
     },
 )
 """All nodes with this lie are one pool."""

@@ -141,7 +141,7 @@ KIND = LiarKind(
     suits=is_proof_of_work,
     parameters={
         "confirmations": Parameter(6, 1, 100, "blocks that the merchant waits for, including the payment's"),
-        "give_up": Parameter(12, 1, 1_000, "blocks behind at which an attempt is given up"),
+        "give_up": Parameter(12, 1, 1_000, "it gives up an attempt when it is this many blocks behind"),
     },
 )
 """All nodes with this lie are one pool."""

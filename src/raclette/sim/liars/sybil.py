@@ -63,7 +63,7 @@ KIND = LiarKind(
     lambda context: Sybil(context.make(""), context),
     parameters={
         **burst_parameters(every_ms=100, burst=1),
-        "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain"),
+        "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain, in milliseconds"),
     },
     drawn=False,  # the hunt never picks it at random
 )

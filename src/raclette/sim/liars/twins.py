@@ -39,7 +39,7 @@ class Twins:
     ) -> None:
         """Pair two nodes. Raises ValueError if their ids differ."""
         if first.node_id != second.node_id:
-            raise ValueError("twins have one id")
+            raise ValueError("twins must share one id, but these two nodes have different ids")
         self.twins = (first, second)
         self.node_id = first.node_id
         self.gate: Gate = first.gate  # decodes and verifies incoming frames for both

@@ -82,5 +82,5 @@ KIND = LiarKind(
     "proposes, and sends neither votes nor certificates that it has signed, except inside its own blocks",
     _make,
     suits=can_forge,
-    parameters={"phase": Parameter(0, 0, 8, "which of the protocol's votes it withholds, from 1 on; 0: all")},
+    parameters={"phase": Parameter(0, 0, 8, "the voting phase whose votes it withholds, counted from 1; 0: all")},
 )
